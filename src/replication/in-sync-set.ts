@@ -170,6 +170,15 @@ export class InSyncSet {
     )
   }
 
+  /** The voters outside the ISR whose brokers are active, so that they should fetch and join. */
+  get expected(): readonly FollowerProgress[] {
+    const { isr } = this.#state
+    return this.#followers.filter(
+      ({ replicaId, isObserver }) =>
+        !isObserver && !isr.includes(replicaId) && this.#eligibility.isActive(replicaId),
+    )
+  }
+
   /**
    * A member leaves when it has lacked records for longer than the lag time. When it is gone or its disk is full, it leaves at
    * once, if at least `minIsr` members stay. A member that has all records stays, however silent.

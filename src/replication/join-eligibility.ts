@@ -41,6 +41,12 @@ export class JoinEligibility {
     return this.#brokers.get(replicaId)?.brokerEpoch ?? -1
   }
 
+  /** Whether the broker is registered, unfenced and not about to stop. */
+  isActive(replicaId: NodeId): boolean {
+    const broker = this.#brokers.get(replicaId)
+    return broker !== undefined && !broker.fenced && !broker.shuttingDown
+  }
+
   refused(replicaId: NodeId, nowMs: number): void {
     this.#refusedUntilMs.set(replicaId, nowMs + ISR_BACKOFF_MS)
   }
@@ -56,9 +62,8 @@ export class JoinEligibility {
     const { nowMs } = leader
     if (follower.isObserver || follower.isDamaged) return false
     if (follower.logStartOffset < leader.logStartOffset) return false
-    const broker = this.#brokers.get(follower.replicaId)
-    if (broker === undefined || broker.fenced || broker.shuttingDown) return false
-    if (broker.brokerEpoch !== follower.brokerEpoch) return false
+    if (!this.isActive(follower.replicaId)) return false
+    if (this.brokerEpochOf(follower.replicaId) !== follower.brokerEpoch) return false
     const refusedUntilMs = this.#refusedUntilMs.get(follower.replicaId)
     return refusedUntilMs === undefined || nowMs >= refusedUntilMs
   }

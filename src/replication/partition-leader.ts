@@ -264,9 +264,10 @@ export class PartitionLeader {
     return checkReadPosition({ fetchOffset, lastFetchedEpoch }, this)
   }
 
-  /** The ISR members that lack records. */
+  /** The followers that commits wait for: ISR members that lack records, and below min.insync.replicas the voters that could join. */
   get awaited(): readonly NodeId[] {
-    return this.#inSync.awaited(this).map(({ replicaId }) => replicaId)
+    const missing = this.isBelowMinIsr ? this.#inSync.expected : []
+    return [...this.#inSync.awaited(this), ...missing].map(({ replicaId }) => replicaId)
   }
 
   /** The log start in the last fetch of a follower; UNKNOWN before one in this leadership and broker epoch. */

@@ -288,6 +288,22 @@ describe('shrinking', () => {
     expect(leader.tick(2_001).isrProposal).toMatchObject({ change: 'shrink' })
   })
 
+  it.each([
+    ['enough members', {}, [2]],
+    ['too few members', { minInsyncReplicas: 3 }, [2, 3]],
+    ['the leader alone', { minInsyncReplicas: 2, isr: [1] }, [2, 3]],
+    ['the leader alone, one observer', { minInsyncReplicas: 2, isr: [1], observers: [2] }, [3]],
+    [
+      'the leader alone, one fenced broker',
+      { minInsyncReplicas: 2, isr: [1], brokers: brokers({ 3: { ...up(13), fenced: true } }) },
+      [2],
+    ],
+  ])('awaited: %s -> the followers without which no record is committed', (_, options, awaited) => {
+    const leader = leaderWith({ isr: [1, 2], ...options })
+    append(leader, 5)
+    expect(leader.awaited).toEqual(awaited)
+  })
+
   it('the disk of a follower is full -> it does not join, and holds nobody up, until it has room', () => {
     let isFull = true
     const signs = { goneAfterMs: 2_000, silentMs: () => 0, isFull: (id: number) => id === 3 && isFull }

@@ -19,7 +19,7 @@ export interface FollowerContactsOptions {
   readonly clock: Clock
   /** replica.fetch.wait.max.ms, the time that a fetch may park. */
   readonly fetchWaitMaxMs: () => number
-  /** Called when records wait for a silent follower. */
+  /** Called when commits wait for a silent follower. */
   readonly onSilent: () => void
 }
 
@@ -62,7 +62,7 @@ export class FollowerContacts implements FollowerSigns {
     return this.#contacts.get(replicaId)?.isFull ?? false
   }
 
-  /** Calls `onSilent` if one of these followers, for which records wait, is silent. */
+  /** Calls `onSilent` if one of these followers, for which commits wait, is silent. */
   awaited(replicaIds: readonly NodeId[]): void {
     const suspiciousMs = this.#options.fetchWaitMaxMs() + SUSPICIOUS_MS
     if (replicaIds.some((replicaId) => this.silentMs(replicaId) > suspiciousMs)) this.#options.onSilent()

@@ -14,14 +14,40 @@ interface Cast {
 
 /** Three brokers with a partition on each of them, and the controllers elsewhere. */
 async function cast(seed: number, configs: Readonly<Record<string, string>> = {}): Promise<Cast> {
-  const virtual = new VirtualCluster({ seed, nodes: 6, voters: 3 })
+  const virtual = await sixNodes(seed)
   const { nodes } = virtual.cluster
-  for (const node of nodes) node.start()
-  await virtual.untilAllReady()
   const topic = await VirtualTopic.create(virtual, { name: 't', partitions: 24, configs })
   const active = nodes.find(({ server }) => server?.controller?.isActive)!
   const { partitions } = active.server!.controller!.image.topics.get(topic.id)!
   topic.partition = partitions.findIndex(({ replicas }) => replicas.every((id) => id > 3))
+  return await castOf(topic)
+}
+
+/** The same with a single partition. Its leader follows no broker, so only its part as a leader can show it a lost link. */
+async function castOfOne(seed: number, settings: Readonly<Record<string, number>> = {}): Promise<Cast> {
+  const virtual = await sixNodes(seed, settings)
+  const topic = await VirtualTopic.create(virtual, { name: 't' })
+  const { client } = virtual.cluster.client()
+  await virtual.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [4, 5, 6] }]))
+  await virtual.done(client.close())
+  await virtual.until(() => topic.image.reassignment === null)
+  await virtual.pass(5_000)
+  return await castOf(topic)
+}
+
+async function sixNodes(
+  seed: number,
+  settings: Readonly<Record<string, number>> = {},
+): Promise<VirtualCluster> {
+  const virtual = new VirtualCluster({ seed, nodes: 6, voters: 3, settings })
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  return virtual
+}
+
+async function castOf(topic: VirtualTopic): Promise<Cast> {
+  const { virtual } = topic
+  const { nodes } = virtual.cluster
   await topic.untilFull()
   const leader = topic.leaders[0]!
   const [a, b] = nodes.filter((node) => node !== leader && topic.replicaOn(node) !== null)
@@ -103,6 +129,39 @@ describe('lost links between brokers', () => {
       expect(virtual.failures).toEqual([])
     },
   )
+
+  it('the leader and both followers, which lag out of the in-sync set before they count as silent -> one of them leads', async () => {
+    const story = await castOfOne(9, { 'replica.lag.time.max.ms': 500 })
+    const { topic, virtual, leader, followers } = story
+    separate(story, leader, followers)
+    expect(await sendOne(story, 'during')).toBeLessThan(5_000)
+    expect(new Set(topic.image.isr)).toEqual(new Set(followers.map(({ id }) => id)))
+    virtual.network.heal()
+    await topic.untilFull()
+    expect(await topic.readAll()).toEqual(['before', 'during'])
+    expect(virtual.failures).toEqual([])
+  })
+
+  it('both followers start again and do not reach the leader, which is in sync alone -> the eligible one leads the other', async () => {
+    const story = await castOfOne(10)
+    const { topic, virtual, leader, followers } = story
+    for (const node of followers) {
+      node.stop()
+      await virtual.until(() => node.run === null)
+    }
+    expect(topic.image).toMatchObject({ isr: [leader.id], elr: [followers[1].id] })
+    separate(story, leader, followers)
+    for (const node of followers) node.start()
+    expect(await sendOne(story, 'during')).toBeLessThan(10_000)
+    expect(topic.image.leader).toBe(followers[1].id)
+    const after = changes(story)
+    await virtual.pass(60_000)
+    expect(changes(story)).toEqual(after)
+    virtual.network.heal()
+    await topic.untilFull()
+    expect(await topic.readAll()).toEqual(['before', 'during'])
+    expect(virtual.failures).toEqual([])
+  })
 
   it('none of the three reaches another one -> no leadership goes round in circles; the first link that is back is enough', async () => {
     const story = await cast(3)
