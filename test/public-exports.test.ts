@@ -169,7 +169,7 @@ describe('package: installation', () => {
     expect(lines).not.toContain('ignore-scripts=true')
   })
 
-  it('SEC-55: what users install: no package has an install script, which pnpm would refuse', () => {
+  it('SEC-55: the packages that users install: none has an install script, which pnpm would refuse', () => {
     const { packages } = JSON.parse(readText('package-lock.json')) as {
       readonly packages: Readonly<
         Record<

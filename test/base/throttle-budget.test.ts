@@ -47,7 +47,7 @@ describe('ThrottleBudget', () => {
     for (let i = 0; i < 10; i++) expect(budget.waitMs(500)).toBe(1)
   })
 
-  it('whoever waits as told -> always comes on, and takes the rate, one second and one batch at most', () => {
+  it('a sender that waits as told -> always makes progress, and takes the rate, one second and one batch at most', () => {
     const batches = fc.array(
       fc.record({ bytes: fc.integer({ min: 1, max: 50_000 }), idleMs: fc.integer({ min: 0, max: 3_000 }) }),
       { minLength: 1, maxLength: 60 },

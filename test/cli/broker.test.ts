@@ -19,7 +19,7 @@ describe('the end of a drain', () => {
       { ...none, moves: [move, move], results: [refused, { ...refused, error: null }] },
       null,
     ],
-    ['what is left cannot move', { ...none, stuck }, 'stuck'],
+    ['the remaining replicas cannot move', { ...none, stuck }, 'stuck'],
   ] as const)('%s', (_what, drained, expected) => {
     expect(endOf(drained)).toBe(expected)
   })

@@ -43,7 +43,7 @@ describe('a partition without a leader, in words', () => {
     ...none,
   }
 
-  it('somebody is eligible -> names whom it waits for', () => {
+  it('a replica is eligible -> names the brokers that it waits for', () => {
     const elr = [1, 2]
     expect(whyOffline({ ...state, isr: [], elr, lastKnownElr: [3] })).toBe(
       'offline partition: waiting for brokers [1, 2] (ELR)',
@@ -63,7 +63,7 @@ describe('a partition without a leader, in words', () => {
     )
   })
 
-  it('nobody is -> names who was, and what an operator can do', () => {
+  it('no replica is eligible -> names the last that were, and what an operator can do', () => {
     const words = whyOffline({ ...state, isr: [], elr: [], lastKnownElr: [3, 1] })
     expect(words).toMatch(/Brokers \[3, 1\] were the last that did; an operator can .* --unclean/)
   })

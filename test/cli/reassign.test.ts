@@ -9,7 +9,7 @@ import { rowOf, throttleOf, wantedOf } from '../../src/cli/reassign.ts'
 import type { ConfigDescription } from '../../src/client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../../src/client/admin/reassign-calls.ts'
 
-describe('what partition reassign asks for', () => {
+describe('the moves that partition reassign asks for', () => {
   it('one partition -> its replicas in the order given', () => {
     expect(wantedOf({ name: 'orders/2', replicas: '3, 1,2' }, null)).toEqual([
       { topic: 'orders', partition: 2, replicas: [3, 1, 2] },

@@ -57,7 +57,7 @@ describe.each(['utf8', 'utf16le'] as const)('a file in %s with a byte-order mark
 })
 
 describe('variables from a file with CRLF', () => {
-  it('those of the login and of TLS -> the carriage return is no part of a value', async () => {
+  it('the variables of the login and of TLS -> the carriage return is no part of a value', async () => {
     ensureLocalTls(directory, wallMs())
     const ca = localCaFileOf(directory)
     const env = { VLTAVA_USER: 'a\r', VLTAVA_PASSWORD: 'p\r', VLTAVA_CA: `${ca}\r`, VLTAVA_TLS_CERT: '\r' }

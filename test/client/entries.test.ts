@@ -52,7 +52,7 @@ describe('entries', () => {
     expect(() => client.producer()).toThrowError(VltavaError)
   })
 
-  it('nobody there: BOOTSTRAP_UNREACHABLE says what the system said', async () => {
+  it('no broker there: BOOTSTRAP_UNREACHABLE says what the system said', async () => {
     const client = createClient({ bootstrap: '127.0.0.1:1', bootstrapTimeoutMs: 100 })
     await expect(client.admin.describeCluster()).rejects.toMatchObject({
       code: 'BOOTSTRAP_UNREACHABLE',

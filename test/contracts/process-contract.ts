@@ -34,7 +34,7 @@ export function processContract(name: string, create: () => ProcessHarness): voi
       expect(process.isRunning({ ...process.identity, bootId: 'another-boot' })).toBe(false)
     })
 
-    it('isRunning: a pid that nobody has -> false', () => {
+    it('isRunning: a pid that no process has -> false', () => {
       const { process } = create()
       expect(process.isRunning({ ...process.identity, pid: 2 ** 30 })).toBe(false)
     })

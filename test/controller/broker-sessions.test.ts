@@ -235,14 +235,14 @@ describe('the sessions of brokers', () => {
     expect(fenced).toEqual(['1 heartbeat-missed at 3000', '1 link-closed at 3050', '1 link-closed at 3100'])
   })
 
-  it('after a stall of the controller nobody is fenced whose heartbeat lies in the socket', () => {
+  it('after a stall of the controller no broker is fenced whose heartbeat lies in the socket', () => {
     const clock = new StallingClock()
     const { sessions, fenced } = sessionsOf(clock, image)
     clock.stall(60_000, () => sessions.heartbeat(run, heartbeatAt(0)))
     expect(fenced).toEqual(['2 heartbeat-missed at 60000'])
   })
 
-  it('stopped, it fences nobody', () => {
+  it('stopped, it fences no broker', () => {
     const clock = new ManualClock()
     const { sessions, fenced } = sessionsOf(clock, image)
     const link = new FakeLink(1)
@@ -314,7 +314,7 @@ describe('fencing in a cluster', () => {
     expect(await codeOf(zombie.heartbeat())).toBe('STALE_BROKER_EPOCH')
   })
 
-  it('REP-26: what a dead run asked for comes after its successor registered -> the successor goes on', async () => {
+  it('REP-26: the request of a dead run comes after its successor registered -> the successor goes on', async () => {
     const cluster = await cluster3()
     const dead = await new TestBroker(cluster, 11, runId('dead-run-of-11')).connect()
     const successor = await new TestBroker(cluster, 11, runId('second-run-of-11')).connect()

@@ -167,7 +167,7 @@ describe('a command', () => {
     expect(await codeOf(brokers[0]!.heartbeat())).toBe('NOT_CONTROLLER')
   })
 
-  it('what was proposed and lost does not come back after a failover', async () => {
+  it('a proposal that was lost does not come back after a failover', async () => {
     const cluster = await cluster3()
     const { brokers } = await withOrders(cluster)
     const { nodeId } = await cluster.active()

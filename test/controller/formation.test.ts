@@ -106,7 +106,7 @@ describe('the birth of a cluster', () => {
     expect(cluster.running.map(({ node }) => node.isVoter)).toEqual([null, null, null])
   })
 
-  it('the founder crashes at any operation of its disk -> one cluster, whoever heard of it before', async () => {
+  it('the founder crashes at any operation of its disk -> one cluster, whichever nodes heard of it before', async () => {
     let operations = 1
     for (let crashes = true; crashes; operations++) {
       crashes = false
@@ -222,7 +222,7 @@ describe('a node with an empty directory among members', () => {
   })
 })
 
-describe('what a directory remembers of its cluster', () => {
+describe('the cluster that a directory remembers', () => {
   it('RAFT-27: nodes of two clusters do not join each other', async () => {
     const ours = await formed(new ControllerCluster([1, 2, 3]))
     const theirs = await formed(new ControllerCluster([2]))

@@ -98,7 +98,7 @@ describe('the durable Raft log', () => {
     expect(await found(new MemoryFileSystem())).toBe('term 0 vote none | ')
   })
 
-  it('what was persisted is found again, after a stop in order as after power loss', async () => {
+  it('the persisted state is found again, after a stop in order as after power loss', async () => {
     const steps: readonly Step[] = [
       { hardState: { term: 1, votedFor: 2 }, entries: [entry(1, 1, null), entry(2, 1), entry(3, 1, '')] },
       { entries: [entry(4, 1)] },
@@ -344,7 +344,7 @@ describe('snapshots in the durable Raft log', () => {
     }
   })
 
-  it('what a crash left unfinished -> removed at the next start', async () => {
+  it('a file that a crash left unfinished -> removed at the next start', async () => {
     const disk = new MemoryFileSystem()
     await (await withSnapshots(disk)).close()
     const next = disk.afterKill()

@@ -8,7 +8,7 @@ import { CAUSE } from '../metadata/cluster-fixture.ts'
 import { ControllerCluster } from './controller-cluster.ts'
 import { TestBroker } from './test-broker.ts'
 
-it('what is new waits for a broker of 0.1.0; once it is written, 0.1.0 gets none of the metadata', async () => {
+it('a new form of metadata waits for a broker of 0.1.0; once it is written, 0.1.0 gets none of the metadata', async () => {
   const cluster = new ControllerCluster([1, 2, 3])
   await cluster.startAll()
   const { controller } = (await cluster.active()).node.voter!

@@ -191,7 +191,7 @@ describe('a voter more', () => {
     expect(operations).toBeGreaterThan(30)
   })
 
-  it('what cannot be added: who votes, who does not follow, another disk of a voter', async () => {
+  it('refused as a new voter: a voter, a node that does not follow, another disk of a voter', async () => {
     const cluster = await formed()
     const operator = new Operator(cluster)
     expect(await codeOf(operator.change(addVoter, 2))).toBe('DUPLICATE_VOTER')

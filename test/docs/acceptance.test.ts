@@ -85,7 +85,7 @@ describe('hazards', () => {
     expect(hazardsIn(name).filter((hazard) => !hazard.startsWith('UTF'))).toEqual(expected)
   })
 
-  it('those that must be covered: each has a test', () => {
+  it('hazards that must be covered: each has a test', () => {
     expect(REQUIRED.filter((hazard) => !files.has(hazard))).toEqual([])
   })
 
@@ -94,7 +94,7 @@ describe('hazards', () => {
     ['REP', 46],
     ['RAFT', 40],
     ['SEC', 60],
-  ] as const)('those of %s: each has a test or a reason why not', (area, last) => {
+  ] as const)('hazards of %s: each has a test or a reason why not', (area, last) => {
     const explained = explainedHazards()
     const unexplained = numbers(area, [[1, last]]).filter(
       (hazard) => !files.has(hazard) && !explained.has(hazard),
@@ -102,16 +102,16 @@ describe('hazards', () => {
     expect(unexplained).toEqual([])
   })
 
-  it('those that SECURITY.md names for its threats: each has a test', () => {
+  it('hazards that SECURITY.md names for its threats: each has a test', () => {
     const named = readDocument('SECURITY.md').match(/SEC-\d+/g)!
     expect(named.filter((hazard) => !files.has(hazard))).toEqual([])
   })
 
-  it('those with a reason why they have no test: have none', () => {
+  it('hazards with a reason why they have no test: have none', () => {
     expect([...explainedHazards()].filter((hazard) => files.has(hazard))).toEqual([])
   })
 
-  it('those that tests name: each has a line that says what it is', () => {
+  it('hazards that tests name: each has a line that says what it is', () => {
     expect([...files.keys()].filter((hazard) => isHazard(hazard) && !HAZARDS.has(hazard))).toEqual([])
   })
 

@@ -151,7 +151,7 @@ describe('a cluster among other files', () => {
     expect(readdirSync(cwd)).toEqual(['notes.txt'])
   })
 
-  it('up beside a folder tls of somebody else -> refused, and the folder is untouched', async () => {
+  it('up beside a folder tls that it did not make -> refused, and the folder is untouched', async () => {
     mkdirSync(place('site/tls'), { recursive: true })
     const [port] = await freePorts(1)
     expect(await up('site', port)).toMatchObject({ code: 2, stderr: expect.stringContaining('no cluster') })

@@ -134,7 +134,7 @@ describe('joining', () => {
     expect(waiting()).toEqual({ protocolType: 'consumer', protocol: 'sticky', assignment: part(2) })
   })
 
-  it('an offered id -> disturbs nobody, and is good for one session', () => {
+  it('an offered id -> disturbs no member, and is good for one session', () => {
     const classic = new Classic().stable()
     for (const id of ['c', 'd']) expect(classic.join(id, { canConfirmId: true })()).toBe('MEMBER_ID_REQUIRED')
     expect(classic.beat('a')).toBe('ok')

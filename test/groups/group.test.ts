@@ -75,7 +75,7 @@ describe('members', () => {
   })
 
   it.each(['leaves', 'dies'])(
-    'a static member %s, and its successor comes -> the same partitions; nobody else notices',
+    'a static member %s, and its successor comes -> the same partitions; no other member notices',
     (how) => {
       const test = pair(STATIC)
       const claim = test.claims.get('b')

@@ -104,7 +104,7 @@ const BROKEN_LOGS: Readonly<Record<string, BrokenLog>> = {
       log.run(log.recorder.newProcess(), { f: 'send', steps: [['send', KEY, value]] }, 'fail')
     },
   },
-  'returns bytes that nobody has sent': {
+  'returns bytes that no producer has sent': {
     finds: ['phantom'],
     after: (log) => {
       log.append(KEY, 'garbage')

@@ -94,7 +94,7 @@ describe('checkHistory: single values', () => {
     expect(found(other)).toEqual([])
   })
 
-  it('CHK-14: a value that nobody has sent -> phantom; one that is still being sent -> not', () => {
+  it('CHK-14: a value that no producer has sent -> phantom; one that is still being sent -> not', () => {
     const script = new Script().poll('ok', { x: [[0, 'z']] }, 4)
     expect(first(script)).toMatchObject({
       check: 'CHK-14',
@@ -117,7 +117,7 @@ describe('checkHistory: single values', () => {
 })
 
 describe('checkHistory: order of one process', () => {
-  it('CHK-6, CHK-8: what was sent for sure and nobody has read -> skipped as well', () => {
+  it('CHK-6, CHK-8: a record that was surely sent and that no consumer has read -> skipped as well', () => {
     const script = sent(3).poll('ok', { x: [record(0), record(2)] }, 0)
     expect(found(script)).toEqual(['lost-write', 'int-poll-skip'])
   })
@@ -273,7 +273,7 @@ describe('checkHistory: the final phase', () => {
     expect(found(readTo(3, 4), { recordKeyOf: () => null })).toContain('lost-write')
   })
 
-  it('CHK-4, CHK-6, CHK-8: what took its place was deleted before anybody read it -> fine, an error where it was not deleted', () => {
+  it('CHK-4, CHK-6, CHK-8: the record that took its place was deleted before any consumer read it -> fine, an error where it was not deleted', () => {
     // v0, v2 and v4 have one key, v1 and v3 another; after the reads all below the log start was deleted.
     const recordKeyOf = (value: unknown): string => `k${Number(String(value).slice(1)) % 2}`
     const script = sent(5).poll('ok', { x: [record(0), record(3)] }, 1)
@@ -289,7 +289,7 @@ describe('checkHistory: the final phase', () => {
     expect(found(between, { recordKeyOf })).toContain('poll-skip')
   })
 
-  it('CHK-6: what nobody acknowledged or read may have taken its place, and been deleted -> fine; what failed cannot', () => {
+  it('CHK-6: a record neither acknowledged nor read may have taken its place, and been deleted -> fine; a failed one cannot', () => {
     const recordKeyOf = (value: unknown): string | null =>
       ['v1', 'late'].includes(String(value)) ? 'k' : null
     const names = (type: 'info' | 'fail', logStart: number): readonly string[] =>
@@ -315,7 +315,7 @@ describe('checkHistory: the final phase', () => {
     expect(found(script, { recordKeyOf })).not.toContain('int-poll-skip')
   })
 
-  it('CHK-11: sent again, where records leave the logs -> of what nobody acknowledged the first copy may be gone', () => {
+  it('CHK-11: sent again, where records leave the logs -> the first copy of an unacknowledged record may be gone', () => {
     const records: SeenRecord[] = [
       [1, 'b'],
       [2, 'a'],
@@ -353,7 +353,7 @@ describe('checkHistory: the final phase', () => {
     expect(found(polls(3))).toContain('poll-skip')
   })
 
-  it('CHK-13: what is known to be lost -> is not called unseen as well', () => {
+  it('CHK-13: a record that is known to be lost -> is not called unseen as well', () => {
     const script = sent(2)
       .finalPhase()
       .assign(0, ['x'], true)
@@ -474,7 +474,7 @@ describe('checkHistory: transactions', () => {
 })
 
 describe('AckOracle', () => {
-  it('CHK-19: what was acknowledged or read stays -> nothing', () => {
+  it('CHK-19: acknowledged and read records stay -> nothing', () => {
     const oracle = new AckOracle()
     expect(oracle.consumed('x', 0, 'a')).toBeNull()
     expect(oracle.acked('x', 0, 'a')).toBeNull()

@@ -99,7 +99,7 @@ describe('clock trust: the voters of the quorum', () => {
     ['all are gone', ['silent', 'silent', 'silent'], TOO_FEW],
     ['two voters that differ: one of them is no majority', [0, HOUR_MS], ANOTHER],
     ['two voters, one gone', [0, 'silent'], TOO_FEW],
-    ['an upgrade, and nobody else tells the time yet', [0, 'old', 'old'], null],
+    ['an upgrade, and no other node tells the time yet', [0, 'old', 'old'], null],
     ['an upgrade, and this broker goes first', ['old', 'old', 'old'], null],
     ['an upgrade, and the first that tells it shows another time', [0, 'old', HOUR_MS], ANOTHER],
     ['an upgrade, and one of three is gone', [0, 'old', 'silent'], null],

@@ -199,12 +199,13 @@ export function violations(image: ClusterImage): readonly string[] {
       if (isr.length >= minIsr && elr.length > 0) broken('INV-11: an ELR beside a large enough ISR')
       // With another min.insync.replicas those who were eligible under the old one are not known any more.
       if (isr.length + elr.length === 0 && lastKnownElr.length === 0)
-        broken('INV-12: nobody is eligible, and nobody is known that was')
+        broken('INV-12: no replica is eligible, and none is known that was')
       const awaited = awaitedOf({ elr, tails: state.droppedTails })
       const electable = [...isr, ...awaited].filter((brokerId) => isActive(image.brokers.get(brokerId)))
       if (!state.droppedTails.every(({ brokerId }) => elr.includes(brokerId)))
         broken('a tail of a broker that is not in the ELR')
-      if (leader === null && electable.length > 0) broken('nobody leads although a live broker could')
+      if (leader === null && electable.length > 0)
+        broken('the partition has no leader although a live broker could')
     }
   }
   return found

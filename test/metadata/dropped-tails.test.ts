@@ -38,7 +38,7 @@ const cluster = fc.record({
 })
 
 describe('the election from logs that were cut off', () => {
-  it('REP-30: one of the tails was damaged, the others torn -> nothing that is committed is lost, or nobody is elected', () => {
+  it('REP-30: one of the tails was damaged, the others torn -> nothing that is committed is lost, or no leader is elected', () => {
     fc.assert(
       fc.property(cluster, (drawn) => {
         const { epochBefore, end } = endsOf(drawn.history)
@@ -73,7 +73,7 @@ describe('the election from logs that were cut off', () => {
     )
   })
 
-  it('REP-31: all lost their power and all came back, in any order -> somebody leads as soon as the last one is there', () => {
+  it('REP-31: all lost their power and all came back, in any order -> a replica leads as soon as the last one is there', () => {
     fc.assert(
       fc.property(cluster, (drawn) => {
         const { epochBefore, end } = endsOf(drawn.history)

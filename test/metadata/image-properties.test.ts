@@ -87,7 +87,7 @@ describe('any sequence of commands', () => {
     )
   })
 
-  it('nobody becomes eligible except by a proposal of the leader: whoever is elected was in the ISR or the ELR', () => {
+  it('no replica becomes eligible except by a proposal of the leader: every elected leader was in the ISR or the ELR', () => {
     fc.assert(
       fc.property(commands, (list) => {
         const images = walk(list)

@@ -103,7 +103,7 @@ describe('REP-28: eligible leader replicas', () => {
   const none = { leader: null, isr: [], elr: [1, 2] }
   it.each<[string, Before, Change, string]>([
     [
-      'the ISR falls below min.insync.replicas: who leaves is eligible',
+      'the ISR falls below min.insync.replicas: the replica that leaves is eligible',
       { leader: 1, isr: [1, 2] },
       { live: [1, 3] },
       'leader 1 isr 1 elr 2 epochs 5/10',
@@ -115,7 +115,7 @@ describe('REP-28: eligible leader replicas', () => {
       'leader 1 isr 1 elr 2,3 epochs 5/10',
     ],
     [
-      'the ISR stays large enough: nobody is',
+      'the ISR stays large enough: no replica is eligible',
       { leader: 1, isr: [1, 2, 3] },
       { live: [1, 2] },
       'leader 1 isr 1,2 epochs 5/10',
@@ -139,7 +139,7 @@ describe('REP-28: eligible leader replicas', () => {
       { live: [1, 2] },
       'leader 1 isr 1 elr 2 epochs 6/10',
     ],
-    ['somebody else is back', none, { live: [3] }, 'no change'],
+    ['a replica that is not eligible is back', none, { live: [3] }, 'no change'],
     ['an eligible one that is about to stop is not elected', none, { live: [], stopping: [2] }, 'no change'],
     [
       'min.insync.replicas 1: the last member is the only eligible one, and alone in the ISR when it is back',
@@ -160,7 +160,7 @@ describe('REP-28: eligible leader replicas', () => {
       'leader 2 isr 2 lost 1 epochs 6/10',
     ],
     [
-      'the last eligible one is lost: nobody is elected',
+      'the last eligible one is lost: no leader is elected',
       { leader: null, isr: [], elr: [2], lastKnownElr: [1] },
       { live: [1, 2, 3], distrusted: [2] },
       'leader none isr empty lost 1,2 epochs 5/10',
@@ -264,7 +264,7 @@ describe('REP-30: logs that were cut off at an unclean start', () => {
       'leader none isr empty elr 2 lost 1 epochs 5/10',
     ],
     [
-      'somebody leads: it is only noted',
+      'the partition has a leader: it is only noted',
       { leader: 1, isr: [1], elr: [2] },
       { live: [1, 2], cut: cut(2, 4, 17) },
       'leader 1 isr 1 elr 2 cut 2@4:17 epochs 5/10',
@@ -317,7 +317,7 @@ describe('an unclean election', () => {
   it.each<[string, Before, Change, string]>([
     ['the topic does not allow it', lost, { live: [3] }, 'no change'],
     [
-      'the topic allows it: any replica leads, alone, and nobody else is eligible',
+      'the topic allows it: any replica leads, alone, and no other replica is eligible',
       lost,
       allowed,
       'unclean: leader 3 isr 3 lost 1,2 epochs 6/10',

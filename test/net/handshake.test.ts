@@ -241,7 +241,7 @@ describe('handshake', () => {
     expect((await failure({ asPeer: peerCredentials({ secret }) })).code).toBe('INVALID_ARGUMENT')
   })
 
-  describe('what the dialer meets', () => {
+  describe('the side of the dialer', () => {
     it('nothing there -> CONNECTION_FAILED', async () => {
       expect((await failure()).code).toBe('CONNECTION_FAILED')
     })
@@ -351,7 +351,7 @@ describe('handshake', () => {
     })
   })
 
-  describe('what the acceptor meets', () => {
+  describe('the side of the acceptor', () => {
     const NONCE = new Uint8Array(32).fill(9)
 
     /** A connection to a node whose other end is written by hand. */

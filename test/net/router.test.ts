@@ -118,7 +118,7 @@ describe('router', () => {
     expect(log.named('request-failed').map(({ fields }) => fields['api'])).toEqual(['fetch', 'produce'])
   })
 
-  it('SEC-57: an AssertionError of a handler -> goes on to whoever runs the process', () => {
+  it('SEC-57: an AssertionError of a handler -> goes on to the code that runs the process', () => {
     router.handle(fetch, () => {
       throw new AssertionError('broken')
     })
@@ -245,7 +245,7 @@ describe('router', () => {
     expect(channel.endings.map(({ code }) => code)).toEqual([4_004])
   })
 
-  describe('who may call', () => {
+  describe('the permitted callers', () => {
     const serveEverything = (): AnyApi[] => {
       const called: AnyApi[] = []
       for (const api of APIS) {

@@ -22,7 +22,7 @@ describe('node fence', () => {
     expect(steps.slice(0, 3)).toEqual(['first', 'over', 'second'])
   })
 
-  it('what it was taken from is replaced later -> goes on with the one it took', async () => {
+  it('the global setImmediate is replaced later -> goes on with the one it took', async () => {
     const fence = createNodeFence()
     const real = globalThis.setImmediate
     globalThis.setImmediate = (() => expect.unreachable()) as unknown as typeof setImmediate

@@ -210,7 +210,7 @@ describe('NodePoison', () => {
     for (const reading of readings) expect(reading).toBeGreaterThanOrEqual(before)
   })
 
-  it('SIM-2: what was imported before -> caught too', async () => {
+  it('SIM-2: a function that was imported before -> caught too', async () => {
     const poison = install()
     const uses = { sleep: () => sleep(1), randomUUID: () => randomUUID(), stat: () => stat('/'), hrtime }
     for (const [name, use] of Object.entries(uses))
@@ -242,7 +242,7 @@ describe('NodePoison', () => {
     expect(after.map((real, i) => real === before[i])).toEqual([true, true, true, true])
   })
 
-  it('SIM-2: what hangs on a function -> works while off, caught while on', async () => {
+  it('SIM-2: a property of a function -> works while off, caught while on', async () => {
     const bigint = (): unknown => Reflect.get(hrtime, 'bigint')
     const real = bigint()
     const poison = install()
@@ -260,7 +260,7 @@ describe('NodePoison', () => {
     expect(bigint()).toBe(real)
   })
 
-  it('SIM-2: whoever uses it catches the error, also in a promise -> onUse was told', async () => {
+  it('SIM-2: the caller catches the error, also in a promise -> onUse was told', async () => {
     const used: string[] = []
     const poison = install(({ message }) => used.push(message.split(' was used')[0]!))
     const work = async (): Promise<void> => {
@@ -287,7 +287,7 @@ describe('NodePoison', () => {
     }
   })
 
-  it('SIM-2: what is deterministic, or real within the simulator -> not caught', async () => {
+  it('SIM-2: functions that are deterministic, or real within the simulator -> not caught', async () => {
     const fence = globalThis.setImmediate
     const poison = install()
     const order: string[] = []

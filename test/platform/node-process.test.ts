@@ -65,7 +65,7 @@ describe('node process', () => {
     expect(node.isRunning({ ...node.identity, pid: 77, startTime: '221' })).toBe(false)
   })
 
-  it.each(['Z', 'X'])('isRunning: a process in state %s that nobody reaped -> false', (state) => {
+  it.each(['Z', 'X'])('isRunning: a process in state %s that its parent has not reaped -> false', (state) => {
     const node = createNodeProcess({ procDirectory })
     writeStat(77, { state, startTime: 222 })
     expect(node.isRunning({ ...node.identity, pid: 77, startTime: '222' })).toBe(false)

@@ -34,7 +34,7 @@ describe('cluster', () => {
     }
   })
 
-  it('RAFT-08: every message again, in any order, long after -> nobody changes', () => {
+  it('RAFT-08: every message again, in any order, long after -> no node changes', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const random = seededRandom(seed)
       const cluster = new Cluster({ ...FIVE, seed })
@@ -131,7 +131,7 @@ describe('cluster', () => {
     }
   })
 
-  it('RAFT-14: the leader hears nobody -> it resigns and another is elected', () => {
+  it('RAFT-14: the leader hears no follower -> it resigns and another is elected', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const cluster = started({ ...FIVE, seed })
       const old = cluster.leader!

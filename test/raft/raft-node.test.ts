@@ -427,7 +427,7 @@ describe('linkOpened', () => {
 })
 
 describe('resign', () => {
-  it('a leader -> follows nobody and waits a full timeout; others -> nothing', () => {
+  it('a leader -> follows no leader and waits a full timeout; others -> nothing', () => {
     const node = new LoneNode()
     node.raft.resign(node.nowMs)
     expect(node.raft.role).toBe('follower')

@@ -65,7 +65,7 @@ describe('VoterHistory', () => {
     expect(history.latest).toBeNull()
   })
 
-  it('nobody, the same node twice, an entry before the last -> refused', () => {
+  it('no voter, the same node twice, an entry before the last -> refused', () => {
     const history = new VoterHistory()
     expect(() => history.add(1, [])).toThrow('at least one voter')
     const twice = [
@@ -363,7 +363,7 @@ describe('timeout-now', () => {
 })
 
 describe('resign', () => {
-  it('asks the voter that holds most to take over, and nobody who was not heard lately', () => {
+  it('asks the voter that holds most to take over, and none that was not heard lately', () => {
     const node = leading()
     node.propose('a')
     node.persist()

@@ -35,7 +35,7 @@ function laggingHighWatermark(): ModelPartition {
 }
 
 describe('joining', () => {
-  it('REP-15: new leader with a lagging high watermark -> nobody joins below its epoch start', () => {
+  it('REP-15: new leader with a lagging high watermark -> no follower joins below its epoch start', () => {
     const model = laggingHighWatermark()
     for (const offset of [5, 6, 9]) {
       model.catchUpTo(3, 2, offset)

@@ -75,7 +75,7 @@ export class MemoryLog {
 
   /** The process dies with the machine: at least what was flushed survives, at most what was written. */
   crash(survivingOffset: Offset = this.#flushedOffset): void {
-    assert(survivingOffset >= this.#flushedOffset, 'what is flushed survives a crash')
+    assert(survivingOffset >= this.#flushedOffset, 'flushed records survive a crash')
     this.truncate(survivingOffset)
     // Recovery writes and flushes again what it found.
     this.#flushedOffset = survivingOffset

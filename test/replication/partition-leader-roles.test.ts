@@ -5,7 +5,7 @@ import type { PartitionLeaderOptions } from '../../src/replication/leader-messag
 import type { PartitionLeader } from '../../src/replication/partition-leader.ts'
 import { append, fetch, leaderWith } from './leader-fixture.ts'
 
-describe('what counted when it was written is fsynced at last', () => {
+describe('records that counted when they were written are fsynced at last', () => {
   /** Records 0 to 9 were committed when two of three had written them; flush.messages is 1 again. */
   function lowered(options: Partial<PartitionLeaderOptions> = {}): PartitionLeader {
     const leader = leaderWith({ synced: false, flushMessages: 100, minInsyncReplicas: 2, ...options })
@@ -59,7 +59,7 @@ describe('what counted when it was written is fsynced at last', () => {
     expect(leader.tick(700).isrProposal).toMatchObject({ change: 'sync' })
   })
 
-  it('too few in sync -> not proposed: others are eligible whose fsyncs nobody knows', () => {
+  it('too few in sync -> not proposed: others are eligible whose fsyncs the leader does not know', () => {
     const leader = leaderWith({ synced: false, isr: [1], minInsyncReplicas: 2 })
     append(leader, 10)
     expect(leader.tick(500).isrProposal).toBeNull()
@@ -91,7 +91,7 @@ describe('observers', () => {
   const observed = (options: Partial<PartitionLeaderOptions> = {}) =>
     leaderWith({ isr: [1, 2], observers: [3], minInsyncReplicas: 2, ...options })
 
-  it('an observer that lacks everything -> holds nobody back', () => {
+  it('an observer that lacks everything -> delays no commit', () => {
     const leader = observed()
     append(leader, 10, 1)
     fetch(leader, 3, { offset: 0 })

@@ -280,7 +280,7 @@ describe('shrinking', () => {
     expect(strict.tick(10_000).isrProposal).toBeNull()
   })
 
-  it('a leadership that is younger than the silence -> nobody is gone yet', () => {
+  it('a leadership that is younger than the silence -> no follower is gone yet', () => {
     const signs = { goneAfterMs: 2_000, silentMs: () => Number.POSITIVE_INFINITY, isFull: () => false }
     const leader = leaderWith({ signs })
     append(leader, 5)
@@ -304,7 +304,7 @@ describe('shrinking', () => {
     expect(leader.awaited).toEqual(awaited)
   })
 
-  it('the disk of a follower is full -> it does not join, and holds nobody up, until it has room', () => {
+  it('the disk of a follower is full -> it does not join, and holds up no commit, until it has room', () => {
     let isFull = true
     const signs = { goneAfterMs: 2_000, silentMs: () => 0, isFull: (id: number) => id === 3 && isFull }
     const leader = leaderWith({ signs, isr: [1, 2] })

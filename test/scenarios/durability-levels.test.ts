@@ -49,7 +49,7 @@ describe('STO-30: levels of durability', () => {
     expect(await readAll(client)).toEqual(lines(30))
   })
 
-  it('STO-20: flush.messages above 1 and a clean stop of all -> nobody loses its place, and everything is flushed', async () => {
+  it('STO-20: flush.messages above 1 and a clean stop of all -> no replica loses its place, and everything is flushed', async () => {
     const client = await start(23, '1000000')
     await send(client, lines(30))
     const topicId = (await client.admin.describeTopic(TOPIC)).id
@@ -64,7 +64,7 @@ describe('STO-30: levels of durability', () => {
     }
   })
 
-  it('REP-29: flush.messages above 1 and a rolling restart -> nobody loses its place', async () => {
+  it('REP-29: flush.messages above 1 and a rolling restart -> no replica loses its place', async () => {
     const client = await start(24, '1000000')
     await send(client, lines(30))
     for (const id of [1, 2, 3]) {

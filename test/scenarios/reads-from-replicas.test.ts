@@ -115,7 +115,7 @@ describe('consumers that read from replicas', () => {
     expect(virtual.failures).toEqual([])
   })
 
-  it('REP-34: the leader dies -> who reads from a follower reads on, whoever leads then', async () => {
+  it('REP-34: the leader dies -> consumers of a follower read on, whichever replica leads then', async () => {
     const { virtual, topic, leader, followers } = await cast(343)
     const readers = followers.map(({ id }) => new Reader(virtual, id))
     await topic.send(lines('a', 5))
@@ -172,7 +172,7 @@ describe('consumers that read from replicas', () => {
     expect(virtual.failures).toEqual([])
   })
 
-  it('REP-34: records of a leader that nobody else has yet -> not served by its followers, and read when they are committed', async () => {
+  it('REP-34: records of a leader that no other replica has yet -> not served by its followers, and read when they are committed', async () => {
     const { virtual, topic, followers } = await cast(346)
     const readers = followers.map(({ id }) => new Reader(virtual, id))
     await topic.send(lines('a', 4))

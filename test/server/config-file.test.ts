@@ -123,7 +123,7 @@ allowed.origins: ['https://A.example/', 'https://b.example:443']
   })
 })
 
-describe('what is wrong in a file', () => {
+describe('mistakes in a file', () => {
   it.each<[string, string | Uint8Array, RegExp]>([
     [
       'a number',

@@ -20,7 +20,7 @@ const MEASURED_SEEDS = 40
 const USAGE = `npm run sim -- [options]
 
   --minutes N       fresh seeds on all cores for so long (default: 1)
-  --seeds N         so many fresh seeds instead
+  --seeds N         N fresh seeds instead
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
   --ci              what CI runs: ${FIXED_SEEDS} fixed seeds, all regressions and ${FRESH_SEEDS} fresh ones, each twice

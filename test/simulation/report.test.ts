@@ -61,7 +61,7 @@ describe('describeFailure', () => {
     rmSync(directory, { recursive: true })
   })
 
-  it('SIM-7: what, commit, Node, event, time, replay line and the end of the trace; all of it in a file', () => {
+  it('SIM-7: failure, commit, Node, event, time, replay line and the end of the trace; all of it in a file', () => {
     const recent = Array.from({ length: 200 }, (_, i) => `${i}.000 line ${i}`)
     const failed = report({
       failure: { what: 'INV-7: two logs differ', atEvent: 1_234, atMs: 5_678.9 },

@@ -65,7 +65,7 @@ describe('runSeed', () => {
     })
   }
 
-  it('SIM-2: a rejection that nobody handles -> the seed fails with it', async () => {
+  it('SIM-2: an unhandled rejection -> the seed fails with it', async () => {
     // Vitest would take it for a failure of this test.
     const listeners = process.listeners('unhandledRejection')
     process.removeAllListeners('unhandledRejection')

@@ -103,7 +103,7 @@ export function packages(tree: SourceTree): readonly Finding[] {
 }
 
 function problemOfPackage(path: string, specifier: string | null): string | null {
-  if (specifier === null) return 'what is loaded here cannot be read from the text'
+  if (specifier === null) return 'the loaded module cannot be read from the text'
   if (isRelative(specifier)) return null
   const name = packageNameOf(specifier)
   const places = PACKAGE_TABLE.get(name)

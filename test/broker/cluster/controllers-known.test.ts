@@ -34,7 +34,7 @@ describe('whom a broker asks for the active controller', () => {
     ])
   })
 
-  it('nobody leads -> who must run are the voters, not all that were asked', async () => {
+  it('no controller leads -> the voters must run, not all nodes that were asked', async () => {
     const clock = new ManualClock()
     const link = new ControllerLink({
       environment: { clock } as unknown as BrokerEnvironment,

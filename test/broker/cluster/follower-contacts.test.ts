@@ -22,7 +22,7 @@ function contactsWith(fetchWaitMaxMs = 500) {
   return { clock, contacts, pass, silences: () => silences }
 }
 
-describe('what a leader knows of its followers', () => {
+describe('the contacts of a leader with its followers', () => {
   it('silence is counted from the last word, to the millisecond', () => {
     const { clock, contacts, pass } = contactsWith()
     expect(contacts.silentMs(2)).toBe(Number.POSITIVE_INFINITY)
@@ -35,7 +35,7 @@ describe('what a leader knows of its followers', () => {
     expect([contacts.silentMs(2), contacts.isFull(2), contacts.isFull(3)]).toEqual([0, true, false])
   })
 
-  it('this process stood still -> what was sent meanwhile has yet to be read, so nobody was silent for that long', () => {
+  it('this process stood still -> messages sent meanwhile have yet to be read, so no follower was silent for that long', () => {
     const { clock, contacts } = contactsWith()
     contacts.heard(2, false)
     clock.advance(60_000)

@@ -61,7 +61,7 @@ describe('the times of the voters', () => {
     expect(clock.pendingTimers).toBe(0)
   })
 
-  it('the broker stops -> the wait ends, and nobody is asked any more', async () => {
+  it('the broker stops -> the wait ends, and no voter is asked any more', async () => {
     const { clock, asked, voterTimes, told } = asking(['silent'])
     const waiting = told(voterTimes.ask(() => false))
     await setImmediate()

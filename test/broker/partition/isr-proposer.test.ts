@@ -128,7 +128,7 @@ describe('REP-21: proposals on their way', () => {
   })
 
   it.each(['REQUEST_TIMED_OUT', 'CONNECTION_LOST'] as const)(
-    'REP-21: %s, so that nobody knows the outcome -> the very same again, after a pause and not in a loop',
+    'REP-21: %s, so that the outcome is unknown -> the very same again, after a pause and not in a loop',
     async (code) => {
       const shell = new Shell()
       const leader = shell.leader(0)

@@ -58,7 +58,7 @@ describe('the look for what time alone changes', () => {
     expect(pass(1_500)).toBe('a')
   })
 
-  it('nobody told -> found with the next look at all, and kept', () => {
+  it('a change that was not reported -> found by the next look at all partitions, and watched', () => {
     const { b, pass } = checked()
     b.isAtRest = false
     expect(pass(9_500)).toBe('')

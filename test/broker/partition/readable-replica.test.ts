@@ -172,7 +172,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     expect(waiting.seen).toBe('nothing')
   })
 
-  it('REP-34: another epoch ends the role -> whoever waits is told', async () => {
+  it('REP-34: another epoch ends the role -> a waiting consumer is told', async () => {
     const { ask, answers, update } = await following(how)
     await answers({})
     const waiting = await ask(2)
@@ -182,7 +182,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     expect(await ask(2)).toEqual({ seen: 'FENCED_LEADER_EPOCH' })
   })
 
-  it('REP-34: it falls out of the in-sync set -> whoever waits is sent away, as whoever comes; as an observer it serves again', async () => {
+  it('REP-34: it falls out of the in-sync set -> waiting and new consumers are sent away; as an observer it serves again', async () => {
     const { ask, answers, update } = await following(how)
     await answers({})
     const waiting = await ask(2)
@@ -194,7 +194,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     expect(await ask(0)).toEqual({ seen: [0, 2] })
   })
 
-  it('REP-34: it has not heard of its leader for long -> whoever waits is sent away; what is committed is served still', async () => {
+  it('REP-34: it has not heard of its leader for long -> a waiting consumer is sent away; committed records are still served', async () => {
     const { ask, answers, clock, follower, partition } = await following(how)
     const contact = { heardAtMs: clock.monotonicMs() }
     follower.reads.setLeaderContact(contact)
@@ -212,7 +212,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     expect((await ask(2)).seen).toBe('pending')
   })
 
-  it('REP-34: the leader refuses the partition for long, though it answers others -> whoever waits is sent away', async () => {
+  it('REP-34: the leader refuses the partition for long, though it answers others -> a waiting consumer is sent away', async () => {
     const { ask, answers, clock, follower, partition } = await following(how)
     await answers({})
     const refusal = { kind: 'error', code: 'STORAGE_ERROR', logStartOffset: null } as const
@@ -225,7 +225,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     expect((await ask(2)).seen).toBe('pending')
   })
 
-  it('REP-34: what the consumer read is not in this log -> where the logs part', async () => {
+  it('REP-34: the consumer read records that are not in this log -> told where the logs diverge', async () => {
     const { ask, answers } = await following(how)
     await answers({ highWatermark: 5 })
     await answers({ batches: [next(5)], highWatermark: 6 })
@@ -261,7 +261,7 @@ describe('a follower whose log is cut off', () => {
     await ended
   })
 
-  it('REP-34: who waits above what is left -> told that it is not there', async () => {
+  it('REP-34: a consumer waits above the new end of the log -> told that its offset is not there', async () => {
     const { ask, answers, follower } = await following('session')
     await answers({ highWatermark: 5 })
     const waiting = await ask(5, { lastFetchedEpoch: 2 })

@@ -19,7 +19,7 @@ describe('scanLog', () => {
     ])
   })
 
-  it('JEP-4: what Node prints of an uncaught exception -> a problem', () => {
+  it('JEP-4: the output of Node for an uncaught exception -> a problem', () => {
     const text = [
       event('info', 'serving'),
       'file:///app/dist/base/assert.js:9',

@@ -249,7 +249,7 @@ describe('ChaosProxy', () => {
     expect(target.peers).toHaveLength(1)
   })
 
-  it('nobody listens -> the connection is reset', async () => {
+  it('the target does not listen -> the connection is reset', async () => {
     const { target, proxy } = await setUp()
     await target.close()
     const near = dial(proxy)
@@ -270,7 +270,7 @@ describe('ChaosProxy', () => {
   })
 
   it.each([0, 1, 7, 11])(
-    'break behind %i bytes -> so many arrive, then the connection is gone',
+    'break behind %i bytes -> exactly these bytes arrive, then the connection is gone',
     async (bytes) => {
       const { near, far, proxy } = await join()
       proxy.breakAfter(bytes)

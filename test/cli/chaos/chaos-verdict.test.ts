@@ -58,7 +58,7 @@ describe('the verdict of a chaos run', () => {
     expect(reportAsText(CLEAN)).toMatch(/findings +none\n.*verdict +clean\n/s)
   })
 
-  it('an acknowledged record that nobody read -> exit 1, and the finding is named', () => {
+  it('an acknowledged record that no consumer read -> exit 1, and the finding is named', () => {
     const report = { ...CLEAN, check: checked([[1, 'b']]) }
     expect(isClean(report)).toBe(false)
     expect(exitCodeOf(report)).toBe(1)

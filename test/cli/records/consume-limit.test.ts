@@ -74,7 +74,7 @@ describe('where vltava consume stops', () => {
     expect(reached.isReached).toBe(true)
   })
 
-  it('so many records -> no more, and none of the batch behind the last', () => {
+  it('a quota of records -> no more than that, and none of the batch behind the last', () => {
     const limit = new ConsumeLimit({ ends: null, positions: new Map(), quota: { left: 3 } })
     expect(offsetsOf(limit.take(batchOf(0, 0, 2)))).toEqual([0, 1])
     expect(offsetsOf(limit.take(batchOf(0, 2, 9)))).toEqual([2])

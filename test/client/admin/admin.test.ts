@@ -9,7 +9,7 @@ import { never } from '../fake-cluster.ts'
 import { expectCleanClose, makeHarness, numbers, watch } from '../harness.ts'
 
 describe('admin: createTopic', () => {
-  it('what was asked for reaches the cluster; the answer says what was made', async () => {
+  it('the request reaches the cluster; the answer describes the new topic', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
     const created = watch(
@@ -109,7 +109,7 @@ describe('admin: createTopic', () => {
     await expectCleanClose(harness)
   })
 
-  it('nobody answers: the time is kept, and the outcome is unknown', async () => {
+  it('no broker answers: the time is kept, and the outcome is unknown', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
     for (const broker of cluster.brokers.values()) broker.onCreateTopic = never

@@ -25,7 +25,7 @@ describe('a plan to drain a broker', () => {
     ])
   })
 
-  it('nobody else can have it -> stays, with what to do', () => {
+  it('no other broker can take it -> stays, with what to do', () => {
     const brokers = [1, 2, 3, 4].map((brokerId) => ({
       ...{ brokerId, fenced: brokerId > 3, rack: null },
       cordoned: brokerId === 3,
@@ -97,7 +97,7 @@ describe('a plan to drain a broker where brokers have racks', () => {
     expect(targets(partitions, inRacks([null, null, null, null, null]))).toEqual([[3, 2]])
   })
 
-  it('nobody can keep the number of racks -> the rack with the fewest of its replicas', () => {
+  it('no broker can keep the number of racks -> the rack with the fewest of its replicas', () => {
     const brokers = inRacks(['a', 'b', 'b', 'c', 'b', 'c'])
     expect(targets([[1, 2, 3, 4], [6]], brokers)).toEqual([[6, 2, 3, 4]])
   })

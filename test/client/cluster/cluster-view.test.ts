@@ -242,7 +242,7 @@ describe('cluster view', () => {
     expect(changes).toEqual([true, false, true, false, true, false, true, true])
   })
 
-  it('topics nobody wants: not kept', () => {
+  it('topics that the client does not want: not kept', () => {
     view.applyAnswer(answerOf(9, [topicOf([[1, 0]])]), 0, () => false)
     expect([view.topic('orders'), view.brokers().length]).toEqual([null, 2])
   })

@@ -68,15 +68,15 @@ describe('connections', () => {
     expect(connections.openTo(wrong)).toBeNull()
   })
 
-  it('dial after failures: never sooner than the back-off, however often somebody asks', async () => {
+  it('dial after failures: never sooner than the back-off, however often a caller asks', async () => {
     const { clock, connections, dials } = await setUp()
-    const nobody = { url: 'ws://nobody:1', brokerId: null }
+    const unreachable = { url: 'ws://nobody:1', brokerId: null }
     const ask = async (): Promise<void> => {
-      for (;;) await connections.dial(nobody).catch(() => {})
+      for (;;) await connections.dial(unreachable).catch(() => {})
     }
     const endless = watch(ask())
     await clock.run(10_000)
-    expect([endless.state, connections.isResting(nobody)]).toEqual(['pending', true])
+    expect([endless.state, connections.isResting(unreachable)]).toEqual(['pending', true])
     const pauses = dials.slice(1).map(([, atMs], i) => atMs - dials[i]![1])
     expect(pauses[0]).toBeGreaterThanOrEqual(25)
     expect(Math.max(...pauses)).toBeLessThanOrEqual(1_000)

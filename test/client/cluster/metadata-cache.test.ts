@@ -105,7 +105,7 @@ describe('metadata cache', () => {
     await expectCleanClose(harness)
   })
 
-  it('a topic that nobody uses any more: not asked for', async () => {
+  it('a topic that the client no longer uses: not asked for', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
     cluster.addTopic('a', [1])

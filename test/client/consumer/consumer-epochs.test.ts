@@ -162,7 +162,7 @@ describe('consumer: a bare offset beyond the log', () => {
     await expectCleanClose(harness)
   })
 
-  it('nobody says who leads -> believed after requestTimeoutMs more; the wait has an end', async () => {
+  it('no broker names the leader -> believed after requestTimeoutMs more; the wait has an end', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
     append(cluster.addTopic('orders', [1]).partitions[0]!, numbers(0, 3))
@@ -180,7 +180,7 @@ describe('consumer: a bare offset beyond the log', () => {
 })
 
 describe('consumer: no leader as new as the position', () => {
-  it('nobody is asked for records, problem and health tell; a new leader ends it', async () => {
+  it('no broker is asked for records, problem and health tell; a new leader ends it', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
     const topic = cluster.addTopic('orders', [1])

@@ -284,7 +284,7 @@ describe('consumer: errors', () => {
     await expectCleanClose(harness)
   })
 
-  it('nobody to be reached: BOOTSTRAP_UNREACHABLE within the bound', async () => {
+  it('no broker can be reached: BOOTSTRAP_UNREACHABLE within the bound', async () => {
     const harness = await makeHarness({ bootstrap: 'nobody:1', settings: { bootstrapTimeoutMs: 2_000 } })
     const reading = new Reading(harness.client.consumer({ topic: 'orders' }))
     await harness.clock.run(4_000)

@@ -64,7 +64,7 @@ describe('a topic gets more partitions while it is read', () => {
     },
   )
 
-  it('nobody tells -> it is read once metadata is old enough to be asked for again', async () => {
+  it('no broker announces it -> it is read once metadata is old enough to be asked for again', async () => {
     const all = await begin({ from: 'end' })
     addPartition(all.topic, ['unheard'])
     await all.clock.run(290_000)
@@ -74,7 +74,7 @@ describe('a topic gets more partitions while it is read', () => {
     await expectCleanClose(all)
   })
 
-  it('nobody tells, but the ends were asked for -> it is among them, and read at once', async () => {
+  it('no broker announces it, but the ends were asked for -> it is among them, and read at once', async () => {
     const all = await begin({ from: 'end' })
     addPartition(all.topic, ['unheard'])
     const ends = watch(all.consumer.endOffsets())
@@ -111,7 +111,7 @@ describe('a topic gets more partitions while it is read', () => {
     await expectCleanClose(all)
   })
 
-  it('everything is paused, and nobody tells -> it is asked for when reading goes on', async () => {
+  it('everything is paused, and no broker announces it -> it is asked for when reading goes on', async () => {
     const all = await begin({ from: 'end' })
     const { clock, topic, reading, consumer } = all
     consumer.pause()
@@ -124,7 +124,7 @@ describe('a topic gets more partitions while it is read', () => {
     await expectCleanClose(all)
   })
 
-  it('whoever asks while it comes -> never gets a position that nobody can begin at', async () => {
+  it('a caller asks while it is added -> never gets a position at which no consumer can begin', async () => {
     const all = await begin({ from: 'end' })
     const { clock, topic, consumer } = all
     const answers: Promise<readonly number[]>[] = []

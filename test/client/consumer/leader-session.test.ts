@@ -34,7 +34,7 @@ const partitionsOf = (request: ReturnType<LeaderSession['next']>): readonly numb
   request.stated.map(({ statement }) => statement.body.partition)
 
 describe('LeaderSession', () => {
-  it('what is asked of a partition: offsets, epochs and bounds', () => {
+  it('the request for a partition: offsets, epochs and bounds', () => {
     const { session } = sessionOf()
     ask(session, new PartitionState(0, { offset: 7, leaderEpoch: 3 }))
     expect(session.next().stated.map(({ statement }) => statement.body)).toEqual([
@@ -55,7 +55,7 @@ describe('LeaderSession', () => {
     expect(partitionsOf(session.next())).toEqual([])
   })
 
-  it('a partition got records: asked for again, or forgotten where nobody wants more of it now', () => {
+  it('a partition got records: asked for again, or forgotten where the consumer wants no more of it now', () => {
     const { session, states } = watching()
     const served = { sessionId: 1, about: [target(1)], ends: [true] }
     const answered = session.answered(session.next(), served)
@@ -71,7 +71,7 @@ describe('LeaderSession', () => {
     expect(partitionsOf(session.next())).toEqual([1])
   })
 
-  it('a seek or another leader made a question void: the leader is told that nobody wants it', () => {
+  it('a seek or another leader made a question void: the leader is told that the consumer no longer wants it', () => {
     const { session, states } = watching()
     states[0]!.fetch.end()
     expect(session.next().forgotten).toEqual([target(0)])
@@ -95,7 +95,7 @@ describe('LeaderSession', () => {
     expect(states[1]!.fetch.inFlight).toBeNull()
   })
 
-  it('a request fails: nobody answers for what the leader watched', () => {
+  it('a request fails: the partitions that the leader watched get no answer', () => {
     const { session, states } = watching()
     expect(session.failed(session.next()).map(({ state }) => state)).toEqual(states)
     expect(session.isWatching).toBe(false)

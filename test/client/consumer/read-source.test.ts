@@ -72,7 +72,7 @@ describe('the replica that a consumer reads from', () => {
     expect(sourceOf(USUAL, readFrom)).toBe(expected)
   })
 
-  it.each<ReadFrom>(['leader', 'any', 2])('without a leader: %s -> nobody', (readFrom) => {
+  it.each<ReadFrom>(['leader', 'any', 2])('without a leader: %s -> no source', (readFrom) => {
     expect(sourceOf({ ...USUAL, leader: null }, readFrom)).toBeNull()
     expect(sourceOf({ ...USUAL, unknown: [1] }, readFrom)).toBeNull()
   })

@@ -24,7 +24,7 @@ function setUp() {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 describe('reading iterator', () => {
-  it('what is at hand: no waiting', async () => {
+  it('an item is at hand: no waiting', async () => {
     const { iterator, ready, waits } = setUp()
     ready.push(1, 2)
     expect([await iterator.next(), await iterator.next()]).toEqual([

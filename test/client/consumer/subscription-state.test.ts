@@ -93,7 +93,7 @@ describe('fetched batches', () => {
     )
   })
 
-  it('any damaged byte: refused, or one that the checksum does not cover and nobody uses', () => {
+  it('any damaged byte: refused, or one that the checksum does not cover and the consumer does not use', () => {
     const good = batchOf(7, 3)
     // Base offset (8), length (4), leader epoch (4) and magic (1) are outside of the checksum.
     for (let position = 16; position < good.length; position++) {

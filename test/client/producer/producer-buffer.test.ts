@@ -278,7 +278,7 @@ describe('producer: flush and close', () => {
     await expectCleanClose(harness)
   })
 
-  it('close while nobody can be reached: ends with its time', async () => {
+  it('close while no broker can be reached: ends with its time', async () => {
     const harness = await makeHarness({ bootstrap: 'nobody:1' })
     const { clock, client } = harness
     const producer = client.producer()

@@ -193,7 +193,7 @@ describe('a native client under rules', () => {
       expect(await codeOf(ann.admin.deleteTopic(OFFSETS_TOPIC))).toBe('INVALID_TOPIC')
     }))
 
-  it('SEC-38: all nodes lose power, and the topic is made anew -> nobody gains or loses a right meanwhile', () =>
+  it('SEC-38: all nodes lose power, and the topic is made anew -> no user gains or loses a right meanwhile', () =>
     play(async ({ sim, root, user }) => {
       const clients = [await user('writer', ['write topic']), await user('reader', READER)]
       const send = (): Promise<string[]> =>

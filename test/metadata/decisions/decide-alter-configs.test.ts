@@ -166,7 +166,7 @@ describe('alter configs of a topic', () => {
 
 describe('REP-28: min.insync.replicas changes while replicas are eligible', () => {
   it.each<[string, readonly number[], Readonly<Record<string, string>>, string | null, string]>([
-    ['nobody is missing', [], {}, '1', 'leader 1 isr 1,2,3 epochs 0/1'],
+    ['no replica is missing', [], {}, '1', 'leader 1 isr 1,2,3 epochs 0/1'],
     ['lowered to what is there: the leader may commit alone', [2, 3], {}, '1', 'leader 1 isr 1 epochs 0/3'],
     [
       'lowered, and still too few are there',
@@ -242,7 +242,7 @@ describe('unclean.leader.election.enable is turned on', () => {
     expect(partition(next)).toMatchObject({ leader: 3, isr: [3], elr: [], lastKnownElr: [1, 2] })
   })
 
-  it('nobody alive, or a leader there -> only the setting changes', () => {
+  it('no replica alive, or a leader there -> only the setting changes', () => {
     const image = fenced(full(), 1, 2, 3)
     expect(partition(altered(image, setting))).toBe(partition(image))
     expect(partition(altered(full(), setting))).toMatchObject({ leader: 1, partitionEpoch: 0 })

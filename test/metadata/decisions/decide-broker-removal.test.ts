@@ -57,7 +57,7 @@ function used(image: ClusterImage): readonly NodeId[] {
 }
 
 describe('a cordoned broker', () => {
-  it('is passed over by new topics, also where nobody says how many replicas', () => {
+  it('is passed over by new topics, also where the request names no replication factor', () => {
     expect(used(create(cordon(clusterOf([1, 2, 3, 4]), 2), 3))).toEqual([1, 3, 4])
     const [topic] = create(cordon(clusterOf([1, 2, 3]), 2), null).topics.values()
     expect(topic!.partitions[0]!.replicas).toHaveLength(2)
@@ -108,7 +108,7 @@ describe('a cordoned broker', () => {
     expect(used(create(cordon(image, 2, false), 1))).toEqual([1, 2])
   })
 
-  it('asked for again -> nothing is recorded; a broker nobody knows -> an error with those known', () => {
+  it('asked for again -> nothing is recorded; an unknown broker -> an error with those known', () => {
     const image = cordon(clusterOf([1, 2]), 2)
     const decide = (brokerId: NodeId, cordoned: boolean) =>
       decideCordonBroker(contextOf(image), { brokerId, cordoned })

@@ -73,7 +73,7 @@ describe('adding partitions', () => {
     for (const { replicas, isr, observers } of partitions) expect([...isr, ...observers]).toEqual(replicas)
   })
 
-  it('any topic -> as if it had been created with so many, and the old ones stay', () => {
+  it('any topic -> as if it had been created with the new number of partitions, and the old ones stay', () => {
     fc.assert(
       fc.property(
         fc.record({

@@ -158,7 +158,7 @@ describe('elect leaders: a partition without a leader', () => {
       'ELIGIBLE_LEADERS_NOT_AVAILABLE: t/0 (ISR [], ELR [1, 2]): broker 1 is not alive; start it first.',
     ],
     ['uncleanly, by name', { election: 'unclean', replica: 3 }, 'leader 3 isr 3 lost 1,2 epochs 2/4'],
-    ['uncleanly, whoever is alive', { election: 'unclean' }, 'leader 3 isr 3 lost 1,2 epochs 2/4'],
+    ['uncleanly, any live replica', { election: 'unclean' }, 'leader 3 isr 3 lost 1,2 epochs 2/4'],
     [
       'uncleanly a broker that has no replica',
       { election: 'unclean', replica: 9 },
@@ -212,7 +212,7 @@ describe('elect leaders: a partition without a leader', () => {
     expect(outcome(waiting, { election: 'unclean' })).toBe('leader 2 isr 2 lost 1,3 epochs 2/6')
   })
 
-  it('nobody is alive -> nobody is elected', () => {
+  it('no replica is alive -> no leader is elected', () => {
     expect(outcome(down, { election: 'unclean' })).toMatch(/none of its replicas is alive; start one first/)
   })
 })

@@ -44,7 +44,7 @@ describe('broker 1 leads, three replicas, min.insync.replicas 2', () => {
     ['only the leader says so: the others may stand still', { 1: misses(2, 3), 2: WELL, 3: WELL }, UNCHANGED],
     ['only the followers say so', { 1: WELL, 2: misses(1), 3: misses(1) }, UNCHANGED],
     [
-      'no link at all among the three -> nobody could do better',
+      'no link at all among the three -> no other leader could do better',
       { 1: misses(2, 3), 2: misses(1, 3), 3: misses(1, 2) },
       UNCHANGED,
     ],

@@ -112,7 +112,7 @@ describe('a heartbeat that unfences', () => {
     1,
   )
 
-  it('the broker is elected where it is in the ISR and nobody leads; elsewhere nothing changes', () => {
+  it('the broker is elected where it is in the ISR and the partition has no leader; elsewhere nothing changes', () => {
     const decision = beat(image, { brokerId: 1 })
     const next = decided(image, decision)
     expect(show(partition(next, 0))).toBe('leader 1 isr 1 epochs 2/2')
@@ -290,7 +290,7 @@ describe('REP-38: a heartbeat that asks for leave to stop', () => {
   const stopping = beat(image, { brokerId: 1, wantShutdown: true, appliedByOthers: image.metadataOffset })
   const next = decided(image, stopping)
 
-  it('leaderships that can move are moved, and it leaves the ISRs but where nobody else can lead', () => {
+  it('leaderships that can move are moved, and it leaves the ISRs except where no other replica can lead', () => {
     expect([0, 1, 2].map((index) => show(partition(next, index)))).toEqual([
       'leader 2 isr 2 elr 1 epochs 1/1',
       'leader 2 isr 2 elr 1 epochs 0/1',

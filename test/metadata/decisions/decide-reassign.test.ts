@@ -138,7 +138,7 @@ describe('starting a move', () => {
     expect(shown(move(base(), [3, 2, 1]))).toBe('3,2,1: leader 1 isr 1,2,3 epochs 1/1')
   })
 
-  it('what is so already, or is under way already -> nothing changes', () => {
+  it('the replicas are in place already, or on their way -> nothing changes', () => {
     expect(decide(base(), [1, 2, 3]).records).toEqual([])
     expect(decide(move(base(), [4, 5, 6]), [4, 5, 6]).records).toEqual([])
   })
@@ -146,7 +146,7 @@ describe('starting a move', () => {
   it.each<[string, readonly NodeId[], RegExp]>([
     ['none', [], /list of replicas is empty/],
     ['one twice', [1, 4, 4], /\[1, 4, 4\] names a broker twice/],
-    ['a broker nobody knows', [1, 2, 9], /broker 9 is not known\. Known brokers: \[1, 2, 3,/],
+    ['an unknown broker', [1, 2, 9], /broker 9 is not known\. Known brokers: \[1, 2, 3,/],
     ['a fenced broker', [1, 2, 7], /broker 7 is not alive; start it first/],
     ['a stopping broker', [1, 2, 8], /broker 8 is stopping/],
     [
@@ -235,7 +235,7 @@ describe('the end of a move', () => {
 
 describe('cancelling', () => {
   it.each<[string, readonly NodeId[]]>([
-    ['nobody new is in sync', [1, 2, 3]],
+    ['no new replica is in sync', [1, 2, 3]],
     ['one that is new is in sync', [1, 2, 3, 4]],
   ])('REP-37: %s -> back to the replicas of before, in their order', (_, isr) => {
     const moving = inSync(move(base([3, 1, 2]), [4, 5, 6]), isr)

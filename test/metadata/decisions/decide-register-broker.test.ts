@@ -180,7 +180,7 @@ describe('register a broker after a crash', () => {
     },
   )
 
-  it('REP-29: what it leaves stands in the batch of the registration, with the reason', () => {
+  it('REP-29: the changes of the partitions that it leaves stand in the batch of the registration, with the reason', () => {
     const { records } = decideRegisterBroker(contextOf(image), request({ previousBrokerEpoch: 0 }))
     expect(records).toMatchObject([
       { type: 'broker-registered' },

@@ -89,7 +89,7 @@ describe('promote an observer', () => {
     ],
     ['a voter already: nothing changes', of(OBSERVED), 2, 'leader 1 isr 1,2 epochs 0/0 observers 3'],
     [
-      'with it more members are needed: nobody is eligible any more',
+      'with it more members are needed: no replica is eligible any more',
       fenced(of(OBSERVED, { 'min.insync.replicas': '3' }), 2),
       3,
       'leader 1 isr 1 lost 2 epochs 0/2 observers none',
@@ -101,7 +101,7 @@ describe('promote an observer', () => {
       'leader 1 isr 1 elr 2 epochs 0/2 observers none',
     ],
     [
-      'nobody leads: all stay eligible, whatever is needed',
+      'no leader: all stay eligible, whatever is needed',
       fenced(of(OBSERVED, { 'min.insync.replicas': '3' }), 2, 1),
       3,
       'leader none isr empty elr 1,2 epochs 1/3 observers none',
@@ -138,14 +138,14 @@ describe('demote a voter', () => {
         'Wait until more replicas are in sync, promote another observer, or lower min.insync.replicas.',
     ],
     [
-      'what min.insync.replicas asks for must not fall with the number of voters',
+      'the ISR size that min.insync.replicas asks for must not fall with the number of voters',
       of({ replicas: [1, 2] }),
       2,
       'POLICY_VIOLATION: Without broker 2 the ISR of t/0 would be [1], and min.insync.replicas asks for 2 members. ' +
         'Wait until more replicas are in sync, promote another observer, or lower min.insync.replicas.',
     ],
     [
-      'nobody leads: eligible replicas must not become observers',
+      'no leader: eligible replicas must not become observers',
       fenced(of(THREE, { 'min.insync.replicas': '1' }), 3, 2, 1),
       1,
       'POLICY_VIOLATION: Without broker 1 the ISR of t/0 would be [], and min.insync.replicas asks for 1 members. ' +

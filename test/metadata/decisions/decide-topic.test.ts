@@ -270,7 +270,7 @@ describe('create a topic while the cluster starts', () => {
     ['one has come, and the time is over, factor 3', 1, 3, late, 'INVALID_REPLICATION_FACTOR'],
     ['a cluster that is known starts again with two brokers', 2, null, restarted, 2],
     ['a cluster that is known starts again with two brokers, factor 3', 2, 3, restarted, 'BROKER_FENCED'],
-    ['nobody has come', 0, null, fresh, 'BROKER_FENCED'],
+    ['no broker has come', 0, null, fresh, 'BROKER_FENCED'],
   ])(
     '%s -> as if all had been there, or an error that goes away',
     (...[, brokers, factor, start, outcome]) => {

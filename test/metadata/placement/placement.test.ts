@@ -77,7 +77,7 @@ function striped({ brokers, partitions, replicationFactor }: Placement, seed: nu
 }
 
 describe('placement', () => {
-  it('every partition gets so many different brokers of the list', () => {
+  it('every partition gets as many different brokers of the list as it has replicas', () => {
     fc.assert(
       fc.property(fc.oneof(cases, rackCases), ({ seed, ...placement }) => {
         const placed = placeReplicas(placement, seededRandom(seed))

@@ -81,7 +81,7 @@ describe('intake', () => {
     expect(consumer.source.isPaused).toBe(false)
   })
 
-  it('who waits -> has its turn in order, and shows life meanwhile', () => {
+  it('a waiting connection -> has its turn in order, and shows life meanwhile', () => {
     intake.hold(MAX)
     const clients = [client(), client(), client()]
     for (const { reader } of clients) reader.read(MAX, true)
@@ -113,7 +113,7 @@ describe('intake', () => {
     expect([next.source.isCut, last.source.isPaused]).toEqual([true, false])
   })
 
-  it('any order of messages, requests and lost connections -> nothing stays held, and nobody waits for ever', () => {
+  it('any order of messages, requests and lost connections -> nothing stays held, and no connection waits for ever', () => {
     const random = seededRandom(1)
     const clients = Array.from({ length: 20 }, client)
     const served: (() => void)[] = []

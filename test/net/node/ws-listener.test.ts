@@ -74,7 +74,7 @@ describe('ws listener', () => {
 
   afterEach(() => listener.close())
 
-  it('SEC-01, SEC-56: what ws is told, and the version that is installed', () => {
+  it('SEC-01, SEC-56: the options of ws, and the version that is installed', () => {
     expect(WS_OPTIONS).toEqual({
       perMessageDeflate: false,
       maxPayload: MESSAGE_MAX_BYTES,
@@ -485,7 +485,7 @@ describe('ws listener', () => {
   })
 
   describe('listen and close', () => {
-    it('an address of another machine, a name nobody knows -> INVALID_ARGUMENT that says so', async () => {
+    it('an address of another machine, an unknown host name -> INVALID_ARGUMENT that says so', async () => {
       const factory = new WsListenerFactory({ clock, log })
       const onChannel = (): void => {}
       const foreign = factory.listen({ host: '192.0.2.1', port: 0, onChannel })

@@ -135,7 +135,7 @@ describe('ws transport: what may listen at the other end', () => {
     await allGone()
   })
 
-  it('a name nobody knows -> CONNECTION_FAILED', async () => {
+  it('an unknown host name -> CONNECTION_FAILED', async () => {
     await serve(() => {})
     url = 'ws://no-such-host.invalid:7101'
     expect((await failureOf()).message).toMatch(/host name is not known|EAI_AGAIN/)

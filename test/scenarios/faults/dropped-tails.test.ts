@@ -117,7 +117,7 @@ describe('the last acknowledged batch of one replica of three is flipped while i
       await cluster.kill(whole)
       await cluster.restart(id)
       await cluster.whenReady()
-      await until('nobody leads', async () => (await partition()).leader === null)
+      await until('the partition has no leader', async () => (await partition()).leader === null)
       await cluster.restart(other)
       await cluster.whenReady()
       const waiting = await partition()

@@ -74,7 +74,7 @@ describe('a topic gets more partitions', () => {
     },
   )
 
-  it('nobody can tell it any more, and what it reads goes on -> it gets all once what it knows is old', async () => {
+  it('no broker can tell it any more, and its fetches go on -> it gets all once its metadata is old', async () => {
     const { virtual, operator, consumer, name, values } = await begin()
     const { nodes } = virtual.cluster
     const leader = consumer.health().partitions[0]!.brokerId

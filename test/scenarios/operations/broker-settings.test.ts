@@ -39,7 +39,7 @@ describe('settings of running brokers', () => {
     expect(await settingOf(client, 2, 'cluster.secret')).not.toMatchObject({ source: 'broker' })
   })
 
-  it('what is set -> outlives a restart of all nodes, with and without a snapshot', async () => {
+  it('a value that was set -> outlives a restart of all nodes, with and without a snapshot', async () => {
     cluster = await startCluster({
       seed: 52,
       settings: { 'metadata.log.max.record.bytes.between.snapshots': 1_024 },

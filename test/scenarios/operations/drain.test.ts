@@ -56,7 +56,7 @@ describe('a broker that is drained', () => {
     expect(values.size).toBe(RECORDS)
   })
 
-  it('nobody is there to take them -> says so, and nothing moves', async () => {
+  it('no other broker is there to take them -> says so, and nothing moves', async () => {
     const client = await begin(3)
     const drained = await client.admin.brokers.drain({ broker: 1 })
     expect(drained).toMatchObject({ moves: [], underWay: 0, results: [] })
@@ -64,7 +64,7 @@ describe('a broker that is drained', () => {
     expect(await replicasOn(client, 1)).toBe(6)
   })
 
-  it('a broker that nobody knows, or a number that is none -> an error', async () => {
+  it('an unknown broker, or a number that is none -> an error', async () => {
     const { admin } = await begin(3)
     await expect(admin.brokers.drain({ broker: 9 })).rejects.toThrow(
       /Broker 9 is not registered. Registered brokers: \[1, 2, 3\]/,

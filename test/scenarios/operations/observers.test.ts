@@ -38,7 +38,7 @@ describe('a topic with an observer', () => {
     expect((await state(client)).isr).toEqual(isr)
   })
 
-  it('the observer is down -> nobody waits for it; back, it catches up', async () => {
+  it('the observer is down -> no write waits for it; back, it catches up', async () => {
     const client = await start(62)
     const before = await state(client)
     const [observer] = before.observers

@@ -57,7 +57,7 @@ describe('brokers in racks', () => {
     expect(listed.map(({ rack }) => rack)).toEqual(RACKS)
   })
 
-  it('a broker is drained -> every partition stays in both racks, whoever has less to do', async () => {
+  it('a broker is drained -> every partition stays in both racks, whichever broker has less to do', async () => {
     const virtual = await begin()
     const { client } = virtual.cluster.client()
     await virtual.done(client.admin.createTopic({ name: 't', partitions: 10, replicationFactor: 2 }))

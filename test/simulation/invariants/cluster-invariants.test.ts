@@ -110,7 +110,7 @@ describe('INV-6: the ISR that a leader counts', () => {
     expect(check()).toBe('INV-6')
   })
 
-  it('INV-6: of a partition epoch that nobody has shown yet -> not judged', () => {
+  it('INV-6: of a partition epoch that no node has shown yet -> not judged', () => {
     nodes[0].replica!.lead(1, committedIsr(9, [1, 2]))
     expect(check()).toBe(null)
   })
@@ -175,15 +175,15 @@ describe('REP-20: nothing is committed that too few hold', () => {
   })
 })
 
-describe('what clients are told', () => {
-  it('CHK-19: a record is acknowledged that nobody has committed -> violation', () => {
+describe('the answers to clients', () => {
+  it('CHK-19: a record is acknowledged that no leader has committed -> violation', () => {
     expect(check()).toBe(null)
     expect(violationOf(() => invariants.acknowledged(PARTITION, 29))).toBe(null)
     expect(violationOf(() => invariants.acknowledged(PARTITION, 30))).toBe('CHK-19')
     expect(violationOf(() => invariants.acknowledged({ topicId: TOPIC_ID, partition: 1 }, 0))).toBe('CHK-19')
   })
 
-  it('REP-35: a record is read that nobody has committed -> violation', () => {
+  it('REP-35: a record is read that no leader has committed -> violation', () => {
     expect(check()).toBe(null)
     expect(violationOf(() => invariants.read(PARTITION, 29))).toBe(null)
     expect(violationOf(() => invariants.read(PARTITION, 30))).toBe('REP-35')

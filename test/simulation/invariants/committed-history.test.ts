@@ -112,7 +112,7 @@ describe('CommittedHistory compare', () => {
     expect(compare([], 0, 0)).toBe(null)
   })
 
-  it('INV-7: what differs outside of the range -> not looked at', () => {
+  it('INV-7: a difference outside of the range -> not looked at', () => {
     const wrong = [stored(0, { crc: 5 }), LOG[1]!, LOG[2]!, stored(30, { crc: 5 })]
     expect(compare(wrong, 10, 30)).toBe(null)
     expect(compare(wrong, 10, 31)).toBe('INV-7')

@@ -67,12 +67,12 @@ describe('INV-3 and INV-11: the state of a partition', () => {
     expect(withPartition({ replicas: [1, 2], isr: [1, 2, 3] })).toBe('INV-11')
   })
 
-  it('INV-12: nobody is eligible -> violation, unless enough are known that were', () => {
-    const nobody = { leader: null, isr: [] }
-    expect(withPartition(nobody)).toBe('INV-12')
-    expect(withImage({ metadataOffset: 32, partition: { ...nobody, lastKnownElr: [1] } })).toBe('INV-12')
-    expect(withImage({ metadataOffset: 33, partition: { ...nobody, lastKnownElr: [1, 3] } })).toBe(null)
-    expect(withImage({ metadataOffset: 34, partition: { ...nobody, elr: [2] } })).toBe(null)
+  it('INV-12: no replica is eligible -> violation, unless enough are known that were', () => {
+    const leaderless = { leader: null, isr: [] }
+    expect(withPartition(leaderless)).toBe('INV-12')
+    expect(withImage({ metadataOffset: 32, partition: { ...leaderless, lastKnownElr: [1] } })).toBe('INV-12')
+    expect(withImage({ metadataOffset: 33, partition: { ...leaderless, lastKnownElr: [1, 3] } })).toBe(null)
+    expect(withImage({ metadataOffset: 34, partition: { ...leaderless, elr: [2] } })).toBe(null)
   })
 
   it('INV-11: the ELR overlaps the ISR, leaves the replicas or stands beside a large enough ISR -> violation', () => {

@@ -228,7 +228,7 @@ function checkPartition(
   demand(
     isr.length + elr.length > 0 || lastKnownElr.length >= minIsr,
     'INV-12',
-    () => `${where}: nobody is eligible, and only ${lastKnownElr.join(',')} are known that were`,
+    () => `${where}: no replica is eligible, and only ${lastKnownElr.join(',')} are known that were`,
   )
 }
 

@@ -124,7 +124,7 @@ describe('REMOVAL: brokers that are taken away', () => {
     expect(placements.passedOver).toBe(2)
   })
 
-  it('a replica comes to a broker that nobody knows -> violation', () => {
+  it('a replica comes to an unknown broker -> violation', () => {
     expect(found(...alive, created([1, 4]))).toBe('REMOVAL')
     expect(found(...alive, fencing(3, true), unregistered(3), created([1, 3]))).toBe('REMOVAL')
   })

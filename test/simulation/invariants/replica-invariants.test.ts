@@ -215,7 +215,7 @@ describe('INV-1 and INV-7: the files against what was committed', () => {
     expect(deep()).toBe('INV-1')
   })
 
-  it('INV-1: what is committed after a comparison -> is compared as well', async () => {
+  it('INV-1: records committed after a comparison -> compared as well', async () => {
     expect([cheap(), deep()]).toEqual([null, null])
     for (const { id, files, replica } of nodes) {
       await files.append(batch({ baseOffset: 30, text: id === 2 ? 'mine' : 'ours' }))
@@ -236,7 +236,7 @@ describe('INV-1 and INV-7: the files against what was committed', () => {
     expect([cheap(), deep()]).toEqual([null, null])
   })
 
-  it('INV-1: what the dead had committed -> still demanded of the others', async () => {
+  it('INV-1: records that dead nodes had committed -> still demanded of the others', async () => {
     await setFiles(2, SOUND[0]!, other, SOUND[2]!)
     expect(cheap()).toBe(null)
     const alive = [nodes[1].observed()]

@@ -16,7 +16,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     killer: {
       kind: 'tests',
       files: ['test/controller/raft-log-store.test.ts'],
-      expected: /what was persisted is found again/,
+      expected: /the persisted state is found again/,
       reason:
         'a voter would have to restart between two candidates of the same term; a term without any vote is noticed at once (M19b)',
     },

@@ -233,7 +233,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     killer: {
       kind: 'tests',
       files: ['test/metadata/partition-change.test.ts'],
-      expected: /the ISR falls below min.insync.replicas: who leaves is eligible/,
+      expected: /the ISR falls below min.insync.replicas: the replica that leaves is eligible/,
       reason:
         'it costs records only where the last member loses its disk; where it merely stays away, a simulated node is started again',
     },

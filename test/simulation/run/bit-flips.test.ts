@@ -69,14 +69,14 @@ async function hitsOn(
   return [...hits].sort((a, b) => a - b)
 }
 
-describe('what bits are flipped in', () => {
+describe('the targets of bit flips', () => {
   it('batches that fsynced ones follow', async () => {
     expect(await hitsOn(() => logOf({ synced: 3 }))).toEqual([0, 1])
     expect(await hitsOn(() => logOf({ synced: 2 }))).toEqual([0])
     expect(await hitsOn(() => logOf({ synced: 1 }))).toEqual([])
   })
 
-  it('nobody else keeps a copy -> none', async () => {
+  it('no other replica keeps a copy -> none', async () => {
     const asked: unknown[] = []
     const isKeptByAnother: BitFlipsOptions['isKeptByAnother'] = (topic, { partition }, nodeId) => {
       asked.push([topic, partition, nodeId])

@@ -94,7 +94,7 @@ describe('ClusterAtRest whole and level', () => {
 })
 
 describe('ClusterAtRest the dead', () => {
-  it('SIM-13: a partition has nobody but the dead in its ISR -> needs it, until it is revived', () => {
+  it('SIM-13: a partition has only the dead node in its ISR -> needs it, until it is revived', () => {
     down.add(3)
     sound.setImage({ partition: { leader: null, isr: [3] } })
     const rest = atRest({ dead: 3 })
@@ -103,7 +103,7 @@ describe('ClusterAtRest the dead', () => {
     expect([rest.dead, rest.needsTheDead()]).toEqual([null, false])
   })
 
-  it('SIM-13: others could lead, or nobody is dead -> does not need it', () => {
+  it('SIM-13: others could lead, or no node is dead -> does not need it', () => {
     sound.setImage({ partition: { leader: null, isr: [2, 3] } })
     expect(atRest({ dead: 3 }).needsTheDead()).toBe(false)
     sound.setImage({ metadataOffset: 32, partition: { leader: null, isr: [3] } })
@@ -159,7 +159,7 @@ describe('ClusterAtRest what is stored', () => {
     expect(violationOf(() => atRest().checkTopics(new Map()))).toBe(null)
   })
 
-  it('GROWTH: fewer partitions than somebody was told -> violation', () => {
+  it('GROWTH: fewer partitions than a client was told -> violation', () => {
     const check = (name: string, count: number): string | null =>
       violationOf(() => atRest().checkPartitions(new Map([[name, count]])))
     expect([check('orders', 1), check('orders', 2), check('bills', 1)]).toEqual([null, 'GROWTH', 'GROWTH'])

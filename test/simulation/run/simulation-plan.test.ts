@@ -109,7 +109,7 @@ describe('drawPlan', () => {
     expect(Math.max(...sizes)).toBeGreaterThanOrEqual(13)
   })
 
-  it('SIM-9: a cluster of one -> no disk is wiped, as nobody else would have the records', () => {
+  it('SIM-9: a cluster of one -> no disk is wiped, as no other node would have the records', () => {
     for (const { nodes, faults } of plans) if (nodes === 1) expect(faults).not.toContain('wipe')
     expect(plans.some(({ nodes, faults }) => nodes === 2 && faults.includes('wipe'))).toBe(true)
   })

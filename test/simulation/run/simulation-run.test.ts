@@ -111,7 +111,7 @@ describe('runSimulation', () => {
     expect((await someOf(5)).failure).toEqual(failure)
   })
 
-  it('SIM-7: simulated code throws where nobody catches -> a failure with its words and causes', async () => {
+  it('SIM-7: simulated code throws an error that is not caught -> a failure with its words and causes', async () => {
     let turns = 0
     const { failure } = await someOf(5, {
       onTurn: {
@@ -125,7 +125,7 @@ describe('runSimulation', () => {
     expect(failure).toMatchObject({ what: 'RangeError: outer (because of inner)', atEvent: 576 })
   })
 
-  it('CHK-19: a record is acknowledged that nobody committed -> the run fails with it', async () => {
+  it('CHK-19: a record is acknowledged that no leader committed -> the run fails with it', async () => {
     vi.spyOn(ClusterInvariants.prototype, 'acknowledged').mockImplementation((key, offset) => {
       throw new InvariantViolation('CHK-19', `offset ${offset} of partition ${key.partition}`)
     })

@@ -163,7 +163,7 @@ describe('group commit', () => {
     await Promise.all(writes)
   })
 
-  it('flush.messages above 1 -> an fsync for so many records; flush() -> at once', async () => {
+  it('flush.messages above 1 -> one fsync for that number of records; flush() -> at once', async () => {
     const { gated, log, flushed } = await gatedLog({ settings: { flushMessages: 3 } })
     const before = gated.count(SYNC)
     await append(log, 'A').written
@@ -231,7 +231,7 @@ describe('group commit', () => {
     expect(await textsOf(log)).toEqual(['A'])
   })
 
-  it('STO-19: the bytes of an append -> written from the buffer that was given, which nobody changes', async () => {
+  it('STO-19: the bytes of an append -> written from the buffer that was given, which the log does not change', async () => {
     const { gated, log } = await gatedLog()
     gated.hold(WRITE)
     // A buffer of its own: a view of a much larger one would be copied for the hot tail.

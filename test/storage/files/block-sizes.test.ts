@@ -4,7 +4,7 @@ import { BlockSizes, NodeFileSystem } from '../../../src/storage/files/node-file
 const MIB = 1024 * 1024
 
 describe('block sizes of a disk', () => {
-  it('STO-16: Node tells frsize -> that, and nobody else is asked', async () => {
+  it('STO-16: Node tells frsize -> that, and the fallback is not asked', async () => {
     const sizes = new BlockSizes(() => Promise.reject(new Error('asked')))
     expect(await sizes.of('/data', { bsize: MIB, frsize: 4096 })).toBe(4096)
   })

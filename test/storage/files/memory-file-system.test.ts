@@ -22,7 +22,7 @@ async function write(disk: MemoryFileSystem, bytes: Uint8Array, position: number
 const filled = (bytes: number, value: number): Uint8Array => new Uint8Array(bytes).fill(value)
 
 describe('memory file system: power loss', () => {
-  it('what was synced -> stays; what was not -> is gone, also its length', async () => {
+  it('synced bytes -> stay; the others -> are gone, also from the length', async () => {
     const disk = await diskWithFile(filled(600, 1))
     await write(disk, filled(1000, 2), 600)
     expect((await readFile(disk, '/d/f')).length).toBe(1600)
@@ -227,7 +227,7 @@ describe('memory file system: halted', () => {
 })
 
 describe('memory file system: acts of fate', () => {
-  it('somebody else puts a file there -> it is found, also after power loss, and nothing else is different', async () => {
+  it('another process puts a file there -> it is found, also after power loss, and nothing else is different', async () => {
     const disk = await diskWithFile(filled(10, 1))
     const operations = disk.operations
     disk.plant('/d/others/f', filled(3, 7))

@@ -208,7 +208,7 @@ describe('log trim', () => {
     expect(await textsOf(log)).toEqual(['6', '7'])
   })
 
-  it('what is kept had not been flushed and is lost -> the log is empty, and its start does not go back', async () => {
+  it('the kept records had not been flushed and are lost -> the log is empty, and its start does not go back', async () => {
     const disk = new MemoryFileSystem()
     const { log } = await filled(disk, {}, 3)
     await log.close()
@@ -517,7 +517,7 @@ describe('time and the active segment', () => {
   })
 })
 
-describe('what retention looks at', () => {
+describe('the segments as retention sees them', () => {
   it('sealed and active segments -> their offsets, sizes and latest times; times only as far as they matter', async () => {
     const disk = new MemoryFileSystem()
     const { log } = await filled(disk)

@@ -271,7 +271,7 @@ describe('partition log: read', () => {
     }
   })
 
-  it('what is in memory -> answered at once, without a file operation', async () => {
+  it('batches in memory -> answered at once, without a file operation', async () => {
     const fileSystem = new MemoryFileSystem()
     const { log } = await openTestLog(fileSystem)
     await fill(log, TEXTS)
@@ -445,7 +445,7 @@ describe('partition log: truncation', () => {
     expect(await textsOf(log)).toEqual(['a', 'a', 'a', 'a'])
   })
 
-  it('what was cut off -> no longer in memory either', async () => {
+  it('batches that were cut off -> no longer in memory either', async () => {
     const { log, environment } = await openTestLog(new MemoryFileSystem())
     for (const text of ['a', 'b', 'c']) {
       await log.appendAsLeader(batchOf({ text, paddingBytes: 1000 }).slice(), 0).written

@@ -115,7 +115,7 @@ describe('hot tail', () => {
     expect(budget.usedBytes).toBe(part(4, 'new').bytes.length)
   })
 
-  it('SEC-01: what was dropped -> its memory is free at once, few and large parts too', async () => {
+  it('SEC-01: dropped batches -> their memory is free at once, few and large parts too', async () => {
     setFlagsFromString('--expose-gc')
     const collectGarbage = runInNewContext('gc') as () => void
     const budget = new TailBudget(2 * SIZE)

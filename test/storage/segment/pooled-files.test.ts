@@ -79,7 +79,7 @@ describe('pooled files', () => {
     expect(isStarted).toBe(true)
   })
 
-  it('a file is held -> it keeps its descriptor, whoever wants one', async () => {
+  it('a file is held -> it keeps its descriptor, even when other files need one', async () => {
     const file = await files.open('/a', 'create')
     await file.hold(async () => {
       for (let i = 0; i < 2 * OPEN_FILES_MAX; i++) await files.open(`/${i}`, 'create')
@@ -97,7 +97,7 @@ describe('pooled files', () => {
     await expect(file.read(new Uint8Array(4), 0)).rejects.toBeInstanceOf(SegmentRetiredError)
   })
 
-  it('files that nobody uses -> closed at the second look, but for those that are not synced', async () => {
+  it('unused files -> closed at the second look, but for those that are not synced', async () => {
     const [unused, used, unsynced] = [
       await files.open('/a', 'create'),
       await files.open('/b', 'create'),

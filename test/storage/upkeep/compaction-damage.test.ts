@@ -163,7 +163,7 @@ describe('damage in a compacted log', () => {
     }
   }, 60_000)
 
-  it('STO-05: what another replica has does not fit into the active segment -> the next one begins, and it is repaired', async () => {
+  it('STO-05: the copy of another replica does not fit into the active segment -> the next one begins, and it is repaired', async () => {
     const written = await writtenDisk()
     const { log: peer } = await reopen(await compactedDisk())
     // A copy of what was not compacted, in one segment that is written to.
@@ -182,7 +182,7 @@ describe('damage in a compacted log', () => {
     expect((await shown(log)).at(-1)).toBe(`${COUNT} a=more`)
   })
 
-  it('STO-05: what another replica has is shorter than the damage -> the file stays as it is until the new one takes its place', async () => {
+  it('STO-05: the copy of another replica is shorter than the damage -> the file stays as it is until the new one takes its place', async () => {
     const { log: peer } = await reopen(await compactedDisk())
     const disk = await writtenDisk()
     const path = segmentPath(0)
@@ -277,7 +277,7 @@ describe('log verify', () => {
     expect(await verify(disk)).toEqual([])
   })
 
-  it('what a compaction or a repair that was cut off has left -> a note for each file', async () => {
+  it('leftovers of a compaction or a repair that was cut off -> a note for each file', async () => {
     const disk = await compactedDisk()
     const stem = '00000000000000000000'
     for (const name of [`${stem}.log.cleaned`, `${stem}-${stem}.log.swap`, `${stem}.log.repair`]) {

@@ -241,7 +241,7 @@ describe('compaction of a log', () => {
   })
 })
 
-describe('what a compaction leaves', () => {
+describe('the files after a compaction', () => {
   async function compacted(disk: MemoryFileSystem): Promise<PartitionLog> {
     const { log } = await open(disk)
     await produce(log, rounds(20))

@@ -137,7 +137,7 @@ describe('a flipped bit', () => {
     60_000,
   )
 
-  it('STO-05: while the log is open -> found by whoever reads there, the rest is readable, told once', async () => {
+  it('STO-05: while the log is open -> found by the first read there, the rest is readable, told once', async () => {
     for (const base of SEGMENTS) {
       const disk = await writtenLog()
       const recording = new RecordingLog()
@@ -187,7 +187,7 @@ describe('a flipped bit', () => {
     expect(await filesOf(disk)).toEqual(copy)
   })
 
-  it('STO-05: what another replica has there is of another epoch, damaged or shifted -> not taken', async () => {
+  it('STO-05: the copy of another replica is of another epoch, damaged or shifted -> not taken', async () => {
     const disk = await writtenLog()
     await flip(disk, segmentPath(2), 66, 0)
     const { log } = await openTestLog(disk, OPTIONS)
@@ -438,7 +438,7 @@ describe('a crash at any moment', () => {
 })
 
 describe('the scrub', () => {
-  it('STO-10: damage that nobody reads -> found in every segment, at most as fast as it is paced', async () => {
+  it('STO-10: damage that no read meets -> found in every segment, at most as fast as it is paced', async () => {
     for (const base of SEGMENTS) {
       const disk = await writtenLog()
       const { log } = await openTestLog(disk, OPTIONS)

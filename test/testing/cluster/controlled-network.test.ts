@@ -70,7 +70,7 @@ class World {
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)
 
 describe('a partition', () => {
-  it('what is sent either way waits, and comes in order when it is healed', async () => {
+  it('messages in either direction wait, and come in order when it is healed', async () => {
     const world = await World.create()
     const probe = await world.dial()
     const other = world.accepted[0]!

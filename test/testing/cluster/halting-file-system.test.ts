@@ -21,7 +21,7 @@ fileSystemContract('node, halting', async () => ({
 }))
 
 describe('a file system that is halted', () => {
-  it('what was written stays; nothing begins any more, and nothing is told', async () => {
+  it('written bytes stay; nothing begins any more, and nothing is told', async () => {
     const path = `${await temporary()}/file`
     const fileSystem: FileSystem & { halt(): Promise<void> } = new HaltingFileSystem(new NodeFileSystem())
     const file = await fileSystem.open(path, 'create')

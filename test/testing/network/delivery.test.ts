@@ -166,7 +166,7 @@ describe('simulated network: delivery', () => {
     expect([dialer.channel.bufferedBytes, dialer.drains]).toEqual([0, [0]])
   })
 
-  it('socket buffers: less than they hold -> is never seen, and nobody is told that it drained', async () => {
+  it('socket buffers: less than they hold -> is never seen, and the sender is not told that it drained', async () => {
     const parties = new TestParties({ socketBufferBytes: 1_000 })
     const [a, b] = await parties.startAll('a', 'b')
     const { dialer, acceptor } = await parties.open(a!, b!)
@@ -213,7 +213,7 @@ describe('simulated network: delivery', () => {
     ])
   })
 
-  it('checksums: computed by the function given -> and not at all when nobody listens to events', async () => {
+  it('checksums: computed by the function given -> and not at all when events have no listener', async () => {
     const crcs: number[] = []
     const crc32c = (bytes: Uint8Array): number => crcs.push(bytes.length)
     for (const onEvent of [() => {}, undefined]) {

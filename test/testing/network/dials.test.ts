@@ -36,7 +36,7 @@ describe('simulated network: dials', () => {
     expect((dialed.outcome as ChannelProbe).channel.remoteAddress).toBe('b:7101')
   })
 
-  it('nobody listens, or dials are refused -> CONNECTION_FAILED after a round trip', async () => {
+  it('no party listens, or dials are refused -> CONNECTION_FAILED after a round trip', async () => {
     network.setLink('a', 'b', { refuseDials: true })
     for (const name of ['nobody', 'b']) {
       const dialed = parties.dial(a, name)
@@ -179,7 +179,7 @@ describe('simulated network: dials', () => {
     }
   })
 
-  it('what the listener sends at once -> waits for the dialer to start', async () => {
+  it('messages that the listener sends at once -> wait for the dialer to start', async () => {
     const endpoint = network.endpoint({ name: 'c', clock: parties.clock })
     const listening = endpoint.listen({
       host: 'c',

@@ -84,7 +84,7 @@ describe('simulated network: faults of links', () => {
     expect([dialer.channel.bufferedBytes, dialer.drains]).toEqual([0, [0]])
   })
 
-  it('cut: of the way back, with less under way than the buffers hold -> nobody is told that it drained', async () => {
+  it('cut: of the way back, with less under way than the buffers hold -> the sender is not told that it drained', async () => {
     const { parties, network, dialer } = await opened()
     network.cut('b', 'a')
     sendNumbers(dialer, 3)

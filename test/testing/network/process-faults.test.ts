@@ -148,7 +148,7 @@ describe('simulated network: processes that end', () => {
     }
   })
 
-  it('poweredOn: a dial that hung -> is refused, or accepted once somebody listens', async () => {
+  it('poweredOn: a dial that hung -> is refused, or accepted once the host listens', async () => {
     const { parties, network, a } = await opened()
     network.powerLost('b')
     expect(() => network.endpoint({ name: 'b', clock: parties.clock })).toThrow('call poweredOn first')

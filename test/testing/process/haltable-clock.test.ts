@@ -28,7 +28,7 @@ clockContract('haltable, simulated', () => {
 })
 
 describe('HaltableClock', () => {
-  it('halted: calls nobody back, leaves no timer behind, and takes none', () => {
+  it('halted: runs no callback, leaves no timer behind, and takes none', () => {
     const manual = new ManualClock()
     const clock = new HaltableClock(manual)
     const calls: string[] = []

@@ -9,7 +9,7 @@ describe('ManualClock', () => {
     expect([clock.monotonicMs(), clock.wallMs()]).toEqual([500, 7])
   })
 
-  it('nobody advances it -> it stands still', () => {
+  it('the test does not advance it -> it stands still', () => {
     const clock = new ManualClock()
     clock.setTimer(0, () => expect.unreachable())
     expect([clock.monotonicMs(), clock.monotonicMs()]).toEqual([0, 0])

@@ -105,7 +105,7 @@ describe('RecordedProducer', () => {
   )
 
   it(
-    'acks 0: nobody answers -> info',
+    'acks 0: no broker answers -> info',
     simulated(async ({ shared }) => {
       const producer = new RecordedProducer({ ...shared, producer: { acks: 0 } })
       expect(await producer.send('t/0', 'a')).toEqual({ type: 'info', error: null, offsets: [null] })
@@ -376,7 +376,7 @@ describe('finalPhase', () => {
   )
 
   it(
-    'JEP-2: a record that nobody can read -> starts anew, gives up at the deadline and says what is behind',
+    'JEP-2: a record that no consumer can read -> starts anew, gives up at the deadline and says what is behind',
     simulated(async ({ clock, recorder, shared }) => {
       await new RecordedProducer(shared).send('t/0', 'a')
       recorder.record({

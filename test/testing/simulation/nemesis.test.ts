@@ -233,7 +233,7 @@ describe('Nemesis faults', () => {
 })
 
 describe('Nemesis stop', () => {
-  it('SIM-12: what was to follow from a fault -> does not: no restart of the next node, no start of a dead one', async () => {
+  it('SIM-12: the planned steps after a fault -> are dropped: no restart of the next node, no start of a dead one', async () => {
     for (const [name, follows] of [
       ['restart-all', /^node-\d is told to stop$/],
       ['kill-all', /^node-\d starts run 2$/],

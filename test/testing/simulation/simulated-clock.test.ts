@@ -70,7 +70,7 @@ describe('SimulatedClock time', () => {
     }
   })
 
-  it('setTimer: whoever waits for a deadline anew while it is not reached -> reaches it', async () => {
+  it('setTimer: a caller that waits for a deadline anew while it is not reached -> reaches it', async () => {
     const random = seededRandom(78)
     for (let i = 0; i < 300; i++) {
       const kernel = newKernel()

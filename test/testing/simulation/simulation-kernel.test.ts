@@ -86,7 +86,7 @@ describe('SimulationKernel fence', () => {
     })
   }
 
-  it('SIM-8: what the last event sets off -> over when the run is', async () => {
+  it('SIM-8: work that the last event sets off -> over when the run is', async () => {
     const kernel = newKernel()
     const over: string[] = []
     for (const [name, start] of Object.entries(CHAINS)) kernel.schedule(1, () => start(() => over.push(name)))

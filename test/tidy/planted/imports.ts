@@ -256,7 +256,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
   },
   {
     rule: 'packages',
-    name: 'SEC-59: what is loaded is computed, or require goes where it cannot be followed -> refused',
+    name: 'SEC-59: the name of a loaded module is computed, or require goes where it cannot be followed -> refused',
     files: {
       'src/server/a.ts': 'export const load = (name: string) => import(name)',
       'src/server/b.ts': "export const load = (name: string) => import('./' + name + '.ts')",
@@ -280,7 +280,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       ['i', 1],
     ].map(
       ([name, line]) =>
-        `src/server/${name}.ts:${line} packages: what is loaded here cannot be read from the text`,
+        `src/server/${name}.ts:${line} packages: the loaded module cannot be read from the text`,
     ),
   },
   {

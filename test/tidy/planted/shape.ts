@@ -67,7 +67,7 @@ const LENGTHS: readonly Planted[] = [
   },
   {
     rule: 'function-length',
-    name: 'what holds tests -> allowed in tests; a helper in it, or the same in src -> refused',
+    name: 'a function that holds tests -> allowed in tests; a helper in it, or the same in src -> refused',
     files: {
       'test/log/a.test.ts': [
         `describe('a', () => ${bodyOf(71)})`,
