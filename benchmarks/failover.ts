@@ -89,20 +89,20 @@ async function whenWhole(client: Client, topic: string): Promise<void> {
 /** One round: harm under load, the longest gap, and everything as it was. */
 async function round(
   cluster: Cluster,
-  of: { readonly name: string; readonly isController: boolean; readonly harm: 'SIGKILL' | 'SIGSTOP' },
+  fault: { readonly name: string; readonly isController: boolean; readonly harm: 'SIGKILL' | 'SIGSTOP' },
 ): Promise<Stream> {
   const client = createClient({ bootstrap: cluster.bootstrap })
   try {
-    const victim = await chooseVictim(client, of.name, of.isController)
+    const victim = await chooseVictim(client, fault.name, fault.isController)
     await whenWhole(client, victim.topic)
     const streamer = new Streamer(client, victim)
     await delay(STEADY_MS)
-    cluster.signal(victim.broker, of.harm)
+    cluster.signal(victim.broker, fault.harm)
     const before = streamer.stream.acknowledged
     const deadlineMs = performance.now() + AFTERMATH_MS
     while (streamer.stream.acknowledged < before + 20 && performance.now() < deadlineMs) await delay(10)
     const stream = await streamer.stop()
-    if (of.harm === 'SIGSTOP') cluster.signal(victim.broker, 'SIGCONT')
+    if (fault.harm === 'SIGSTOP') cluster.signal(victim.broker, 'SIGCONT')
     await revive(cluster, victim.broker)
     await whenWhole(client, victim.topic)
     await client.admin.deleteTopic(victim.topic)
@@ -121,17 +121,17 @@ async function revive(cluster: Cluster, broker: number): Promise<void> {
 
 async function rounds(
   options: BenchmarkOptions,
-  of: {
+  series: {
     readonly what: string
     readonly count: number
     readonly isController: boolean
     readonly harm: 'SIGKILL' | 'SIGSTOP'
   },
 ): Promise<Readonly<Record<string, number>>> {
-  const { what, harm, isController } = of
+  const { what, harm, isController } = series
   const streams: Stream[] = []
   await withReadyCluster(BROKERS, async (cluster) => {
-    for (let i = 0; i < (options.small ? 1 : of.count); i++) {
+    for (let i = 0; i < (options.small ? 1 : series.count); i++) {
       const name = `${harm === 'SIGKILL' ? 'k' : 's'}${isController ? 'c' : 'b'}${i}`
       streams.push(await round(cluster, { name, isController, harm }))
     }

@@ -118,12 +118,12 @@ async function metadataMs(cluster: Cluster): Promise<number> {
 /** Kills a broker; @returns after how long each partition that it led has another leader, as a client sees it. */
 async function ledAgainMs(
   cluster: Cluster,
-  of: { readonly partitions: number },
+  size: { readonly partitions: number },
 ): Promise<{ readonly led: number; readonly ms: number }> {
   const client = createClient({ bootstrap: cluster.bootstrap })
   try {
     const topic = 'led-by-one'
-    await createTopic(client, topic, of.partitions * BROKERS)
+    await createTopic(client, topic, size.partitions * BROKERS)
     await whenWhole(client, [topic])
     const { controllerId } = await client.admin.describeCluster()
     const victim = cluster.nodes.find(({ id }) => id !== controllerId)!.id

@@ -55,11 +55,11 @@ export async function benchmarkReplication(
 /** @returns megabytes (10^6) per second, from the order to copy until the new replica is in sync. */
 async function replicationRound(
   client: Client,
-  of: { readonly topic: string; readonly bytes: number },
+  load: { readonly topic: string; readonly bytes: number },
 ): Promise<number> {
-  const { topic } = of
+  const { topic } = load
   await client.admin.createTopic({ name: topic, partitions: 1, replicationFactor: 1 })
-  await fill(client, of)
+  await fill(client, load)
   const { leader } = (await client.admin.describeTopic(topic)).partitions[0]!
   const { brokers } = await client.admin.describeCluster()
   const other = brokers.find(({ brokerId }) => brokerId !== leader)!.brokerId
@@ -74,7 +74,7 @@ async function replicationRound(
   }
   const seconds = (performance.now() - startMs) / 1_000
   await client.admin.deleteTopic(topic)
-  return of.bytes / 1e6 / seconds
+  return load.bytes / 1e6 / seconds
 }
 
 /** By metadata alone: offsets would have to be asked for at the broker that is busy. */

@@ -86,7 +86,7 @@ export async function expectCleanClose(harness: Harness): Promise<void> {
   )
 }
 
-/** The texts of numbers from `from` to `to`, exclusive. */
-export function numbers(from: number, to: number): readonly string[] {
-  return Array.from({ length: to - from }, (_, i) => String(from + i))
+/** The texts of numbers from `start` to `end`, exclusive. */
+export function numbers(start: number, end: number): readonly string[] {
+  return Array.from({ length: end - start }, (_, i) => String(start + i))
 }

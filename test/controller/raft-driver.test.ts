@@ -199,12 +199,12 @@ describe('the Raft driver', () => {
     const { driver, store } = driverOf({ voters: [1, 2, 3] })
     const append = (
       term: number,
-      from: number,
+      leaderId: number,
       indexes: readonly number[],
       prev: readonly [number, number],
     ): Message => ({
       type: 'append',
-      from,
+      from: leaderId,
       to: 1,
       term,
       prevIndex: prev[0],

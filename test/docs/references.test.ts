@@ -20,10 +20,10 @@ function missingPaths(text: string): readonly string[] {
 }
 
 /** @returns why a link leads nowhere; null when it leads somewhere or to another site. */
-function problemOfLink(from: string, target: string): string | null {
+function problemOfLink(page: string, target: string): string | null {
   if (/^[a-z]+:/.test(target)) return null
   const [file, anchor] = target.split('#') as [string, string | undefined]
-  const path = file === '' ? from : posix.join(posix.dirname(from), file)
+  const path = file === '' ? page : posix.join(posix.dirname(page), file)
   if (!existsSync(join(REPOSITORY_ROOT, path))) return `${target}: there is no ${path}`
   if (anchor === undefined || anchors(readDocument(path)).has(anchor)) return null
   return `${target}: ${path} has no such heading`

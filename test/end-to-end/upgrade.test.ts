@@ -122,24 +122,24 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
   }
 
   /** The causes of the leaderships that a broker gave up since its disk takes no records; tells it so, and waits for them. */
-  async function causesOfHandOvers(from: number): Promise<readonly string[]> {
+  async function causesOfHandOvers(leaderId: number): Promise<readonly string[]> {
     const topic = `spread-${stream.acknowledged.length}`
     await client.admin.createTopic({ name: topic, partitions: 3, replicationFactor: 3 })
     const { endOffset } = await client.admin.readMetadataLog()
-    await client.admin.brokers.alterConfigs({ broker: from, set: FULL_DISK })
-    const causes = await eventually(`broker ${from} hands over`, async () => {
-      await makeActive(from)
+    await client.admin.brokers.alterConfigs({ broker: leaderId, set: FULL_DISK })
+    const causes = await eventually(`broker ${leaderId} hands over`, async () => {
+      await makeActive(leaderId)
       const { entries } = await client.admin.readMetadataLog({ fromOffset: endOffset })
       const records = entries.flatMap((entry) => (entry === null ? [] : decodeMetadataBatch(entry)))
       const found = records.flatMap((record) =>
         record.type === 'partition-changed' &&
-        record.cause.detail.includes(`the disk of broker ${from} takes no records`)
+        record.cause.detail.includes(`the disk of broker ${leaderId} takes no records`)
           ? [record.cause.kind]
           : [],
       )
       return found.length === 0 ? null : found
     })
-    await client.admin.brokers.alterConfigs({ broker: from, delete: Object.keys(FULL_DISK) })
+    await client.admin.brokers.alterConfigs({ broker: leaderId, delete: Object.keys(FULL_DISK) })
     return causes
   }
 

@@ -79,7 +79,7 @@ it('range: a second topic of the same size -> equal indexes go to the members th
   const catalog = new TestCatalog().set('u', 5)
   const previous = assign('range', { catalog, members: equals(2).toReversed(), previous: new Map() })
   const target = assign('range', { catalog: catalog.set('t', 5), members: equals(2), previous })
-  const owners = (of: Target, name: string): unknown =>
-    catalog.named(name)!.partitions.map(({ key }) => of.get(key))
+  const owners = (assignment: Target, name: string): unknown =>
+    catalog.named(name)!.partitions.map(({ key }) => assignment.get(key))
   for (const name of ['t', 'u']) expect(owners(target, name)).toEqual(owners(previous, 'u'))
 })

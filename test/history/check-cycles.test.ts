@@ -286,10 +286,10 @@ function hasCycle(edges: readonly Edge[]): boolean {
 
 function reaches(
   edges: readonly { readonly from: number; readonly to: number }[],
-  from: number,
-  to: number,
+  start: number,
+  goal: number,
 ): boolean {
-  const reached = new Set([from])
+  const reached = new Set([start])
   for (const node of reached) for (const edge of edges) if (edge.from === node) reached.add(edge.to)
-  return reached.has(to)
+  return reached.has(goal)
 }

@@ -67,8 +67,8 @@ describe('a broker without a rack', () => {
   ]
   it.each(holders)(
     '%s has nothing of it, as before there were racks; one that has it has it last',
-    (...of) => {
-      const [, schema, withRack, place] = of
+    (...holder) => {
+      const [, schema, withRack, place] = holder
       for (const rack of [null, 'eu-1a']) {
         const wire = schema.encode(withRack(rack) as never)
         const fields = place.slice(0, -1).reduce<unknown>((at, i) => (at as readonly unknown[])[i], wire)

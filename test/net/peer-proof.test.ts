@@ -71,12 +71,12 @@ describe('peer proof', () => {
       nonce: fc.uint8Array({ maxLength: 4 }),
     })
     const transcripts = fc.record({ dialer: parties, acceptor: parties })
-    const inputOf = (of: ProofTranscript): string => {
+    const inputOf = (transcript: ProofTranscript): string => {
       let input = ''
       const hearing = listening((_, data) => {
         input = hex(data)
       })
-      proofOf({ mac: hearing, secret: SECRET, prover: 'dialer', transcript: of })
+      proofOf({ mac: hearing, secret: SECRET, prover: 'dialer', transcript })
       return input
     }
     fc.assert(

@@ -189,9 +189,12 @@ describe('cluster', () => {
   })
 
   it('RAFT-37: 10,000 entries apart -> no more refusals than there are terms', () => {
-    const terms = (from: number, step: number): number[] => {
+    const terms = (firstTerm: number, step: number): number[] => {
       const shared = Array.from({ length: 100 }, () => 1)
-      return [...shared, ...Array.from({ length: 10_000 }, (_, i) => from + step * Math.floor(i / 1_000))]
+      return [
+        ...shared,
+        ...Array.from({ length: 10_000 }, (_, i) => firstTerm + step * Math.floor(i / 1_000)),
+      ]
     }
     let refusals = 0
     const cluster = new Cluster({

@@ -317,8 +317,8 @@ export class Cluster {
     this.#releaseIdle(node)
   }
 
-  cut(from: number, to: number): void {
-    this.#cuts.add(`${from}>${to}`)
+  cut(senderId: number, receiverId: number): void {
+    this.#cuts.add(`${senderId}>${receiverId}`)
   }
 
   /** Nodes of different groups cannot reach each other. */

@@ -63,8 +63,8 @@ describe('RaftLog', () => {
     const log = new RaftLog(entriesOf([1, 1, 1, 1]))
     const each = entryBytes(entriesOf([1])[0]!)
     expect(each).toBe(ENTRY_OVERHEAD_BYTES + 3)
-    const indexes = (from: number, bytesMax: number): number[] =>
-      log.entriesFrom(from, bytesMax).map((entry) => entry.index)
+    const indexes = (firstIndex: number, bytesMax: number): number[] =>
+      log.entriesFrom(firstIndex, bytesMax).map((entry) => entry.index)
     expect(indexes(2, 2 * each)).toEqual([2, 3])
     expect(indexes(2, 3 * each - 1)).toEqual([2, 3])
     expect(indexes(2, 1)).toEqual([2])

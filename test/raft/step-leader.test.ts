@@ -25,8 +25,8 @@ function refuse(node: LoneNode, fields: { from: number; index: number; conflict:
   node.step({ type: 'append-response', to: 1, term: node.raft.term, ...fields })
 }
 
-function alive(node: LoneNode, from: number): void {
-  node.step({ type: 'heartbeat-response', from, to: 1, term: node.raft.term, round: 0 })
+function alive(node: LoneNode, followerId: number): void {
+  node.step({ type: 'heartbeat-response', from: followerId, to: 1, term: node.raft.term, round: 0 })
 }
 
 function appendsTo(to: number, messages: readonly Message[]): MessageOf<'append'>[] {

@@ -39,10 +39,10 @@ function acknowledge(node: LoneNode, ...ids: readonly number[]): void {
 }
 
 /** A node without a vote asks for the log and gets it. */
-function join(node: LoneNode, from: number, directoryId = String(from)): void {
+function join(node: LoneNode, joinerId: number, directoryId = String(joinerId)): void {
   const { term, lastIndex: index } = node.raft
-  node.step({ type: 'join', from, to: 1, term: 0, directoryId })
-  node.step({ type: 'append-response', from, to: 1, term, index, conflict: null, directoryId })
+  node.step({ type: 'join', from: joinerId, to: 1, term: 0, directoryId })
+  node.step({ type: 'append-response', from: joinerId, to: 1, term, index, conflict: null, directoryId })
 }
 
 describe('VoterHistory', () => {

@@ -57,8 +57,8 @@ describe('withoutRecords', () => {
 
   it('a compacted batch compacted again -> as if done at once', () => {
     const batch = batchOf(['a', 'b', 'c', 'd', 'e'].map((text) => ({ text, timestampMs: 5 })))
-    const without = (from: Uint8Array, offsets: readonly number[]) =>
-      withoutRecords(from, { cpu, keeps: ({ offset }) => !offsets.includes(offset - BASE_OFFSET) })!
+    const without = (original: Uint8Array, offsets: readonly number[]) =>
+      withoutRecords(original, { cpu, keeps: ({ offset }) => !offsets.includes(offset - BASE_OFFSET) })!
     expect(without(without(batch, [1, 4]), [2])).toEqual(without(batch, [1, 2, 4]))
   })
 })

@@ -114,16 +114,16 @@ describe('STO-25: retention on a broker whose clock is wrong', () => {
     )!
 
   /** Stops the leader and starts it with such a clock; then it alone leads again. */
-  async function restartLeader(of: Started, wallAheadMs: number): Promise<SimulatedNode> {
-    const { virtual, client, wait } = of
-    const node = leaderOf(of)
+  async function restartLeader(started: Started, wallAheadMs: number): Promise<SimulatedNode> {
+    const { virtual, client, wait } = started
+    const node = leaderOf(started)
     node.kill()
     node.clockSettings = { wallAheadMs }
     node.start()
     await virtual.untilAllReady()
-    await virtual.until(() => starts(of).length === virtual.cluster.nodes.length)
+    await virtual.until(() => starts(started).length === virtual.cluster.nodes.length)
     await wait(client.admin.electLeaders({ topic: TOPIC }))
-    await virtual.until(() => leaderOf(of) === node)
+    await virtual.until(() => leaderOf(started) === node)
     return node
   }
 

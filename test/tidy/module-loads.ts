@@ -109,8 +109,8 @@ export function isRelative(specifier: string): boolean {
 }
 
 /** The path a relative specifier means. It need not exist. */
-export function targetOf(from: string, specifier: string): string {
-  return posix.join(posix.dirname(from), specifier)
+export function targetOf(importer: string, specifier: string): string {
+  return posix.join(posix.dirname(importer), specifier)
 }
 
 /** The files of the tree that each module loads, with the line of the first load. */

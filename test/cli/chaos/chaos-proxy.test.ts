@@ -134,10 +134,10 @@ describe('ChaosProxy', () => {
   }
 
   /** The other direction still passes: whatever was written before to a held one had its chance. */
-  async function roundTrip(from: Peer, to: Peer): Promise<void> {
-    const before = to.received
-    from.socket.write('?')
-    await to.whenReceived(`${before}?`)
+  async function roundTrip(sender: Peer, receiver: Peer): Promise<void> {
+    const before = receiver.received
+    sender.socket.write('?')
+    await receiver.whenReceived(`${before}?`)
   }
 
   it('no fault -> bytes pass both ways, and an end passes alone', async () => {

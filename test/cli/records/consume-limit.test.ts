@@ -3,15 +3,15 @@ import { ConsumeLimit } from '../../../src/cli/records/consume-limit.ts'
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 
 /** A batch with the records of these offsets, exclusive of the second. */
-function batchOf(partition: number, from: number, to: number) {
+function batchOf(partition: number, startOffset: number, endOffset: number) {
   const records = Array.from(
-    { length: to - from },
+    { length: endOffset - startOffset },
     (_, i): ConsumerRecord => ({
-      ...{ topic: 't', partition, offset: from + i, leaderEpoch: 0, timestampMs: 0 },
+      ...{ topic: 't', partition, offset: startOffset + i, leaderEpoch: 0, timestampMs: 0 },
       ...{ key: null, value: null, headers: [] },
     }),
   )
-  return { partition, nextOffset: to, records }
+  return { partition, nextOffset: endOffset, records }
 }
 
 const FOR_EVER = Number.POSITIVE_INFINITY

@@ -10,14 +10,15 @@ const recordAt = (offset: number): ConsumerRecord => ({
 })
 
 /** A topic that gets eleven records before each answer. */
-function busyTopic(from: StartPosition): TopicConsumer {
+function busyTopic(start: StartPosition): TopicConsumer {
   let end = 750
   const grown = (): number => (end += 11)
   let position = -1
   return {
     positions: () => {
       const found = grown()
-      position = from === 'end' ? found : typeof from === 'object' && 'last' in from ? found - from.last : 0
+      position =
+        start === 'end' ? found : typeof start === 'object' && 'last' in start ? found - start.last : 0
       return Promise.resolve(new Map([[0, position]]))
     },
     endOffsets: () => Promise.resolve(new Map([[0, grown()]])),
@@ -49,9 +50,9 @@ describe('reading a topic that is being written up to its end', () => {
     ['the last record', { last: 1 }, [760]],
     ['the last three', { last: 3 }, [758, 759, 760]],
     ['the end', 'end', []],
-  ])('from %s -> as many as asked for, and no error', async (_, from, expected) => {
-    const { reading, offsets } = readingOf({ from })
-    await readTopics([busyTopic(from)], reading)
+  ])('from %s -> as many as asked for, and no error', async (_, start, expected) => {
+    const { reading, offsets } = readingOf({ from: start })
+    await readTopics([busyTopic(start)], reading)
     expect(offsets).toEqual(expected)
   })
 })

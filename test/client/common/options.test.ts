@@ -136,8 +136,8 @@ describe('consumer options', () => {
     [{ timestampMs: 0 }],
     [{ 0: 5, 3: 'end' }],
     [new Map([[1, { last: 2 }]])],
-  ])('from %j: taken as it is', (from) => {
-    expect(resolveConsumerOptions({ topic: 't', from: from as never }).from).toBe(from)
+  ])('from %j: taken as it is', (start) => {
+    expect(resolveConsumerOptions({ topic: 't', from: start as never }).from).toBe(start)
   })
 
   it.each([[5], [''], [undefined], ['a b'], ['.']])('topic %j: refused', (topic) => {

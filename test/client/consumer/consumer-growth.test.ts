@@ -39,8 +39,8 @@ describe('a topic gets more partitions while it is read', () => {
     ['the last one', { last: 1 }, ['old', 'old']],
   ])(
     'from %s: a broker tells of it -> the new one is read from its beginning',
-    async (_name, from, before) => {
-      const all = await begin({ from })
+    async (_name, start, before) => {
+      const all = await begin({ from: start })
       const { clock, topic, reading, consumer } = all
       expect(reading.values).toEqual(before)
       const added = addPartition(topic, ['first', 'second'])

@@ -48,14 +48,14 @@ describe('consumer: reading', () => {
     ['a time that has not come', { timestampMs: 9_000 }, ['new']],
     ['a map', new Map([[0, 7]]), ['7', 'new']],
     ['an object', { 0: 'beginning' }, ['2', '3', '4', '5', '6', '7', 'new']],
-  ])('from %s', async (_name, from, expected) => {
+  ])('from %s', async (_name, start, expected) => {
     const harness = await withTopic([1])
     const { clock, client, topic } = harness
     const partition = topic.partitions[0]!
     partition.logStartOffset = 2
     append(partition, ['2', '3', '4'], 1_000)
     append(partition, ['5', '6', '7'], 2_000)
-    const consumer = client.consumer({ topic: 'orders', from })
+    const consumer = client.consumer({ topic: 'orders', from: start })
     const ready = watch(consumer.ready())
     await clock.rest()
     expect(ready.state).toBe('done')

@@ -180,8 +180,8 @@ describe('start positions', () => {
   })
 
   it('one for all, a map, chosen partitions', () => {
-    const entries = (from: Parameters<typeof startingPositions>[0], chosen: readonly number[] | null) => [
-      ...startingPositions(from, { ...topic, chosen }),
+    const entries = (start: Parameters<typeof startingPositions>[0], chosen: readonly number[] | null) => [
+      ...startingPositions(start, { ...topic, chosen }),
     ]
     expect(entries('end', null)).toEqual([
       [0, 'end'],

@@ -7,14 +7,15 @@ import { Search } from '../../../console/records/logic/search.ts'
 import { Tail } from '../../../console/records/logic/tail.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 
-const numbers = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i)
+const numbers = (start: number, end: number): number[] =>
+  Array.from({ length: end - start }, (_, i) => start + i)
 const shown = (reading: Reading): number[] => reading.state().rows.map(({ value }) => Number(textOf(value!)))
 
 interface Scene {
   readonly sim: Simulation
   readonly options: ReadingOptions
   readonly baseMs: number
-  readonly send: (from: number, to: number) => Promise<unknown>
+  readonly send: (start: number, end: number) => Promise<unknown>
   readonly page: (reading: Reading) => Promise<number[]>
 }
 
@@ -24,11 +25,11 @@ async function withRecords(replicationFactor: number, task: (scene: Scene) => Pr
     async (sim) => {
       const client = sim.client()
       const baseMs = sim.clock.wallMs()
-      const send: Scene['send'] = (from, to) =>
+      const send: Scene['send'] = (start, end) =>
         sendAll(
           client,
           't',
-          numbers(from, to).map((n) => ({ value: String(n), partition: n % 3, timestampMs: baseMs + n })),
+          numbers(start, end).map((n) => ({ value: String(n), partition: n % 3, timestampMs: baseMs + n })),
         )
       const page: Scene['page'] = async (reading) => {
         reading.start()

@@ -16,12 +16,12 @@ const logOf = (length: number): ConsumerRecord[] => Array.from({ length }, (_, o
 function sourceOf(log: readonly ConsumerRecord[], { fitting = END, start = 0 } = {}): LogSource {
   return {
     logStart: async () => start,
-    read: async (partition, from, limit) => {
-      if (from < start) throw new VltavaError('OFFSET_OUT_OF_RANGE')
+    read: async (partition, firstOffset, limit) => {
+      if (firstOffset < start) throw new VltavaError('OFFSET_OUT_OF_RANGE')
       const records = log
-        .filter((one) => one.partition === partition && one.offset >= from)
+        .filter((one) => one.partition === partition && one.offset >= firstOffset)
         .slice(0, Math.min(limit, fitting))
-      return { records, nextOffset: (records.at(-1)?.offset ?? from - 1) + 1, highWatermark: END }
+      return { records, nextOffset: (records.at(-1)?.offset ?? firstOffset - 1) + 1, highWatermark: END }
     },
   }
 }

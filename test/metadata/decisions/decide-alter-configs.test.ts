@@ -215,10 +215,10 @@ describe('flush.messages changes', () => {
     ['2 to 1: only the leader can tell', '2', '1', false, false],
     ['2 to the default', '2', null, false, false],
     ['1 to the default', '1', null, true, true],
-  ])('%s', (_what, from, to, before, after) => {
-    const configs = from === null ? {} : { 'flush.messages': from }
+  ])('%s', (_what, oldValue, newValue, before, after) => {
+    const configs = oldValue === null ? {} : { 'flush.messages': oldValue }
     const start = withTopic(clusterOf([1, 2]), [{ replicas: [1, 2], synced: before }], TOPIC, configs)
-    expect(synced(altered(start, { 'flush.messages': to }))).toBe(after)
+    expect(synced(altered(start, { 'flush.messages': newValue }))).toBe(after)
   })
 
   it('lowered and raised again before the leader proposed -> its proposal from in between is refused', () => {

@@ -17,14 +17,14 @@ interface Cast {
 /** A partition of three replicas that are none of the given nodes. */
 async function cast(
   virtual: VirtualCluster,
-  of: { readonly isFree: (node: SimulatedNode) => boolean; readonly configs?: Record<string, string> },
+  setup: { readonly isFree: (node: SimulatedNode) => boolean; readonly configs?: Record<string, string> },
 ): Promise<Cast> {
   const { nodes } = virtual.cluster
   for (const node of nodes) node.start()
   await virtual.untilAllReady()
-  const { configs = {} } = of
+  const { configs = {} } = setup
   const topic = await VirtualTopic.create(virtual, { name: 't', partitions: 4 * nodes.length, configs })
-  const free = new Set(nodes.filter((node) => of.isFree(node)).map(({ id }) => id))
+  const free = new Set(nodes.filter((node) => setup.isFree(node)).map(({ id }) => id))
   const controller = nodes.find(({ server }) => server?.controller?.isActive)!
   const { partitions } = controller.server!.controller!.image.topics.get(topic.id)!
   topic.partition = partitions.findIndex(({ replicas }) => replicas.every((id) => free.has(id)))

@@ -59,7 +59,7 @@ class ReplacedLeader {
   }
 
   /** The records that new clients read from there, each with its own random numbers, and the problems that they met. */
-  async readFrom(from: StartPosition): Promise<{ read: string[]; codes: Set<string> }> {
+  async readFrom(start: StartPosition): Promise<{ read: string[]; codes: Set<string> }> {
     const { virtual } = this
     const codes = new Set<string>()
     const consumers: Consumer[] = []
@@ -67,7 +67,7 @@ class ReplacedLeader {
       () =>
         Promise.all(
           Array.from({ length: 8 }, async () => {
-            const consumer = virtual.cluster.client().client.consumer({ topic: TOPIC, from })
+            const consumer = virtual.cluster.client().client.consumer({ topic: TOPIC, from: start })
             consumers.push(consumer)
             const { value: record } = await consumer[Symbol.asyncIterator]().next()
             return new TextDecoder().decode(record!.value!)

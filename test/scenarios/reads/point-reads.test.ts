@@ -249,7 +249,8 @@ describe('client.read', () => {
   it('more reads at once than a connection has requests or buffer for -> all are answered', () =>
     play({}, async ({ client, virtual, send }) => {
       await send('large'.padEnd(900_000))
-      const read = async (from: number): Promise<number> => (await client.read({ topic, from })).nextOffset
+      const read = async (offset: number): Promise<number> =>
+        (await client.read({ topic, from: offset })).nextOffset
       const ends = await Promise.all(Array.from({ length: 1_500 }, (_, i) => read(i < 90 ? 0 : 1)))
       expect(new Set(ends)).toEqual(new Set([1]))
       expect(virtual.events).not.toContain('connection-output-overflow')

@@ -15,8 +15,10 @@ beforeEach(() => {
   history = new CommittedHistory('orders/0')
 })
 
-function compare(batches: readonly StoredBatch[], from = 0, to = 40): string | null {
-  return violationOf(() => history.compare(batches, { from, to, invariant: 'INV-7', who: 'node 2' }))
+function compare(batches: readonly StoredBatch[], startOffset = 0, endOffset = 40): string | null {
+  return violationOf(() =>
+    history.compare(batches, { from: startOffset, to: endOffset, invariant: 'INV-7', who: 'node 2' }),
+  )
 }
 
 describe('CommittedHistory extend', () => {
@@ -54,7 +56,8 @@ describe('CommittedHistory compare', () => {
   beforeEach(() => history.extend(LOG, 40, 'node 1'))
 
   it('INV-7: a log was compacted below an offset -> empty batches and fewer records there, and nowhere else', () => {
-    const empty = (from: number, to: number) => stored(from, { endOffset: to, crc: 3, isEmpty: true })
+    const empty = (startOffset: number, endOffset: number) =>
+      stored(startOffset, { endOffset, crc: 3, isEmpty: true })
     const rest = [empty(0, 10), stored(10, { crc: 7 }), ...LOG.slice(2)]
     const gone = [empty(0, 20), ...LOG.slice(2)]
     for (const batches of [rest, gone]) expect(compare(batches)).toBe('INV-7')

@@ -176,7 +176,7 @@ export class FakeNode {
       broker: {
         image,
         registry: { hosted: replica === null ? [] : [replica] },
-        fetchers: { countOf: (of: FakeReplica) => of.fetchers },
+        fetchers: { countOf: (hosted: FakeReplica) => hosted.fetchers },
       },
       controller: controller === null ? null : observedController(controller),
     }

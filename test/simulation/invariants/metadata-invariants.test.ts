@@ -183,10 +183,10 @@ describe('INV-17 and INV-22: the quorum', () => {
 
 describe('INV-23: epochs never go back on any node', () => {
   /** Node 2 alone goes from one picture to another; its controller knows neither. */
-  function goes(from: ImageChange, to: ImageChange): string | null {
-    nodes[1].image = clusterImage({ metadataOffset: 40, ...from })
+  function goes(before: ImageChange, after: ImageChange): string | null {
+    nodes[1].image = clusterImage({ metadataOffset: 40, ...before })
     expect(check()).toBe(null)
-    nodes[1].image = clusterImage({ metadataOffset: 41, ...to })
+    nodes[1].image = clusterImage({ metadataOffset: 41, ...after })
     return check()
   }
 

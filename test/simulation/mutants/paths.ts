@@ -8,9 +8,9 @@ export const repositoryUrl = findRepository(compiledUrl)
 /** The environment variable that names the mutant of a process. */
 export const MUTANT_VARIABLE = 'VLTAVA_MUTANT'
 
-function findRepository(from: URL): URL {
-  if (existsSync(new URL('package.json', from))) return from
-  const parent = new URL('../', from)
-  if (parent.href === from.href) throw new Error('There is no package.json above the mutants.')
+function findRepository(folder: URL): URL {
+  if (existsSync(new URL('package.json', folder))) return folder
+  const parent = new URL('../', folder)
+  if (parent.href === folder.href) throw new Error('There is no package.json above the mutants.')
   return findRepository(parent)
 }

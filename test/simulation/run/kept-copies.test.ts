@@ -8,17 +8,21 @@ import { type CopiesOperatorOptions, changeRoles, moveReplicas } from './operato
 const OF = { topic: 't', partition: 0 }
 
 /** The copies of t/0 with an ISR, a move that is under way, and nodes whose copies are spoilt. */
-function copiesOf(of: {
+function copiesOf(state: {
   readonly isr: readonly number[]
   readonly move?: { readonly original: readonly number[]; readonly target: readonly number[] }
   readonly spoilt?: readonly number[]
 }): { readonly copies: KeptCopies; readonly isKeptWithout: (nodeId: number) => boolean } {
-  const partition = { partition: 0, isr: of.isr, reassignment: of.move ?? null } as unknown as PartitionImage
+  const partition = {
+    partition: 0,
+    isr: state.isr,
+    reassignment: state.move ?? null,
+  } as unknown as PartitionImage
   const image = {
     topicIds: new Map([['t', 'id']]),
     topics: new Map([['id', { name: 't', partitions: [partition] }]]),
   } as unknown as ClusterImage
-  const copies = new KeptCopies({ newestMetadata: () => image, spoilt: () => of.spoilt ?? [] })
+  const copies = new KeptCopies({ newestMetadata: () => image, spoilt: () => state.spoilt ?? [] })
   return { copies, isKeptWithout: (nodeId) => copies.isKeptByAnother('t', partition, nodeId) }
 }
 
@@ -127,8 +131,8 @@ describe('roles that may be asked for', () => {
         return events.length < 3 ? Promise.resolve() : Promise.reject(new VltavaError(code))
       },
     }
-    const ask = ({ replicas }: WantedMove, by?: string): boolean => {
-      expect([replicas?.length, by]).toEqual([2, 'roles'])
+    const ask = ({ replicas }: WantedMove, asker?: string): boolean => {
+      expect([replicas?.length, asker]).toEqual([2, 'roles'])
       events.push('ask')
       return events.length < 8
     }

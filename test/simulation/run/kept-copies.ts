@@ -17,7 +17,7 @@ export type Asker = 'moves' | 'roles' | 'drains'
 export interface KeptCopiesOptions {
   readonly newestMetadata: () => ClusterImage | null
   /** The nodes whose copies of a partition may be damaged. */
-  readonly spoilt: (of: Pick<WantedMove, 'topic' | 'partition'>) => readonly NodeId[]
+  readonly spoilt: (partition: Pick<WantedMove, 'topic' | 'partition'>) => readonly NodeId[]
 }
 
 export class KeptCopies {

@@ -160,7 +160,7 @@ class SimulationRun {
       random: this.#streams.stream('bit-flips'),
       newestMetadata: () => this.#invariants.newestMetadata,
       committedEnd: (key) => this.#invariants.committedEnd(key),
-      isKeptByAnother: (...of) => this.#copies.isKeptByAnother(...of),
+      isKeptByAnother: (...args) => this.#copies.isKeptByAnother(...args),
       logStartOf: (topic, partition) => this.#logStarts.get(historyKey(topic, partition)) ?? 0,
     })
     this.#foreignFiles = new ForeignFiles({
@@ -558,7 +558,7 @@ class SimulationRun {
   /** Checks an answer that a client got for a partition. */
   #demand(
     key: HistoryKey,
-    check: (of: { readonly topicId: string; readonly partition: number }) => void,
+    check: (target: { readonly topicId: string; readonly partition: number }) => void,
   ): void {
     if (this.#options.invariants === false) return
     const { topic, partition } = parseHistoryKey(key)

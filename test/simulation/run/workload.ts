@@ -212,12 +212,12 @@ export class Workload {
     return offsets.filter((offset) => offset >= logStart).length <= 1
   }
 
-  async #setUp(by: SimulatedClient): Promise<void> {
+  async #setUp(operator: SimulatedClient): Promise<void> {
     const { cluster, plan } = this.#options
     if (plan.access !== undefined) await prepareAccess(cluster, plan.access.bytesPerSecond)
     for (const { usedBy, ...topic } of plan.topics) {
-      await this.#createSurely(by, topic)
-      if (usedBy === 'groups') await prepareGroups(by, topic.name)
+      await this.#createSurely(operator, topic)
+      if (usedBy === 'groups') await prepareGroups(operator, topic.name)
     }
   }
 

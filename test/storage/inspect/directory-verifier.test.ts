@@ -99,7 +99,7 @@ describe('verify: sound', () => {
     const { directory } = await openDirectory(disk)
     const settings = { ...SETTINGS, fileDeleteDelayMs: 0 }
     const logs = await Promise.all(
-      [P0, P1].map((of) => directory.openPartition(of, { create: false, settings })),
+      [P0, P1].map((key) => directory.openPartition(key, { create: false, settings })),
     )
     await logs[0]!.trimTo(73)
     await logs[1]!.trimTo(74)

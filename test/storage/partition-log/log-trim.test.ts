@@ -63,8 +63,8 @@ describe('retained segments', () => {
       )
     const from = (offset: number): number => sizes.slice(offset).reduce((sum, size) => sum + size, 0)
     const all = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].map(from)
-    const bytesOf = async (of: typeof log): Promise<number[]> =>
-      Promise.all(all.map((_, offset) => of.retained.bytesFrom(offset)))
+    const bytesOf = async (opened: typeof log): Promise<number[]> =>
+      Promise.all(all.map((_, offset) => opened.retained.bytesFrom(offset)))
     expect(await bytesOf(log)).toEqual(all)
     await log.close()
     const again = await filled(disk.afterKill(), { recoveryPoint: 8 }, 0)

@@ -438,11 +438,13 @@ describe('sealed segments: time indexes', () => {
     await log.close()
     const path = segmentPath(0, 'timeindex')
     const bytes = await readFile(disk, path)
-    const facts = async (of: PartitionLog): Promise<unknown> =>
-      (await of.retained.list({ sizes: true, goesOn: () => true })).map(({ baseOffset, maxTimestampMs }) => ({
-        baseOffset,
-        maxTimestampMs,
-      }))
+    const facts = async (opened: PartitionLog): Promise<unknown> =>
+      (await opened.retained.list({ sizes: true, goesOn: () => true })).map(
+        ({ baseOffset, maxTimestampMs }) => ({
+          baseOffset,
+          maxTimestampMs,
+        }),
+      )
     const sound = await openTestLog(disk.afterKill(), { settings, recoveryPoint: 20, tailCacheBytes: 0 })
     const expected = await facts(sound.log)
     for (let bit = 0; bit < bytes.length * 8; bit++) {

@@ -69,9 +69,9 @@ function sourceOf(log: PartitionLog, end = COUNT): RepairSource {
 }
 
 /** Asks as a broker does: for what is damaged, and no more. */
-async function repairAll(log: PartitionLog, from: PartitionLog): Promise<void> {
+async function repairAll(log: PartitionLog, peer: PartitionLog): Promise<void> {
   for (const range of log.health.damagedRanges) {
-    expect(await log.repair.repair(range, sourceOf(from, range.endOffset))).toBe(true)
+    expect(await log.repair.repair(range, sourceOf(peer, range.endOffset))).toBe(true)
   }
 }
 

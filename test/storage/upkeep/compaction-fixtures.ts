@@ -72,11 +72,11 @@ export interface StoredBatch {
 /** All batches from an offset on, read as a follower does: on from the end of the last one. */
 export async function batchesOf(
   log: PartitionLog,
-  from = log.logStartOffset,
+  startOffset = log.logStartOffset,
   maxBytes = 200,
 ): Promise<StoredBatch[]> {
   const batches: StoredBatch[] = []
-  let offset = from
+  let offset = startOffset
   while (offset < log.logEndOffset) {
     const parts = await log.read({ offset, endOffset: log.logEndOffset, maxBytes, atLeastOneBatch: true })
     const before = offset

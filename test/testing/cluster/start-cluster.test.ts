@@ -31,12 +31,12 @@ async function until(what: string, condition: () => Promise<boolean>): Promise<v
 /** A call that waits for a node that is cut off gives up soon. */
 const IMPATIENT = { connectTimeoutMs: 300, requestTimeoutMs: 300 }
 
-const partitionOf = async (of: TestCluster) =>
-  (await of.client(IMPATIENT).admin.describeTopic(TOPIC)).partitions[0]!
+const partitionOf = async (testCluster: TestCluster) =>
+  (await testCluster.client(IMPATIENT).admin.describeTopic(TOPIC)).partitions[0]!
 
-async function readValues(of: TestCluster, count: number): Promise<readonly string[]> {
+async function readValues(testCluster: TestCluster, count: number): Promise<readonly string[]> {
   const values: string[] = []
-  for await (const { value } of of.client().consumer({ topic: TOPIC, from: 'beginning' })) {
+  for await (const { value } of testCluster.client().consumer({ topic: TOPIC, from: 'beginning' })) {
     values.push(decoder.decode(value!))
     if (values.length === count) break
   }

@@ -130,12 +130,12 @@ export class TestParties {
   }
 
   dial(
-    from: TestParty,
+    source: TestParty,
     toName: string,
     options: { readonly timeoutMs?: number; readonly signal?: AbortSignal } = {},
   ): Dialed {
     const dialed: { outcome: ChannelProbe | Error | null } = { outcome: null }
-    from.endpoint.connect(`ws://${toName}:${PORT}`, { timeoutMs: 1_000, isPeer: true, ...options }).then(
+    source.endpoint.connect(`ws://${toName}:${PORT}`, { timeoutMs: 1_000, isPeer: true, ...options }).then(
       (channel) => {
         dialed.outcome = new ChannelProbe(channel).start()
       },
@@ -147,12 +147,15 @@ export class TestParties {
   }
 
   /** Both ends of a new channel. */
-  async open(from: TestParty, to: TestParty): Promise<{ dialer: ChannelProbe; acceptor: ChannelProbe }> {
-    const dialed = this.dial(from, to.name)
+  async open(
+    source: TestParty,
+    target: TestParty,
+  ): Promise<{ dialer: ChannelProbe; acceptor: ChannelProbe }> {
+    const dialed = this.dial(source, target.name)
     await this.advance(1_000)
     const { outcome } = dialed
     if (!(outcome instanceof ChannelProbe)) throw new Error(`the dial failed: ${outcome?.message}`)
-    return { dialer: outcome, acceptor: to.accepted.at(-1)! }
+    return { dialer: outcome, acceptor: target.accepted.at(-1)! }
   }
 
   /** Goes on in time; after each instant all promises settle. */
@@ -175,8 +178,8 @@ export function fixedMs(ms: number): { latency: { minMs: number; meanMs: number 
 }
 
 /** Sends messages that consist of their number, padded. */
-export function sendNumbers(from: ChannelProbe, count: number, bytes = 1): void {
-  for (let i = 0; i < count; i++) from.channel.send([Uint8Array.of(i), new Uint8Array(bytes - 1)])
+export function sendNumbers(sender: ChannelProbe, count: number, bytes = 1): void {
+  for (let i = 0; i < count; i++) sender.channel.send([Uint8Array.of(i), new Uint8Array(bytes - 1)])
 }
 
 export function numbersOf(probe: ChannelProbe): number[] {

@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { EventQueue, type SimulatedEvent } from '../../../src/testing/simulation/event-queue.ts'
 
-function newEvent(sequence: number, of: Partial<SimulatedEvent> = {}): SimulatedEvent {
-  return { atMs: 0, priority: 0, sequence, run: () => {}, isDone: false, ...of }
+function newEvent(sequence: number, overrides: Partial<SimulatedEvent> = {}): SimulatedEvent {
+  return { atMs: 0, priority: 0, sequence, run: () => {}, isDone: false, ...overrides }
 }
 
 function byOrder(a: SimulatedEvent, b: SimulatedEvent): number {

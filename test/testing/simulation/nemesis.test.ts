@@ -131,33 +131,33 @@ async function afflicted(
 }
 
 /** The effect that each fault must have on the cluster that it struck. */
-const TRACES: Readonly<Record<FaultName, (of: Afflicted) => unknown>> = {
-  kill: (of) => of.lines(/^node-\d is killed$/),
-  'kill-all': (of) => of.lines(/^node-\d is killed$/).slice(2),
-  'power-loss': (of) => of.lines(/^node-\d loses power$/),
-  'power-loss-all': (of) => of.lines(/^node-\d loses power$/).slice(2),
-  restart: (of) => of.lines(/^node-\d has stopped$/),
-  'restart-all': (of) => of.lines(/^node-\d has stopped$/).slice(2),
-  pause: (of) => of.lines(/^node-\d is resumed$/),
-  'pause-kill': (of) => of.lines(/^node-\d is (paused|killed)$/).slice(2),
-  partition: (of) => of.lines(/^partition node-.* \| /),
-  cut: (of) => of.lines(/^link node-.*"blocked":true/),
-  break: (of) => (of.network.counts.channelsBroken > 0 ? ['broken'] : []),
-  'slow-link': (of) => of.lines(/^link node-.*"bytesPerMs":500\b/),
-  'slow-disk': (of) => of.lines(/^fault slow-disk/),
-  'short-writes': (of) => [...of.diskFaults].filter((name) => name === 'short-write'),
-  'failed-sync': (of) => [...of.diskFaults].filter((name) => name === 'failed-sync'),
-  'full-disk': (of) => [...of.diskFaults].filter((name) => name === 'disk-full'),
-  clock: (of) =>
-    of.cluster.nodes.filter(
+const TRACES: Readonly<Record<FaultName, (struck: Afflicted) => unknown>> = {
+  kill: (struck) => struck.lines(/^node-\d is killed$/),
+  'kill-all': (struck) => struck.lines(/^node-\d is killed$/).slice(2),
+  'power-loss': (struck) => struck.lines(/^node-\d loses power$/),
+  'power-loss-all': (struck) => struck.lines(/^node-\d loses power$/).slice(2),
+  restart: (struck) => struck.lines(/^node-\d has stopped$/),
+  'restart-all': (struck) => struck.lines(/^node-\d has stopped$/).slice(2),
+  pause: (struck) => struck.lines(/^node-\d is resumed$/),
+  'pause-kill': (struck) => struck.lines(/^node-\d is (paused|killed)$/).slice(2),
+  partition: (struck) => struck.lines(/^partition node-.* \| /),
+  cut: (struck) => struck.lines(/^link node-.*"blocked":true/),
+  break: (struck) => (struck.network.counts.channelsBroken > 0 ? ['broken'] : []),
+  'slow-link': (struck) => struck.lines(/^link node-.*"bytesPerMs":500\b/),
+  'slow-disk': (struck) => struck.lines(/^fault slow-disk/),
+  'short-writes': (struck) => [...struck.diskFaults].filter((name) => name === 'short-write'),
+  'failed-sync': (struck) => [...struck.diskFaults].filter((name) => name === 'failed-sync'),
+  'full-disk': (struck) => [...struck.diskFaults].filter((name) => name === 'disk-full'),
+  clock: (struck) =>
+    struck.cluster.nodes.filter(
       ({ run }) => Math.abs((run?.clock.wallMs() ?? 0) - Date.UTC(2026, 0, 1)) > 60_000,
     ),
-  wipe: (of) => of.wiped,
-  'bit-flip': (of) => of.flipped,
-  'dead-flip': (of) => (of.flipped.length > 0 ? of.lines(/^node-\d is killed$/) : []),
-  'stop-power-loss': (of) => of.lines(/^node-\d loses power$/),
-  'foreign-files': (of) => of.foreign,
-  blackout: (of) => of.lines(/^partition \S+ \| \S+ \| \S+/),
+  wipe: (struck) => struck.wiped,
+  'bit-flip': (struck) => struck.flipped,
+  'dead-flip': (struck) => (struck.flipped.length > 0 ? struck.lines(/^node-\d is killed$/) : []),
+  'stop-power-loss': (struck) => struck.lines(/^node-\d loses power$/),
+  'foreign-files': (struck) => struck.foreign,
+  blackout: (struck) => struck.lines(/^partition \S+ \| \S+ \| \S+/),
 }
 
 describe('Nemesis faults', () => {

@@ -16,7 +16,7 @@ describe('RandomStreams', () => {
         fc.integer({ min: 0, max: 2 ** 32 - 1 }),
         fc.nat(50),
         fc.constantFrom('network', 'order', 'nemesis'),
-        (seed, more, by) => {
+        (seed, more, busyStream) => {
           const names = ['network', 'order', 'nemesis', 'node-1/disk', 'plan']
           const use = (extra: number): Map<string, number[]> => {
             const streams = new RandomStreams(seed)
@@ -26,13 +26,13 @@ describe('RandomStreams', () => {
             for (let i = 0; i < 10; i++) {
               for (const name of names) {
                 seen.get(name)!.push(used.get(name)!.u32())
-                if (name === by && i === 3) draws(used.get(name)!, extra)
+                if (name === busyStream && i === 3) draws(used.get(name)!, extra)
               }
             }
             return seen
           }
           const [plain, other] = [use(0), use(more)]
-          for (const name of names) if (name !== by) expect(other.get(name)).toEqual(plain.get(name))
+          for (const name of names) if (name !== busyStream) expect(other.get(name)).toEqual(plain.get(name))
         },
       ),
     )
