@@ -7,6 +7,7 @@ import type { Planted } from './tidy/planted/planted.ts'
 import { PLANTED_IMPURITIES } from './tidy/planted/purity.ts'
 import { PLANTED_SHAPES } from './tidy/planted/shape.ts'
 import { PLANTED_STATE } from './tidy/planted/state.ts'
+import { PLANTED_WORDS } from './tidy/planted/words.ts'
 import { readRealTree } from './tidy/real-tree.ts'
 import { RULES } from './tidy/rules.ts'
 import { formatFinding, parseTree } from './tidy/source-tree.ts'
@@ -16,6 +17,7 @@ const PLANTED: readonly Planted[] = [
   ...PLANTED_IMPURITIES,
   ...PLANTED_STATE,
   ...PLANTED_SHAPES,
+  ...PLANTED_WORDS,
 ]
 
 const realTree = readRealTree()
@@ -87,7 +89,7 @@ export function handled(port: Port, failed: (error: unknown) => void): void {
 `
 
 describe('lint configuration', () => {
-  it('oxlint: promises that nobody waits for and open switches -> refused; handled ones -> allowed', () => {
+  it('oxlint: floating promises and open switches -> refused; handled ones -> allowed', () => {
     expect(lint(LINTED)).toEqual([
       '10 typescript(no-floating-promises)',
       '13 typescript(no-misused-promises)',

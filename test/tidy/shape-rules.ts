@@ -80,7 +80,7 @@ function holdsTests(node: ts.Node, body: ts.Node): boolean {
   )
 }
 
-function isTestCall(node: ts.Node): boolean {
+export function isTestCall(node: ts.Node): boolean {
   if (!ts.isCallExpression(node)) return false
   let callee: ts.Node = node.expression
   while (
