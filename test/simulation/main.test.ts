@@ -1,4 +1,4 @@
-// The command line of the runner, as `npm run sim` calls it; each call is a module of its own.
+// The command lines of the runners, as `npm run sim` and `npm run mutants` call them; each call is a module of its own.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
 
@@ -29,12 +29,15 @@ afterEach(() => {
   process.exitCode = exitCodeBefore
 })
 
-async function sim(...args: readonly string[]): Promise<Outcome> {
-  process.argv = ['node', 'main.js', ...args]
+async function call(script: string, args: readonly string[]): Promise<Outcome> {
+  process.argv = ['node', script, ...args]
   calls++
-  await import(/* @vite-ignore */ `${new URL('./main.ts', import.meta.url).href}?call=${calls}`)
+  await import(/* @vite-ignore */ `${new URL(script, import.meta.url).href}?call=${calls}`)
   return { exitCode: Number(process.exitCode), out: out.join('\n'), err: err.join('\n') }
 }
+
+const sim = (...args: readonly string[]): Promise<Outcome> => call('./main.ts', args)
+const mutants = (...args: readonly string[]): Promise<Outcome> => call('./mutants/run-mutants.ts', args)
 
 describe('npm run sim: options', () => {
   const wrong: readonly (readonly [args: readonly string[], message: string])[] = [
@@ -94,5 +97,27 @@ describe('npm run sim: one seed', () => {
     expect(out[0]).toMatch(/^0\.000 seed 5 \{.*"faults":\[\]/)
     expect(out.length).toBeGreaterThan(50)
     expect(JSON.parse(out.at(-1)!)).toBeTypeOf('object')
+  })
+})
+
+describe('npm run mutants: options', () => {
+  it.each([
+    ['--porve', "Unknown option '--porve'"],
+    ['--jobs', "'--jobs <value>' argument missing"],
+    ['--seeds=many', '--seeds: must be an integer from 0 to 999999999, got "many"'],
+    ['M0', 'There is no mutant M0; there are M1, '],
+  ])('%s -> named, the usage, exit code 2', async (arg, message) => {
+    const { exitCode, err: text } = await mutants(arg)
+    expect(exitCode).toBe(2)
+    expect(text.split('\n')[0]).toContain(message)
+    expect(text).toContain('npm run mutants -- [options]')
+    expect(out).toEqual([])
+  })
+
+  it('--help -> the usage, exit code 0', async () => {
+    const { exitCode, out: text } = await mutants('--help')
+    expect(exitCode).toBe(0)
+    expect(text).toContain('npm run mutants -- [options]')
+    expect(err).toEqual([])
   })
 })

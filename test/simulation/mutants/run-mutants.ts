@@ -1,17 +1,27 @@
-// Proves that the mutants are noticed.
-//
-//   node dist-simulation/test/simulation/mutants/run-mutants.js [options] [<mutant>...]
-//
-// Without options: each mutant on the seeds that are recorded for it, as CI does. With --prove: on seeds from --from on,
-// at most --seeds of them, until three have noticed; --record writes those down. --jobs processes run at once. --table
-// runs nothing, and prints what is recorded as a table for the documents.
+// npm run mutants: proves that the mutants are noticed.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { Judge, type Verdict } from './judge.ts'
 import type { Mutant } from './mutant.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { mutantsTable } from './mutants-table.ts'
-import { type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
+import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
+
+const PROOF_SEEDS = 200
+
+const USAGE = `npm run mutants -- [options] [<mutant>...]
+
+Proves that the tests notice faults that are put into the product on purpose. Without options, each mutant runs on
+its recorded seeds or its tests, as in CI. Without a <mutant>, such as M1, all of them run.
+
+  --prove           search for seeds instead, until ${RECORDED_MAX} have noticed the mutant
+    --from S        begin with seed S (default: 1)
+    --seeds N       try at most N seeds for each mutant (default: ${PROOF_SEEDS})
+  --record          write the seeds that noticed into killing-seeds.json
+  --jobs N          run N processes at once (default: one for each core)
+  --table           run nothing, and print the mutants as a table for the documents`
+
+class UsageError extends Error {}
 
 interface Options {
   readonly mutants: readonly Mutant[]
@@ -23,21 +33,29 @@ interface Options {
   readonly jobs: number
 }
 
-function readOptions(args: readonly string[]): Options {
-  const { values, positionals } = parseArgs({
-    args: [...args],
-    allowPositionals: true,
-    options: {
-      prove: { type: 'boolean', default: false },
-      record: { type: 'boolean', default: false },
-      table: { type: 'boolean', default: false },
-      from: { type: 'string', default: '1' },
-      seeds: { type: 'string', default: '200' },
-      jobs: { type: 'string', default: String(availableParallelism()) },
-    },
-  })
+/**
+ * @returns null for --help.
+ * @throws UsageError for an unknown option or mutant, and for a wrong number.
+ */
+function readOptions(args: readonly string[]): Options | null {
+  const { values, positionals } = orUsageError(() =>
+    parseArgs({
+      args: [...args],
+      allowPositionals: true,
+      options: {
+        prove: { type: 'boolean', default: false },
+        record: { type: 'boolean', default: false },
+        table: { type: 'boolean', default: false },
+        from: { type: 'string', default: '1' },
+        seeds: { type: 'string', default: String(PROOF_SEEDS) },
+        jobs: { type: 'string', default: String(availableParallelism()) },
+        help: { type: 'boolean', default: false },
+      },
+    }),
+  )
+  if (values.help) return null
   return {
-    mutants: positionals.length === 0 ? MUTANTS : positionals.map(mutantOf),
+    mutants: positionals.length === 0 ? MUTANTS : orUsageError(() => positionals.map(mutantOf)),
     proves: values.prove,
     records: values.record,
     isTable: values.table,
@@ -47,9 +65,17 @@ function readOptions(args: readonly string[]): Options {
   }
 }
 
+function orUsageError<T>(read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    throw new UsageError((error as Error).message)
+  }
+}
+
 function wholeNumber(name: string, text: string): number {
-  if (!/^\d{1,9}$/.test(text)) throw new Error(`--${name} takes a whole number, got "${text}"`)
-  return Number(text)
+  if (/^\d{1,9}$/.test(text)) return Number(text)
+  throw new UsageError(`--${name}: must be an integer from 0 to 999999999, got ${JSON.stringify(text)}`)
 }
 
 async function main(options: Options): Promise<boolean> {
@@ -102,4 +128,13 @@ function merged(recorded: RecordedSeeds, verdicts: ReadonlyMap<Mutant, Verdict>)
   return found
 }
 
-process.exit((await main(readOptions(process.argv.slice(2)))) ? 0 : 1)
+try {
+  const options = readOptions(process.argv.slice(2))
+  if (options !== null) process.exit((await main(options)) ? 0 : 1)
+  console.log(USAGE)
+  process.exitCode = 0
+} catch (error) {
+  if (!(error instanceof UsageError)) throw error
+  console.error(`${error.message}\n\n${USAGE}`)
+  process.exitCode = 2
+}
