@@ -81,6 +81,10 @@ export class SimulatedNetwork {
     return this.#pairs.size
   }
 
+  get hasCutLinks(): boolean {
+    return [...this.#links.all()].some((link) => link.blocked)
+  }
+
   get pendingDials(): number {
     return this.#dials.size
   }

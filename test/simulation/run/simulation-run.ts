@@ -153,6 +153,7 @@ class SimulationRun {
       copies: this.#copies,
       newestMetadata: () => this.#invariants.newestMetadata,
       hasFlips: () => this.#bitFlips.left.length > 0,
+      hasCutLinks: () => this.#network.hasCutLinks,
     })
     this.#bitFlips = new BitFlips({
       ...this.#common(),

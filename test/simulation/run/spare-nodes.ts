@@ -4,6 +4,7 @@ import { type ClusterImage, votersOf } from '../../../src/metadata/cluster-image
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import type { BrokerEpoch, NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import type { KeptCopies } from './kept-copies.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
 
@@ -14,6 +15,7 @@ export interface SpareNodesOptions {
   readonly newestMetadata: () => ClusterImage | null
   /** Whether flipped bits still need a repair from other replicas. */
   readonly hasFlips: () => boolean
+  readonly hasCutLinks: () => boolean
 }
 
 export class SpareNodes {
@@ -57,7 +59,7 @@ export class SpareNodes {
     const haveAllRegistered = this.diskless.length === 0
     const areAllThere = cluster.nodes.every((node) => node.isReady)
     const mayGo = nodes > 1 && !isNeededVoter && haveAllRegistered && areAllThere && !hasFlips()
-    return mayGo && this.#hasAllWithout(id)
+    return mayGo && this.#hasAllWithout(id) && (this.#areOthersEligible(id) || this.#areOthersSound(id))
   }
 
   /** Whether other faults may strike after the disk of this node was replaced. */
@@ -80,6 +82,17 @@ export class SpareNodes {
       }
     }
     return true
+  }
+
+  /**
+   * Whether no earlier fault can still take another node out of an ISR. A full disk or a cut link does so after a delay, and with
+   * min.insync.replicas=1 the replaced disk could then be the only copy that counts.
+   */
+  #areOthersSound(id: NodeId): boolean {
+    const { cluster, hasCutLinks } = this.#options
+    const hasRoom = ({ disk, server }: SimulatedNode): boolean =>
+      !disk.faults.full && server?.directory.readOnlyReason === null
+    return !hasCutLinks() && cluster.nodes.every((node) => node.id === id || hasRoom(node))
   }
 
   /** The controllers that lost their disk and have no vote with the new one. */
