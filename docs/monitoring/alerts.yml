@@ -15,7 +15,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The cluster has {{ $value }} active controllers, not one."
-          description: "A majority of the voters must run and reach each other. Run `vltava cluster status`."
+          description: "A majority of the voters must run and reach each other. Read /readyz and the log of each voter."
       - alert: VltavaAllControllersDown
         expr: count by (job) (up{job=~"vltava.*"}) unless count by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"vltava.*"})
         for: 1m
@@ -36,7 +36,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions refuse records with acks=all."
-          description: "Too few replicas are in sync. `vltava cluster status` shows the missing brokers."
+          description: "Too few replicas are in sync. `vltava broker list` shows the missing brokers."
       - alert: VltavaReplicasDamaged
         expr: kafka_server_replicamanager_offlinereplicacount{job=~"vltava.*"} > 0
         for: 1m
