@@ -88,8 +88,8 @@ interface Parsed {
   readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
 }
 
-function positionOf(from: StartPosition): ClientPosition {
-  return typeof from === 'object' && 'offset' in from ? from.offset : from
+function positionOf(start: StartPosition): ClientPosition {
+  return typeof start === 'object' && 'offset' in start ? start.offset : start
 }
 
 function parse(options: ConsumeOptions): Parsed {

@@ -48,7 +48,7 @@ export function encodeRecord(record: GroupRecord, cpu: Cpu): RecordBytes {
 export function decodeRecord(bytes: RecordBytes, cpu: Cpu): GroupRecord | null {
   const key = new FieldReader(bytes.key, cpu)
   const fields = bytes.value === null ? null : new FieldReader(bytes.value, cpu)
-  const value = <T>(version: number, read: (from: FieldReader) => T): T | null => {
+  const value = <T>(version: number, read: (reader: FieldReader) => T): T | null => {
     if (fields === null) return null
     const found = fields.int16()
     if (found === version) return read(fields)
@@ -69,7 +69,7 @@ export function decodeRecord(bytes: RecordBytes, cpu: Cpu): GroupRecord | null {
     case KEY_TYPES.classic:
       return { type: 'classic', groupId: key.text(), value: bytes.value && decodeGeneration(bytes.value) }
     case KEY_TYPES.epoch:
-      return { type: 'epoch', groupId: key.text(), value: value(0, (from) => from.int32()) }
+      return { type: 'epoch', groupId: key.text(), value: value(0, (reader) => reader.int32()) }
     case KEY_TYPES.profile:
       return { type: 'profile', groupId: key.text(), memberId: key.text(), value: value(0, readProfile) }
     case KEY_TYPES.holding:
@@ -80,68 +80,76 @@ export function decodeRecord(bytes: RecordBytes, cpu: Cpu): GroupRecord | null {
 }
 
 function writePosition(
-  to: FieldWriter,
+  writer: FieldWriter,
   { offset, leaderEpoch, committedAtMs, topicId, metadata = '' }: Position,
 ): void {
-  to.int64(offset).int32(leaderEpoch).compactText(metadata).int64(committedAtMs)
-  to.tags((field) => field.uuid(topicId))
+  writer.int64(offset).int32(leaderEpoch).compactText(metadata).int64(committedAtMs)
+  writer.tags((field) => field.uuid(topicId))
 }
 
-function readPosition(from: FieldReader): Position {
-  const offset = from.int64()
-  const leaderEpoch = from.int32()
-  const metadata = from.compactText() || undefined
-  return { offset, leaderEpoch, metadata, committedAtMs: from.int64(), topicId: from.tags()?.uuid() ?? '' }
+function readPosition(reader: FieldReader): Position {
+  const offset = reader.int64()
+  const leaderEpoch = reader.int32()
+  const metadata = reader.compactText() || undefined
+  return {
+    offset,
+    leaderEpoch,
+    metadata,
+    committedAtMs: reader.int64(),
+    topicId: reader.tags()?.uuid() ?? '',
+  }
 }
 
-function writeProfile(to: FieldWriter, profile: Profile): void {
-  for (const text of [profile.instanceId, profile.rack, profile.clientId, profile.host]) to.compactText(text)
-  to.compactList(profile.topics, (name) => to.compactText(name))
-  to.compactText(profile.pattern ?? null)
+function writeProfile(writer: FieldWriter, profile: Profile): void {
+  for (const text of [profile.instanceId, profile.rack, profile.clientId, profile.host])
+    writer.compactText(text)
+  writer.compactList(profile.topics, (name) => writer.compactText(name))
+  writer
+    .compactText(profile.pattern ?? null)
     .int32(profile.rebalanceTimeoutMs)
     .compactText(profile.assignor)
     .tags()
 }
 
-function readProfile(from: FieldReader): Profile {
-  const text = (): string => from.compactText() ?? ''
+function readProfile(reader: FieldReader): Profile {
+  const text = (): string => reader.compactText() ?? ''
   const head = {
-    instanceId: from.compactText(),
-    rack: from.compactText(),
+    instanceId: reader.compactText(),
+    rack: reader.compactText(),
     clientId: text(),
     host: text(),
-    topics: from.compactList(text),
-    pattern: from.compactText() ?? undefined,
+    topics: reader.compactList(text),
+    pattern: reader.compactText() ?? undefined,
   }
-  const rebalanceTimeoutMs = from.int32()
+  const rebalanceTimeoutMs = reader.int32()
   const assignor = text()
   return { ...head, rebalanceTimeoutMs, assignor: ASSIGNORS.find((name) => name === assignor) ?? null }
 }
 
-function writeHolding(to: FieldWriter, { epoch, previousEpoch, assigned, revoking }: Holding): void {
-  to.int32(epoch).int32(previousEpoch)
-  to.int8(revoking.size === 0 ? MEMBER_STATES.stable : MEMBER_STATES.unrevoked)
+function writeHolding(writer: FieldWriter, { epoch, previousEpoch, assigned, revoking }: Holding): void {
+  writer.int32(epoch).int32(previousEpoch)
+  writer.int8(revoking.size === 0 ? MEMBER_STATES.stable : MEMBER_STATES.unrevoked)
   for (const grants of [assigned, revoking]) {
-    to.compactList(byTopic(grants.keys()), ({ topicId, partitions }) => {
+    writer.compactList(byTopic(grants.keys()), ({ topicId, partitions }) => {
       const epochs = partitions.map((partition) => grants.get(partitionKey(topicId, partition))!)
-      to.uuid(topicId).compactList(partitions, (partition) => to.int32(partition))
-      to.tags((field) => field.compactList(epochs, (since) => field.int32(since)))
+      writer.uuid(topicId).compactList(partitions, (partition) => writer.int32(partition))
+      writer.tags((field) => field.compactList(epochs, (since) => field.int32(since)))
     })
   }
-  to.tags()
+  writer.tags()
 }
 
-function readHolding(from: FieldReader): Holding {
-  const epoch = from.int32()
-  const previousEpoch = from.int32()
-  from.uint8() // The state follows from the partitions.
+function readHolding(reader: FieldReader): Holding {
+  const epoch = reader.int32()
+  const previousEpoch = reader.int32()
+  reader.uint8() // The state follows from the partitions.
   const readTopic = (): (readonly [PartitionKey, number])[] => {
-    const topicId = from.uuid()
-    const partitions = from.compactList(() => from.int32())
-    const field = from.tags()
+    const topicId = reader.uuid()
+    const partitions = reader.compactList(() => reader.int32())
+    const field = reader.tags()
     const epochs = field?.compactList(() => field.int32())
     return partitions.map((partition, i) => [partitionKey(topicId, partition), epochs?.[i] ?? epoch])
   }
-  const readGrants = (): Grants => new Map(from.compactList(readTopic).flat())
+  const readGrants = (): Grants => new Map(reader.compactList(readTopic).flat())
   return { epoch, previousEpoch, assigned: readGrants(), revoking: readGrants() }
 }

@@ -117,8 +117,8 @@ function isCompacted(
 }
 
 /** The distance from one record to another in places. */
-function deltaOf({ order }: KeyIndex, from: SeenRecord, to: SeenRecord): number {
-  return order.placeOf(to[0])! - order.placeOf(from[0])!
+function deltaOf({ order }: KeyIndex, previous: SeenRecord, next: SeenRecord): number {
+  return order.placeOf(next[0])! - order.placeOf(previous[0])!
 }
 
 export function gapOf({ order }: KeyIndex, pair: Pair): Gap {

@@ -42,9 +42,9 @@ export class Superseded {
   }
 
   /** Whether compaction may have removed everything between two places, both exclusive. */
-  hasAllBetween(log: KeyIndex, from: number, to: number): boolean {
+  hasAllBetween(log: KeyIndex, lowPlace: number, highPlace: number): boolean {
     if (this.#recordKeyOf === null) return false
-    for (let place = from + 1; place < to; place++)
+    for (let place = lowPlace + 1; place < highPlace; place++)
       if (!log.order.valuesAt(place).every(({ value }) => this.#hasAt(log, value, place))) return false
     return true
   }

@@ -8,7 +8,7 @@ import { READ_MAX_BYTES, READ_RECORDS_MAX } from './limits.ts'
 type Page = Pick<ReadResult, 'records' | 'nextOffset' | 'highWatermark'>
 
 export interface LogSource {
-  read(partition: PartitionIndex, from: Offset, limit: number): Promise<Page>
+  read(partition: PartitionIndex, startOffset: Offset, limit: number): Promise<Page>
   logStart(partition: PartitionIndex): Promise<Offset>
 }
 
@@ -106,10 +106,10 @@ export class PartitionCursor {
     return page.records.toReversed()
   }
 
-  async #read(from: Offset): Promise<Page> {
-    const limit = Math.min(this.#step, this.#end - from, READ_RECORDS_MAX)
-    const page = await this.#options.source.read(this.#partition, from, limit)
-    if (page.nextOffset > from)
+  async #read(startOffset: Offset): Promise<Page> {
+    const limit = Math.min(this.#step, this.#end - startOffset, READ_RECORDS_MAX)
+    const page = await this.#options.source.read(this.#partition, startOffset, limit)
+    if (page.nextOffset > startOffset)
       return { ...page, records: page.records.filter(({ offset }) => offset < this.#end) }
     if (page.highWatermark >= this.#end) return { ...page, nextOffset: this.#end }
     throw new Error(

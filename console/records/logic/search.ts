@@ -16,7 +16,7 @@ export type SearchStart = 'end' | 'beginning' | Offset | { readonly timestampMs:
 
 export class Search implements Reading {
   readonly #options: ReadingOptions
-  readonly #from: SearchStart
+  readonly #start: SearchStart
   readonly #held = new HeldRows()
   #merge: TimeMerge | null = null
   #phase: Phase = 'starting'
@@ -25,9 +25,9 @@ export class Search implements Reading {
   /** Stays true after a stop until the reads in flight have ended. */
   #isBusy = false
 
-  constructor(options: ReadingOptions, from: SearchStart) {
+  constructor(options: ReadingOptions, start: SearchStart) {
     this.#options = options
-    this.#from = from
+    this.#start = start
   }
 
   state(): ReadingState {
@@ -84,15 +84,15 @@ export class Search implements Reading {
 
   async #open(): Promise<TimeMerge> {
     const { client, topic, filter } = this.#options
-    const isBackward = this.#from === 'end'
+    const isBackward = this.#start === 'end'
     const ranges = [...(await this.#logs())].map(([partition, log]) => ({
       partition,
-      start: Math.max(log.logStartOffset, isBackward ? 0 : startOffsetOf(this.#from, log)),
+      start: Math.max(log.logStartOffset, isBackward ? 0 : startOffsetOf(this.#start, log)),
       end: log.highWatermark,
     }))
     const source: LogSource = {
-      read: (partition, from, limit) =>
-        client.read({ topic, partition, from, limit, maxBytes: READ_MAX_BYTES }),
+      read: (partition, startOffset, limit) =>
+        client.read({ topic, partition, from: startOffset, limit, maxBytes: READ_MAX_BYTES }),
       logStart: async (partition) =>
         (await client.admin.listOffsets({ topic, partitions: [partition] })).get(partition)!.logStartOffset,
     }
@@ -103,7 +103,7 @@ export class Search implements Reading {
     const { client, topic, partition } = this.#options
     const query = {
       topic,
-      at: typeof this.#from === 'number' ? 'end' : this.#from,
+      at: typeof this.#start === 'number' ? 'end' : this.#start,
       timeoutMs: LEADERS_WAIT_MS,
     } as const
     try {

@@ -145,12 +145,12 @@ function behind({ highWatermark }: Partition, { after }: Request, reason: string
   )
 }
 
-function locate(log: PartitionLog, from: Request['from'], endOffset: Offset): Offset | Promise<Offset> {
-  if (from.type === 'beginning') return log.logStartOffset
-  if (from.type === 'place') return from.offset
-  if (from.type === 'last') return Math.max(log.logStartOffset, endOffset - from.count)
+function locate(log: PartitionLog, start: Request['from'], endOffset: Offset): Offset | Promise<Offset> {
+  if (start.type === 'beginning') return log.logStartOffset
+  if (start.type === 'place') return start.offset
+  if (start.type === 'last') return Math.max(log.logStartOffset, endOffset - start.count)
   return log
-    .offsetForTimestamp({ timestampMs: from.timestampMs, endOffset })
+    .offsetForTimestamp({ timestampMs: start.timestampMs, endOffset })
     .then((found) => found?.offset ?? endOffset)
 }
 

@@ -143,12 +143,12 @@ function withClients(
 
 async function openConsumer(
   client: Client,
-  from: 'beginning' | 'end',
+  start: 'beginning' | 'end',
   { topic, terminal }: Call<BenchOptions>,
 ): Promise<Consumer> {
   const consumer = client.consumer({
     topic,
-    from,
+    from: start,
     signal: terminal.interrupted,
     onProblem: ({ partition, error }) =>
       say(terminal, `${topic}/${partition}: not readable: ${error.message}`),

@@ -49,7 +49,7 @@ export class ChaosNetwork {
   static async open(nodes: readonly NetworkNode[]): Promise<ChaosNetwork> {
     const places: readonly Place[] = ['clients', ...nodes.map(({ id }) => id)]
     const directions = nodes.flatMap(({ id, port }) =>
-      places.filter((from) => from !== id).map((from) => ({ from, to: id, port })),
+      places.filter((source) => source !== id).map((source) => ({ from: source, to: id, port })),
     )
     const links: Link[] = []
     try {
@@ -64,8 +64,8 @@ export class ChaosNetwork {
   }
 
   /** The port through which a place reaches a node. */
-  port(from: Place, to: number): number {
-    return this.#link(from, to).proxy.port
+  port(source: Place, target: number): number {
+    return this.#link(source, target).proxy.port
   }
 
   /** Applies a disturbance until the returned function is called or the network is healed. */
@@ -101,9 +101,9 @@ export class ChaosNetwork {
     await Promise.all(this.#links.map(({ proxy }) => proxy.close()))
   }
 
-  #link(from: Place, to: number): Link {
-    const link = this.#links.find((candidate) => candidate.from === from && candidate.to === to)
-    if (link === undefined) throw new Error(`there is no link from ${from} to ${to}`)
+  #link(source: Place, target: number): Link {
+    const link = this.#links.find((candidate) => candidate.from === source && candidate.to === target)
+    if (link === undefined) throw new Error(`there is no link from ${source} to ${target}`)
     return link
   }
 

@@ -228,8 +228,10 @@ class Drawing {
 
   /** Cuts everything to one node, everything from one node, one link, or all links. */
   #links(): readonly Dialled[] {
-    const all = (['clients', ...this.#nodes] as const).flatMap((from) =>
-      this.#nodes.filter((to) => to !== from).map((to): Dialled => ({ from, to })),
+    const all = (['clients', ...this.#nodes] as const).flatMap((source) =>
+      this.#nodes
+        .filter((target) => target !== source)
+        .map((target): Dialled => ({ from: source, to: target })),
     )
     const node = this.pick(this.#nodes)
     switch (this.#random.below(4)) {

@@ -48,13 +48,13 @@ async function readTopic(consumer: TopicConsumer, reading: Reading): Promise<voi
  */
 async function rangeOf(
   consumer: TopicConsumer,
-  from: StartPosition,
+  start: StartPosition,
 ): Promise<{ readonly positions: Offsets; readonly ends: Offsets }> {
   // Positions first: otherwise a start that is counted from the end could lie behind `ends`.
   const positions = await consumer.positions()
   const ends = await consumer.endOffsets()
   checkPositions(positions, ends)
-  const countMax = countFromEnd(from)
+  const countMax = countFromEnd(start)
   const nearer = [...ends].map(([partition, end]): readonly [number, number] => {
     const position = positions.get(partition)
     return [partition, position === undefined ? end : Math.min(end, position + countMax)]
@@ -63,9 +63,9 @@ async function rangeOf(
 }
 
 /** The number of offsets between start and end when reading began. */
-function countFromEnd(from: StartPosition): number {
-  if (from === 'end') return 0
-  return typeof from === 'object' && 'last' in from ? from.last : Number.POSITIVE_INFINITY
+function countFromEnd(start: StartPosition): number {
+  if (start === 'end') return 0
+  return typeof start === 'object' && 'last' in start ? start.last : Number.POSITIVE_INFINITY
 }
 
 /** An offset beyond the end is a mistake, even when nothing would be read. */

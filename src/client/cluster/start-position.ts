@@ -86,12 +86,12 @@ export function isStartPositions(given: unknown): boolean {
 
 /**
  * The partitions to read, and where to start in each.
- * @param chosen the partitions to read; null: those that `from` names, or all.
- * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION for a partition the topic does not have, INVALID_ARGUMENT when `from`
+ * @param chosen the partitions to read; null: those that `starts` names, or all.
+ * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION for a partition the topic does not have, INVALID_ARGUMENT when `starts`
  *   has no position for a chosen one.
  */
 export function startingPositions(
-  from: StartPositions,
+  starts: StartPositions,
   topic: {
     readonly name: string
     readonly partitionsCount: number
@@ -99,13 +99,13 @@ export function startingPositions(
   },
 ): ReadonlyMap<PartitionIndex, StartPosition> {
   const { name, partitionsCount, chosen } = topic
-  const map = perPartition(from) as ReadonlyMap<PartitionIndex, StartPosition> | null
+  const map = perPartition(starts) as ReadonlyMap<PartitionIndex, StartPosition> | null
   const all = Array.from({ length: partitionsCount }, (_, i) => i)
   const partitions = chosen ?? (map === null ? all : [...map.keys()])
   const positions = new Map<PartitionIndex, StartPosition>()
   for (const partition of partitions.toSorted((a, b) => a - b)) {
     if (partition >= partitionsCount) throw noSuchPartition(name, { partition, partitionsCount })
-    const position = map === null ? (from as StartPosition) : map.get(partition)
+    const position = map === null ? (starts as StartPosition) : map.get(partition)
     if (position === undefined) {
       throw new VltavaError(
         'INVALID_ARGUMENT',
@@ -118,8 +118,11 @@ export function startingPositions(
 }
 
 /** Whether all partitions of the topic are read because the options name none. */
-export function readsAllPartitions(from: StartPositions, chosen: readonly PartitionIndex[] | null): boolean {
-  return chosen === null && perPartition(from) === null
+export function readsAllPartitions(
+  starts: StartPositions,
+  chosen: readonly PartitionIndex[] | null,
+): boolean {
+  return chosen === null && perPartition(starts) === null
 }
 
 export function noSuchPartition(

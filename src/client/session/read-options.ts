@@ -85,11 +85,11 @@ export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
   }
 }
 
-export function wireStartOf(from: StartPosition): WantedRecords['from'] {
-  if (from === 'beginning') return { type: 'beginning' }
-  if (from === 'end') return { type: 'last', count: 0 }
-  if (typeof from === 'number' || 'offset' in from) return { type: 'place', ...placeOf(from)! }
-  return 'last' in from
-    ? { type: 'last', count: from.last }
-    : { type: 'timestamp', timestampMs: from.timestampMs }
+export function wireStartOf(start: StartPosition): WantedRecords['from'] {
+  if (start === 'beginning') return { type: 'beginning' }
+  if (start === 'end') return { type: 'last', count: 0 }
+  if (typeof start === 'number' || 'offset' in start) return { type: 'place', ...placeOf(start)! }
+  return 'last' in start
+    ? { type: 'last', count: start.last }
+    : { type: 'timestamp', timestampMs: start.timestampMs }
 }

@@ -50,7 +50,8 @@ function administratorsBy(acls: readonly Acl[]): readonly string[] {
   )
   const isDenied = ({ principal, host }: Acl): boolean =>
     [host, ACL_WILDCARD].some(
-      (from) => denied.has(`${from} ${principal}`) || denied.has(`${from} ${ANY_PRINCIPAL}`),
+      (deniedHost) =>
+        denied.has(`${deniedHost} ${principal}`) || denied.has(`${deniedHost} ${ANY_PRINCIPAL}`),
     )
   return binding
     .filter((acl) => acl.permission === 'allow' && !isDenied(acl))

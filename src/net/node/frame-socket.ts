@@ -105,10 +105,10 @@ export class FrameSocket implements FrameStream {
     socket.once('close', () => timer.cancel())
   }
 
-  #pause(by: 'owner' | 'intake', isPaused: boolean): void {
+  #pause(cause: 'owner' | 'intake', isPaused: boolean): void {
     const pausedBy = this.#pausedBy
-    if (pausedBy[by] === isPaused) return
-    pausedBy[by] = isPaused
+    if (pausedBy[cause] === isPaused) return
+    pausedBy[cause] = isPaused
     if (pausedBy.owner || pausedBy.intake) this.#socket.pause()
     else this.#socket.resume()
   }

@@ -170,8 +170,8 @@ export class WsChannel implements Channel, Pulse {
     else this.#signTimer?.cancel()
   }
 
-  #pause(by: 'owner' | 'intake', isPaused: boolean): void {
-    this.#pausedBy[by] = isPaused
+  #pause(cause: 'owner' | 'intake', isPaused: boolean): void {
+    this.#pausedBy[cause] = isPaused
     if (this.#pausedBy.owner || this.#pausedBy.intake) this.#ws.pause()
     else this.#ws.resume()
   }

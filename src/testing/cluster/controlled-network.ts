@@ -74,15 +74,15 @@ export class ControlledNetwork {
     for (const { channel } of [...this.#links]) channel.destroy()
   }
 
-  #isCut(from: string, to: string | undefined): boolean {
-    return to !== undefined && this.#cuts.has(cutOf(from, to))
+  #isCut(source: string, target: string | undefined): boolean {
+    return target !== undefined && this.#cuts.has(cutOf(source, target))
   }
 
   /** Resolves when the link is not cut, with the rest of the timeout in milliseconds. */
-  #whenOpen(from: string, url: string, options: ConnectOptions): Promise<number> {
+  #whenOpen(source: string, url: string, options: ConnectOptions): Promise<number> {
     const { timeoutMs, signal } = options
-    const to = this.#owners.get(keyOf(url))
-    if (!this.#isCut(from, to)) return Promise.resolve(timeoutMs)
+    const target = this.#owners.get(keyOf(url))
+    if (!this.#isCut(source, target)) return Promise.resolve(timeoutMs)
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
     return new Promise((resolve, reject) => {
@@ -107,11 +107,11 @@ export class ControlledNetwork {
     })
   }
 
-  #dialled(from: string, url: string, channel: ControlledChannel): void {
-    const to = this.#owners.get(keyOf(url))
-    if (to === undefined) return
-    this.#links.add({ from, to, channel })
-    if (this.#isCut(from, to)) channel.hold()
+  #dialled(source: string, url: string, channel: ControlledChannel): void {
+    const target = this.#owners.get(keyOf(url))
+    if (target === undefined) return
+    this.#links.add({ from: source, to: target, channel })
+    if (this.#isCut(source, target)) channel.hold()
   }
 
   #forget(channel: ControlledChannel): void {

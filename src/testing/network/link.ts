@@ -71,16 +71,16 @@ export class LinkTable {
     this.#defaults = checked({ ...LINK_DEFAULTS, ...defaults })
   }
 
-  get(from: string, to: string): Link {
-    let row = this.#links.get(from)
+  get(source: string, target: string): Link {
+    let row = this.#links.get(source)
     if (row === undefined) {
       row = new Map()
-      this.#links.set(from, row)
+      this.#links.set(source, row)
     }
-    let link = row.get(to)
+    let link = row.get(target)
     if (link === undefined) {
-      link = new Link(from === to ? { ...LINK_DEFAULTS, latency: LOOPBACK_LATENCY } : this.#defaults)
-      row.set(to, link)
+      link = new Link(source === target ? { ...LINK_DEFAULTS, latency: LOOPBACK_LATENCY } : this.#defaults)
+      row.set(target, link)
     }
     return link
   }

@@ -115,15 +115,15 @@ export class SimulatedNetwork {
   }
 
   /** Changes the link from one party to another. The parties need not exist yet. */
-  setLink(from: string, to: string, change: Partial<LinkState>): void {
-    this.#links.get(from, to).set(change)
-    this.#event(`link ${from}>${to} ${JSON.stringify(change)}`)
+  setLink(source: string, target: string, change: Partial<LinkState>): void {
+    this.#links.get(source, target).set(change)
+    this.#event(`link ${source}>${target} ${JSON.stringify(change)}`)
     this.#refresh()
   }
 
   /** Blocks one direction. */
-  cut(from: string, to: string): void {
-    this.setLink(from, to, { blocked: true })
+  cut(source: string, target: string): void {
+    this.setLink(source, target, { blocked: true })
   }
 
   /** Blocks all links between parties of different groups. Other links stay as they are. */

@@ -209,10 +209,10 @@ export class RecordedConsumer {
     return null
   }
 
-  #newFeed(topic: string, from: ReadonlyMap<PartitionIndex, StartPosition>): TopicFeed {
+  #newFeed(topic: string, starts: ReadonlyMap<PartitionIndex, StartPosition>): TopicFeed {
     const feed: TopicFeed = new TopicFeed({
       client: this.#options.client,
-      consumer: { ...this.#options.consumer, topic, from },
+      consumer: { ...this.#options.consumer, topic, from: starts },
       onReady: () => {
         // Ignores a feed that was replaced.
         if (this.#feeds.get(topic) === feed) this.#wake?.resolve()
