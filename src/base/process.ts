@@ -22,6 +22,7 @@ export interface Process {
   /**
    * Ends the process because going on would be unsafe, as after a failed fsync or a broken invariant. The in-memory process
    * records the reason and stops its node instead.
+   * @param error null where the reason says everything
    */
   fail(reason: string, error: unknown): void
 }

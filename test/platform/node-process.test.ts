@@ -132,6 +132,17 @@ describe('node process', () => {
     expect(calls[1]).toBe('exit 1')
   })
 
+  it('fail: no error beside the reason -> one line', () => {
+    const written: string[] = []
+    const node = createNodeProcess({
+      procDirectory,
+      writeError: (text) => written.push(text),
+      exit: () => {},
+    })
+    node.fail('a setting is wrong', null)
+    expect(written).toEqual(['vltava: fatal: a setting is wrong\n'])
+  })
+
   it.each([undefined, null, 'text', { [Symbol.toPrimitive]: () => 1n }])(
     'fail: error %o -> still exits',
     (error) => {

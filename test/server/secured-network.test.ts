@@ -247,6 +247,6 @@ describe('a node on all addresses', () => {
     await nodes.stop()
     expect(fail).not.toHaveBeenCalled()
     await startExposed(same)
-    expect(fail.mock.calls).toEqual([[expect.stringContaining('has users or rules'), 'INVALID_CONFIG']])
+    expect(fail.mock.calls).toEqual([[expect.stringContaining('has users or rules'), null]])
   })
 })

@@ -46,7 +46,8 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
       return other.bootId === identity.bootId && startTimeOf(other.pid, procDirectory) === other.startTime
     },
     fail(reason, error) {
-      writeError(`vltava: fatal: ${reason}\n${inspect(error)}\n`)
+      const details = error === null ? '' : `${inspect(error)}\n`
+      writeError(`vltava: fatal: ${reason}\n${details}`)
       exit(1)
     },
   }

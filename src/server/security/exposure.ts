@@ -46,8 +46,7 @@ export class Exposure {
       const hadSome = this.#hasUsersOrRules
       this.#hasUsersOrRules = users.size + acls.size > 0
       if (this.#hasUsersOrRules && !hadSome) {
-        const refusal = this.#refusal('the cluster has users or rules')
-        if (isStarting) process.fail(refusal.message, refusal.code)
+        if (isStarting) process.fail(this.#refusal('the cluster has users or rules').message, null)
         else log.warn('node-exposed', { reason: this.#plainWarning() })
       }
       isStarting = false
