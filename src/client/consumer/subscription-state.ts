@@ -187,13 +187,11 @@ export class SubscriptionState {
    */
   takeFailure(readsOtherTopic: () => boolean = () => false): VltavaError | null {
     let first: PartitionState | null = null
-    let isReading = false
     for (const state of this.#partitions.values()) {
-      if (state.isPaused) continue
-      if (state.failure === null || state.batches.length > 0) isReading = true
-      else if (first === null || (first.failure!.isTold && !state.failure.isTold)) first = state
+      if (state.isPaused || state.failure === null || state.batches.length > 0) continue
+      if (first === null || (first.failure!.isTold && !state.failure.isTold)) first = state
     }
-    if (first === null || (first.failure!.isTold && (isReading || readsOtherTopic()))) return null
+    if (first === null || (first.failure!.isTold && (this.isReading || readsOtherTopic()))) return null
     const { error } = first.failure!
     first.failure = { error, isTold: true }
     return error
