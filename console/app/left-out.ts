@@ -8,10 +8,6 @@ function leftOut(): never {
 /** Every client constructs these parts of its admin. */
 class WithoutCalls {}
 
-export function isForGroupConsumer(given: object): boolean {
-  return 'topics' in given || 'group' in given
-}
-
 export function causalRunsOf(_environment: unknown, { causal }: { readonly causal: boolean }): null {
   return causal ? leftOut() : null
 }

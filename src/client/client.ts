@@ -15,7 +15,7 @@ import { closedError, integerOption, resolveOptions } from './common/options.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
-import { type GroupConsumerOptions, isForGroupConsumer, resolveGroupOptions } from './group/group-options.ts'
+import { type GroupConsumerOptions, resolveGroupOptions } from './group/group-options.ts'
 import { Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
 import type { Marks } from './reads/marks.ts'
@@ -211,4 +211,8 @@ export class Client {
   #checkOpen(): void {
     if (!this.#isOpen) throw closedError('client')
   }
+}
+
+function isForGroupConsumer(given: unknown): given is GroupConsumerOptions {
+  return typeof given === 'object' && given !== null && ('topics' in given || 'group' in given)
 }

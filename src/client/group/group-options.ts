@@ -115,10 +115,6 @@ const CONSUMER = { call: 'consumer', required: ['topics'] } as const
 export type GroupConsumerOptions = Given<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
 export type ResolvedGroupOptions = Resolved<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
 
-export function isForGroupConsumer(given: unknown): given is GroupConsumerOptions {
-  return typeof given === 'object' && given !== null && ('topics' in given || 'group' in given)
-}
-
 /** @throws VltavaError INVALID_ARGUMENT that names the option and what is allowed; INVALID_TOPIC, INVALID_GROUP_ID */
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
   const { topics, ...rest } = given
