@@ -41,11 +41,6 @@ export class DelayedRemovals {
     this.#isDiskFull = options.isDiskFull
   }
 
-  /** The number of removals that wait. */
-  get pendingCount(): number {
-    return this.#pending.size
-  }
-
   /** Whether a removal with this delay begins at once. */
   isDue(delayMs: number): boolean {
     return delayMs <= 0 || this.#isDiskFull()
