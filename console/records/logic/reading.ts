@@ -1,3 +1,4 @@
+// This room has the parts of the records view that need no DOM: search, tail, filters and formats.
 // The shape that a search and a tail have in common.
 import type { Client, ConsumerRecord, PartitionIndex } from '../../../src/client/browser.ts'
 import type { RecordFilter } from './filter.ts'

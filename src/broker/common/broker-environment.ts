@@ -1,3 +1,4 @@
+// This room has the parts that all rooms of the broker share: ports and settings (here), counters, and the error of a partition.
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'

@@ -1,3 +1,4 @@
+// This room describes Kafka's messages as tables of fields, with one file for each family of APIs.
 // The APIs of Kafka that the codec knows. Names, order and versions of their fields are those of Apache Kafka 4.4.
 import type { KafkaApi } from '../codec/api.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from './acls.ts'

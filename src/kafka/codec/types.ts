@@ -1,3 +1,4 @@
+// This room reads and writes the bytes of Kafka's protocol.
 // The words in which the tables of Kafka's APIs are written. A table is plain data: decode.ts and encode.ts walk it, and the
 // compiler infers the types of the messages from it.
 

@@ -1,3 +1,4 @@
+// This room has the sockets of Node: WebSocket for the native protocol (ws-*.ts), Kafka's frames (frame-*.ts), and TLS for both.
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { type ClientOptions, WebSocket } from 'ws'

@@ -1,3 +1,4 @@
+// This room has the transport of browsers and Bun, over their own WebSocket.
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'

@@ -1,3 +1,4 @@
+// This room implements the ports of base/ with Node: process (here), clock, randomness, checksums, hashes and codecs.
 import { readFileSync, writeSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { inspect } from 'node:util'

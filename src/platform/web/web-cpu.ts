@@ -1,3 +1,4 @@
+// This room implements the ports of base/ that a client needs in browsers and Bun.
 import { codecsOnDemand } from '../../base/codec.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import { crc32c } from '../../base/crc32c.ts'

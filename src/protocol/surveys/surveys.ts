@@ -1,4 +1,5 @@
-// Summaries for the console. Each replaces a request for every partition or group, so that an open page costs a broker little.
+// This room has the summaries for the console. Each replaces a request for every partition or group, so that an open page costs a
+// broker little.
 import { GROUP_VERDICTS } from '../../model/group-lag.ts'
 import { GROUP_KINDS, GROUP_STATES } from '../../model/group-names.ts'
 import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'

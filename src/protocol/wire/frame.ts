@@ -1,4 +1,4 @@
-// One message of the wire:
+// This room turns messages into bytes and back, and lists all APIs. One message of the wire:
 //
 //   u32 LE header length | header (msgpack) | payload (raw record batches, may be empty)
 //   header = [kind, apiKey, apiVersion, correlationId, errorCode, body, throttleMs?]

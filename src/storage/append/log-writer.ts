@@ -1,3 +1,4 @@
+// This room has the way of an append: queue, write (here), roll and fsync.
 // Writes the appends of one log to its active segment: one writev at a time for everything that waits, while an fsync of earlier
 // writes may still run. Reads see a batch only after its write has returned.
 import { AssertionError, assert } from '../../base/assert.ts'

@@ -1,4 +1,5 @@
-// The small files of a data directory: its identity, the mark of a clean stop, the broker epoch and the checkpoints of all logs.
+// This room has the lock, the layout and the small files of a data directory. Here: its identity, the mark of a clean stop, the
+// broker epoch and the checkpoints of all logs.
 import { assert } from '../../base/assert.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'

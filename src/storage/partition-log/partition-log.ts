@@ -1,3 +1,4 @@
+// This room puts one log together from the lower rooms, and loads, reads and truncates it.
 // The log of one partition (Kafka: UnifiedLog): all appends, reads and deletions come through here. This class only wires its
 // parts and routes between them:
 //

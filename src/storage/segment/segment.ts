@@ -1,3 +1,4 @@
+// This room holds the segments of a log: their files, indexes, recovery and reads.
 // One segment of a log: a log file with its two indexes (Kafka: LogSegment). This file says which segments are open, OpenSegment
 // what an open one can do.
 import { assert } from '../../base/assert.ts'

@@ -1,3 +1,4 @@
+// This room looks after one log: retention, compaction, damage and its repair.
 // Moves the log start: deletes records for retention and for deleteRecords. The order of the steps makes a crash between any two
 // of them harmless, and lets retention work on a full disk:
 //
