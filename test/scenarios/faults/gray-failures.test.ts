@@ -1,5 +1,5 @@
 // Nodes that are alive and cannot do their part: links between brokers that are lost, and disks that are full. Controllers and clients
-// reach everybody all the time.
+// reach all nodes, unless a test says otherwise.
 import { describe, expect, it } from 'vitest'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
@@ -180,6 +180,21 @@ describe('lost links between brokers', () => {
     virtual.network.setLink(b.name, a.name, { blocked: false })
     expect(await sendOne(story, 'after')).toBeLessThan(15_000)
     expect([a.id, b.id]).toContain(topic.image.leader)
+    expect(virtual.failures).toEqual([])
+  })
+
+  it('a broker and the active controller -> the broker is fenced until another voter is active', async () => {
+    const story = await castOfOne(11)
+    const { topic, virtual, followers } = story
+    const voters = virtual.cluster.nodes.slice(0, 3)
+    const active = voters.find(({ server }) => server?.controller?.isActive)!
+    separate(story, active, [followers[0]])
+    await virtual.pass(10_000)
+    expect(active.server!.controller!.image.brokers.get(followers[0].id)).toMatchObject({ fenced: true })
+    const { client } = virtual.cluster.client()
+    const nodeId = voters.find((voter) => voter !== active)!.id
+    await virtual.done(client.admin.quorum.transferController({ nodeId }))
+    await topic.untilFull()
     expect(virtual.failures).toEqual([])
   })
 

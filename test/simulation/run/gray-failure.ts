@@ -29,7 +29,7 @@ export interface GrayFailureOptions {
   readonly cluster: SimulatedCluster
   readonly network: SimulatedNetwork
   /** Only topics of the plan are chosen, because others may be deleted. */
-  readonly plan: Pick<SimulationPlan, 'topics'>
+  readonly plan: Pick<SimulationPlan, 'topics' | 'changesVoters'>
 }
 
 export class GrayFailure {
@@ -79,10 +79,15 @@ export class GrayFailure {
     }
   }
 
-  /** Whether an earlier request of an operator has moved the partition meanwhile. Its new replicas may be unable to go on. */
+  /**
+   * Whether an earlier request of an operator has moved the partition meanwhile, or the active controller to an end of a lost link.
+   * The new replicas may be unable to go on, and that controller fences the brokers at the other ends.
+   */
   hasMoved(): boolean {
     const { key, replicas } = this.target
-    for (const topic of activeController(this.#options)?.image.topics.values() ?? []) {
+    const active = activeController(this.#options)
+    if (this.#options.plan.changesVoters && active !== null && !isFreeOf(this.target, active.id)) return true
+    for (const topic of active?.image.topics.values() ?? []) {
       const partition = topic.partitions.find(({ partition }) => historyKey(topic.name, partition) === key)
       if (partition !== undefined) return String(partition.replicas) !== String(replicas)
     }
