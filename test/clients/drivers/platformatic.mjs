@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { brokers, load, partitions, print, sendsOf, serve, topic } from './commands.mjs'
 
-const { Admin, Consumer, Producer } = load('platformatic-2')
+const { Admin, Base, Consumer, Producer } = load('platformatic-2')
 const common = {
   clientId: 'platformatic',
   bootstrapBrokers: brokers,
@@ -16,6 +16,12 @@ async function using(client, use) {
   await client.close()
 }
 
+/** A consumer whose `close` fails is open again and may rejoin later. The `close` of its base class ends its connections for good. */
+async function abandon(consumer) {
+  await consumer.close(true).catch(console.error)
+  await Base.prototype.close.call(consumer)
+}
+
 /**
  * The client repeats a fetch at a dead broker if its partitions went to different leaders, and keeps a coordinator that the
  * metadata lacks. Only a new consumer gets over both.
@@ -27,7 +33,7 @@ function join(groupId, groupProtocol, member) {
   const replace = (error) => {
     if (!members.delete(consumer)) return
     console.error(`member ${member} starts again: ${error.message} ${error.errors?.at(-1)?.message}`)
-    consumer.close(true).catch(console.error)
+    abandon(consumer).catch(console.error)
     join(groupId, groupProtocol, member)
   }
   consumer.on('error', replace).on('consumer:heartbeat:error', ({ error }) => replace(error))
