@@ -9,6 +9,7 @@ import { commitOf, describeDivergence, describeFailure, Totals } from './report.
 import { runSeed } from './run-seed.ts'
 import { freshSeeds, regressionSeeds, seedsFrom } from './seeds.ts'
 import { shrink } from './shrink.ts'
+import { orUsageError, reportUsageError, UsageError } from './usage.ts'
 import { PLAIN, UNDER_PRESSURE, Worker } from './worker-pool.ts'
 
 const SEED_MAX = 2 ** 32 - 1
@@ -32,8 +33,6 @@ const USAGE = `npm run sim -- [options]
     --no-invariants leave the checks after each event out, and with them what the flips of bits go by
   --marks           print how often what happened
   --measure         events per second and core, with and without invariants`
-
-class UsageError extends Error {}
 
 function integerFlag(
   value: string | undefined,
@@ -94,11 +93,7 @@ const OPTIONS = {
 } as const
 
 function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'] {
-  try {
-    return parseArgs({ args: [...args], options: OPTIONS }).values
-  } catch (error) {
-    throw new UsageError((error as Error).message)
-  }
+  return orUsageError(() => parseArgs({ args: [...args], options: OPTIONS }).values)
 }
 
 /** Options that mean something only with a seed, or only without one. */
@@ -308,7 +303,5 @@ async function main(): Promise<boolean> {
 try {
   process.exitCode = (await main()) ? 0 : 1
 } catch (error) {
-  if (!(error instanceof UsageError)) throw error
-  console.error(`${error.message}\n\n${USAGE}`)
-  process.exitCode = 2
+  reportUsageError(error, USAGE)
 }

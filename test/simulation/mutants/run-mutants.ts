@@ -1,6 +1,7 @@
 // npm run mutants: proves that the mutants are noticed.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { orUsageError, reportUsageError, UsageError } from '../usage.ts'
 import { Judge, type Verdict } from './judge.ts'
 import type { Mutant } from './mutant.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
@@ -20,8 +21,6 @@ its recorded seeds or its tests, as in CI. Without a <mutant>, such as M1, all o
   --record          write the seeds that noticed into killing-seeds.json
   --jobs N          run N processes at once (default: one for each core)
   --table           run nothing, and print the mutants as a table for the documents`
-
-class UsageError extends Error {}
 
 interface Options {
   readonly mutants: readonly Mutant[]
@@ -62,14 +61,6 @@ function readOptions(args: readonly string[]): Options | null {
     from: wholeNumber('from', values.from),
     seedsMax: wholeNumber('seeds', values.seeds),
     jobs: wholeNumber('jobs', values.jobs),
-  }
-}
-
-function orUsageError<T>(read: () => T): T {
-  try {
-    return read()
-  } catch (error) {
-    throw new UsageError((error as Error).message)
   }
 }
 
@@ -134,7 +125,5 @@ try {
   console.log(USAGE)
   process.exitCode = 0
 } catch (error) {
-  if (!(error instanceof UsageError)) throw error
-  console.error(`${error.message}\n\n${USAGE}`)
-  process.exitCode = 2
+  reportUsageError(error, USAGE)
 }
