@@ -31,6 +31,7 @@ async function sendToAll(client: Client): Promise<readonly number[]> {
   return (await Promise.all(sent)).map(({ offset }) => offset)
 }
 
+// Windows has no ulimit.
 describe.skipIf(process.platform === 'win32')('few descriptors', () => {
   it('STO-17: more partitions than open files -> made, written and opened again, whatever idle clients take', async () => {
     const dataDir = join(scratch, 'data')
