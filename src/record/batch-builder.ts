@@ -4,6 +4,7 @@ import { assert } from '../base/assert.ts'
 import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
 import { ATTRIBUTES_POSITION, HEADER_BYTES, writeBatchSize, writeCrc, writeFields } from './batch-format.ts'
 import {
   VARINT_MAX_BYTES,
@@ -173,7 +174,9 @@ export class BatchBuilder {
       throw new VltavaError(
         'RECORD_TOO_LARGE',
         `The record makes a batch of ${aloneBytes} bytes; at most ${this.#singleRecordMaxBytes} bytes are allowed. ` +
-          'Make the record smaller, or raise the limit here and max.message.bytes of the topic.',
+          (this.#singleRecordMaxBytes < BATCH_ABSOLUTE_MAX_BYTES
+            ? 'Make the record smaller, compress it, or raise the limit here and max.message.bytes of the topic.'
+            : 'No setting allows more, with or without compression: make the record smaller.'),
       )
     }
     return this.#recordsCount === 0

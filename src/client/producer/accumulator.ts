@@ -8,7 +8,7 @@ import type { Cpu } from '../../base/cpu.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
-import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
 import { ProducerBatch } from './producer-batch.ts'
 import type { BatchPlace } from './receipt.ts'
@@ -250,6 +250,7 @@ export class Accumulator {
     const batch = this.#newBatch(queue, taken.takenAtMs, lastBytes)
     const fits = batch.tryAppend(taken.record, taken.onSettled)
     assert(fits, 'an empty batch takes any record that is not too large')
+    if (batch.sizeBytes > queue.topic.batchMaxBytes) requireCompressedFit(batch, queue.topic.batchMaxBytes)
     this.#push(queue, batch)
     this.#count(queue, batch, taken)
     return batch
@@ -271,7 +272,7 @@ export class Accumulator {
       cpu,
       compression,
       maxBytes: Math.min(batchBytes, batchMaxBytes),
-      singleRecordMaxBytes: batchMaxBytes,
+      singleRecordMaxBytes: compression === 'none' ? batchMaxBytes : BATCH_ABSOLUTE_MAX_BYTES,
       buffer: this.#spare.take(lastBytes),
       // An eighth more, because growing copies the batch.
       expectedBytes: lastBytes + (lastBytes >> 3),
@@ -293,6 +294,17 @@ export class Accumulator {
     if (maySend(queue)) this.#pending.add(queue)
     else this.#pending.delete(queue)
   }
+}
+
+/** Brokers measure a batch as it is stored, so a record above the limit may still fit once it is compressed. Seals the batch. */
+function requireCompressedFit(batch: ProducerBatch, maxBytes: number): void {
+  const compressedBytes = batch.bytes().length
+  if (compressedBytes <= maxBytes) return
+  throw new VltavaError(
+    'RECORD_TOO_LARGE',
+    `The record makes a batch of ${batch.sizeBytes} bytes, ${compressedBytes} after compression; at most ${maxBytes} bytes are ` +
+      'allowed. Make the record smaller, or raise max.message.bytes of the topic and maxRequestBytes of the producer.',
+  )
 }
 
 function lastBytesOf({ batches, lastBatchBytes }: PartitionQueue): number {

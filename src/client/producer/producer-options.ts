@@ -40,9 +40,10 @@ const PRODUCER_OPTIONS = {
    */
   batchBytes: integerOption({ min: 512, max: BATCH_ABSOLUTE_MAX_BYTES, fallback: 256 * KIB }),
   /**
-   * The codec of each batch: `'none'`, `'gzip'`, `'snappy'`, `'lz4'` or `'zstd'`. A batch that would not shrink goes plain, and
-   * all sizes of a producer count plain bytes. `'zstd'` needs Node 22.15, Bun, or the package `zstd-napi`. Consumers of release
-   * 0.1.0 read no compressed batch. Kafka's `compression.type`. Default `'none'`.
+   * The codec of each batch: `'none'`, `'gzip'`, `'snappy'`, `'lz4'` or `'zstd'`. A batch that would not shrink is sent
+   * uncompressed. `batchBytes` and `bufferBytes` count bytes before compression; `maxRequestBytes` and the topic's
+   * max.message.bytes apply after it, for records of up to 8 MiB. `'zstd'` needs Node 22.15, Bun, or the package `zstd-napi`.
+   * Consumers of release 0.1.0 read no compressed batch. Kafka's `compression.type`. Default `'none'`.
    */
   compression: choiceOption(COMPRESSION_TYPES, 'none'),
   /**

@@ -1,5 +1,7 @@
+import { createHash } from 'node:crypto'
 import { describe, expect, it, vi } from 'vitest'
 import { createClient } from '../../../src/client/browser.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT } from '../../../src/model/limits.ts'
 import { compressionOf, producerEpochOf } from '../../../src/record/batch-format.ts'
 import { readRecords } from '../../../src/record/batch-reader.ts'
 import { validateBatches } from '../../../src/record/batch-validation.ts'
@@ -32,6 +34,39 @@ describe('producer: compression', () => {
         new Set([compression]),
       )
       expect(producerEpochOf(partition.batches.at(-1)!, 0)).toBe(1)
+      await expectCleanClose(harness)
+    },
+  )
+
+  it.each(['gzip', 'snappy', 'lz4'] as const)(
+    '%s, records above max.message.bytes -> stored in order if they fit after compression, else refused alone',
+    async (compression) => {
+      const harness = await makeHarness()
+      const { cluster, client, clock } = harness
+      const partition = cluster.addTopic('orders', [1]).partitions[0]!
+      cluster.broker(1).onProduce = ({ payload }) =>
+        void validateBatches(payload, { cpu, maxBytes: MAX_MESSAGE_BYTES_DEFAULT, origin: 'producer' })
+      const producer = client.producer({ compression })
+      const large = 'large'.padEnd(2_000_000)
+      const noise = createHash('shake256', { outputLength: 1_100_000 }).digest()
+      const values = ['first', large, 'between', noise, ' '.repeat(BATCH_ABSOLUTE_MAX_BYTES), large, 'last']
+      const sent = values.map((value) => watch(producer.send({ topic: 'orders', value })))
+      await clock.run(5_000)
+      expect(partition.values().map((value) => value.trim())).toEqual([
+        'first',
+        'large',
+        'between',
+        'large',
+        'last',
+      ])
+      const refusal = (words) => ({
+        code: 'RECORD_TOO_LARGE',
+        definite: true,
+        message: expect.stringContaining(words),
+      })
+      expect(sent[3].error).toMatchObject(refusal('after compression; at most 1048588 bytes'))
+      expect(sent[4].error).toMatchObject(refusal('at most 8388608 bytes'))
+      expect(producer.bufferedBytes).toBe(0)
       await expectCleanClose(harness)
     },
   )
