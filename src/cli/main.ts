@@ -1,8 +1,8 @@
 // The vltava command: runs the requested command, and turns its errors into exit codes: 0 done, 1 failed, 2 wrong usage, 130
 // interrupted.
 import { Command, CommanderError } from 'commander'
+import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
-import { packageVersion } from '../server/package-files.ts'
 import { COMMANDS } from './commands.ts'
 import { nameOf } from './terminal/command-entry.ts'
 import { inOptionWords } from './terminal/option-words.ts'
@@ -15,7 +15,7 @@ async function buildProgram(
 ): Promise<Command> {
   const program = new Command('vltava')
     .description('A replicated log in the manner of Kafka: broker, commands and client in one package.')
-    .version(packageVersion(), '-V, --version')
+    .version(VERSION, '-V, --version')
     .showSuggestionAfterError()
     .configureOutput({
       writeOut: (text) => terminal.stdout.write(text),

@@ -1,5 +1,6 @@
 // vltava serve: runs one node in this process.
 import type { Command } from 'commander'
+import { VERSION } from '../base/version.ts'
 import { NODE_SETTINGS } from '../metadata/settings/node-settings.ts'
 import { readClusterSecret } from '../server/cluster-secret.ts'
 import { homePath, type NodeConfig, readConfig } from '../server/config.ts'
@@ -8,7 +9,6 @@ import type { ConfigSource } from '../server/config-sources.ts'
 import { createLogger } from '../server/logger.ts'
 import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
-import { packageVersion } from '../server/package-files.ts'
 import { settingsGiven } from './terminal/set-option.ts'
 import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
 
@@ -100,7 +100,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
     environment: createNodeEnvironment(log),
     config,
     secret: readClusterSecret(config, log),
-    software: `vltava/${packageVersion()}`,
+    software: `vltava/${VERSION}`,
     threadPoolSize: Number(terminal.env['UV_THREADPOOL_SIZE'] ?? 4) || 4,
     defaultKafkaPort: defaultKafkaPortOf(config),
   })

@@ -1,5 +1,6 @@
 // The client of the public API, independent of the platform. node.ts and browser.ts bind it to one.
 
+import { VERSION } from '../base/version.ts'
 import { onlyTls, secureUrlOf } from '../net/tls-transport.ts'
 import { Admin } from './admin/admin.ts'
 import { AnyBroker } from './cluster/any-broker.ts'
@@ -24,7 +25,7 @@ import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
 
 /** The name of this client in the logs of the brokers. */
-export const CLIENT_SOFTWARE = 'vltava-client/0.1.0'
+export const CLIENT_SOFTWARE = `vltava-client/${VERSION}`
 
 export interface ClientParts {
   readonly bootstrap: string | readonly string[]

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 /**
@@ -14,9 +14,4 @@ function packageFolder(folder: URL): URL {
   const parent = new URL('../', folder)
   if (parent.href === folder.href) throw new Error('No package.json is above the commands of vltava.')
   return packageFolder(parent)
-}
-
-/** The version in package.json. */
-export function packageVersion(): string {
-  return (JSON.parse(readFileSync(packageFile('package.json'), 'utf8')) as { version: string }).version
 }
