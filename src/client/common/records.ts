@@ -10,7 +10,7 @@ export interface ProducerHeader {
   readonly value: string | Uint8Array | null
 }
 
-/** A record as `send` and `enqueue` take it. */
+/** A record as `send` and `enqueue` take it. Other fields are ignored, and the producer warns once about each. */
 export interface ProducerRecord {
   readonly topic: string
   /** Text is sent as UTF-8. Records of one key go to one partition. Default null: no key. */

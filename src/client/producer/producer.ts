@@ -44,7 +44,7 @@ export class Producer {
     },
   ) {
     const { environment, connections, metadata } = context
-    const { clock, random, cpu } = environment
+    const { clock, random, cpu, log } = environment
     const { options } = producer
     if (options.compression !== 'none') requireCompressor(options.compression, cpu)
     this.#options = options
@@ -52,7 +52,7 @@ export class Producer {
     this.#onClosed = producer.onClosed
     this.#accumulator = new Accumulator({ ...options, cpu, random })
     const accumulator = this.#accumulator
-    this.#intake = new RecordIntake({ clock, cpu, metadata, accumulator, options })
+    this.#intake = new RecordIntake({ clock, cpu, log, metadata, accumulator, options })
     this.#waiters = new BufferWaiters({ clock, ...options })
     this.#sender = new Sender({
       environment,

@@ -2,6 +2,7 @@
 // metadata wait in its TopicQueue, until the sender calls `advance` after new metadata or a deadline.
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
+import type { Log } from '../../base/log.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
@@ -16,10 +17,12 @@ import { partitionForKey } from './partitioner.ts'
 import { callSettled } from './producer-batch.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type TakenRecord, TopicQueue } from './topic-queue.ts'
+import { UnknownFields } from './unknown-fields.ts'
 
 export interface RecordIntakeOptions {
   readonly clock: Clock
   readonly cpu: Cpu
+  readonly log: Log
   readonly metadata: MetadataCache
   readonly accumulator: Accumulator
   readonly options: ResolvedProducerOptions
@@ -30,6 +33,7 @@ export class RecordIntake {
   readonly #topics = new Map<string, TopicQueue>()
   /** Topics with records that wait for metadata. */
   readonly #unresolved = new Set<TopicQueue>()
+  readonly #unknownFields: UnknownFields
   /** The longest a record waits for metadata. */
   readonly #waitMs: number
   /** The clocks at the last record; NaN before the first record of a turn. */
@@ -39,6 +43,7 @@ export class RecordIntake {
 
   constructor(options: RecordIntakeOptions) {
     this.#options = options
+    this.#unknownFields = new UnknownFields(options.log)
     this.#waitMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
   }
 
@@ -52,6 +57,7 @@ export class RecordIntake {
     const { accumulator, metadata, options } = this.#options
     this.#readClocks()
     const { dependsOn = null } = objectGiven(given, 'a record')
+    this.#unknownFields.check(given)
     const marks = dependsOn === null ? undefined : parseToken(dependsOn)
     const record = marks === undefined ? this.#encode(given) : this.#dependingOn(marks, this.#encode(given))
     const recordBytes = recordSizeBytes(record)
