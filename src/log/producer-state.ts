@@ -1,54 +1,87 @@
 // The idempotent producers of one log, each with its last five batches (Kafka: ProducerStateManager). Every replica derives
 // this state from the batches that it writes, so a new leader recognises a retry that the old one has appended (ADR 27).
 import { VltavaError } from '../model/errors.ts'
-import type { LeaderEpoch, Offset } from '../model/ids.ts'
+import type { Offset } from '../model/ids.ts'
 import { BATCHES_IN_FLIGHT_MAX, PRODUCERS_PER_PARTITION_MAX } from '../model/limits.ts'
-import { baseOffsetOf, batchSizeOf, leaderEpochOf } from '../record/batch-format.ts'
+import {
+  baseOffsetOf,
+  baseTimestampOf,
+  batchSizeOf,
+  leaderEpochOf,
+  maxTimestampOf,
+} from '../record/batch-format.ts'
 import { type BatchSequence, sequenceAfter, sequenceOf } from '../record/batch-sequence.ts'
+import { EvictedProducers, type EvictedRange } from './evicted-producers.ts'
+import type { EvictableState, ProducerBudget } from './producer-budget.ts'
+import {
+  type PlacedBatch,
+  type ProducerEntries,
+  type ProducerEntry,
+  ProducerTable,
+} from './producer-table.ts'
 
-/** A batch of a producer and its place in the log. */
-export interface PlacedBatch {
-  readonly baseSequence: number
-  readonly count: number
-  readonly baseOffset: Offset
-  readonly leaderEpoch: LeaderEpoch
+/** Everything that a snapshot holds of the state. */
+export interface SavedProducers {
+  readonly entries: ProducerEntries
+  readonly evicted: readonly EvictedRange[]
 }
 
-export interface ProducerEntry {
-  readonly epoch: number
-  /** The base sequence of the batch that continues this epoch. */
-  readonly nextSequence: number
-  /** The last batches of the epoch, in offset order. Empty when a truncation took them all. */
-  readonly batches: readonly PlacedBatch[]
-  /** When this replica noted the last batch, in monotonic milliseconds. Timestamps of records could be anything. */
-  readonly seenAtMs: number
-}
+export const NO_PRODUCERS: SavedProducers = { entries: new Map(), evicted: [] }
 
-export class ProducerState {
-  /** By producer id, as of the written batches; the least recently seen first. */
-  readonly #written = new Map<number, ProducerEntry>()
+/** An eviction rebuilds the table, so it takes this part of the producers at once. */
+const EVICTED_PART = 1 / 8
+
+export class ProducerState implements EvictableState {
+  /** As of the written batches. */
+  #written = new ProducerTable()
+  #evicted = new EvictedProducers()
   /** The entries of producers whose newest batch waits for its write, which can still fail. */
   readonly #queued = new Map<number, ProducerEntry>()
+  #budget: ProducerBudget | null
 
-  /** As of the written batches; the least recently seen first. */
-  get entries(): ReadonlyMap<number, ProducerEntry> {
+  constructor(budget: ProducerBudget | null = null) {
+    this.#budget = budget
+  }
+
+  /** As of the written batches. */
+  get entries(): ProducerEntries {
     return this.#written
   }
 
+  get isEmpty(): boolean {
+    return this.#written.size === 0 && this.#evicted.isEmpty
+  }
+
+  get sizeBytes(): number {
+    return this.#written.sizeBytes + this.#evicted.sizeBytes
+  }
+
+  /** A copy that later batches do not change. */
+  snapshot(): SavedProducers {
+    return { entries: this.#written.copy(), evicted: this.#evicted.ranges }
+  }
+
   /** Replaces the state by that of a snapshot. */
-  restore(entries: Iterable<readonly [number, ProducerEntry]>): void {
-    this.#written.clear()
-    for (const [producerId, entry] of entries) this.#written.set(producerId, entry)
+  restore({ entries, evicted }: SavedProducers): void {
+    this.#written = new ProducerTable(entries)
+    this.#evicted = new EvictedProducers(evicted)
+    this.#budget?.resized(this)
+  }
+
+  /** Returns the memory to the budget, when the log is closed. */
+  release(): void {
+    this.#budget?.release(this)
+    this.#budget = null
   }
 
   /**
    * Decides on an append of the leader. An unknown producer may begin at any sequence: it has expired, or its records were
-   * deleted before this replica copied the log.
+   * deleted before this replica copied the log. A batch that may be the retry of an evicted producer is refused.
    * @param bytes the validated batches of one partition in one request.
    * @param isPipelined whether an earlier batch was in flight when the producer sent this one. If the producer is unknown, that
    *   batch was refused, and this one must not overtake it.
    * @returns the original when the batch is a duplicate; null when it is to be appended.
-   * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_RECORD
+   * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, INVALID_RECORD
    */
   check(bytes: Uint8Array, isPipelined: boolean): PlacedBatch | null {
     const sequence = soleSequenceOf(bytes)
@@ -56,6 +89,7 @@ export class ProducerState {
     const { producerId, producerEpoch, baseSequence, count } = sequence
     const entry = this.#newest(producerId)
     if (entry === undefined) {
+      this.#refuseIfEvicted(bytes, producerId)
       if (isPipelined) throw outOfOrder(sequence, 'the batch before it was not appended')
       return null
     }
@@ -68,6 +102,8 @@ export class ProducerState {
       (batch) => batch.baseSequence === baseSequence && batch.count === count,
     )
     if (original !== undefined) return original
+    // The entry may have begun anew since the original was evicted.
+    if (baseSequence < entry.nextSequence) this.#refuseIfEvicted(bytes, producerId)
     if (baseSequence !== entry.nextSequence)
       throw outOfOrder(sequence, `the log expects ${entry.nextSequence}`)
     return null
@@ -75,9 +111,9 @@ export class ProducerState {
 
   /** The leader gave its offsets to an append that passed `check`. */
   queued(bytes: Uint8Array, nowMs: number): void {
-    forEachPlaced(bytes, (sequence, batch) => {
-      const { producerId, producerEpoch } = sequence
-      this.#queued.set(producerId, withBatch(this.#newest(producerId), batch, { producerEpoch, nowMs }))
+    forEachPlaced(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
+      const noted = { producerEpoch, nowMs, maxTimestampMs }
+      this.#queued.set(producerId, withBatch(this.#newest(producerId), batch, noted))
     })
   }
 
@@ -86,17 +122,34 @@ export class ProducerState {
     this.#queued.clear()
   }
 
-  /** Notes batches of the log. It refuses none: the leader has decided (TXN-02). */
-  written(bytes: Uint8Array, nowMs: number): void {
-    forEachPlaced(bytes, ({ producerId, producerEpoch }, batch) => {
-      const entry = withBatch(this.#written.get(producerId), batch, { producerEpoch, nowMs })
-      this.#written.delete(producerId)
-      this.#written.set(producerId, entry)
+  /**
+   * Notes batches of the log. It refuses none: the leader has decided (TXN-02).
+   * @param wallMs stands in for the timestamps of a batch that compaction has emptied.
+   */
+  written(bytes: Uint8Array, nowMs: number, wallMs = 0): void {
+    const bytesBefore = this.sizeBytes
+    forEachPlaced(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
+      const noted = { producerEpoch, nowMs, maxTimestampMs: maxTimestampMs < 0 ? wallMs : maxTimestampMs }
+      this.#written.set(producerId, withBatch(this.#written.get(producerId), batch, noted))
       if (this.#queued.get(producerId)?.batches.at(-1)?.baseOffset === batch.baseOffset)
         this.#queued.delete(producerId)
-      if (this.#written.size > PRODUCERS_PER_PARTITION_MAX)
-        this.#written.delete(this.#written.keys().next().value!)
+      if (this.#written.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
     })
+    if (this.sizeBytes !== bytesBefore) this.#budget?.resized(this)
+  }
+
+  evict(): boolean {
+    const { size } = this.#written
+    if (size <= 1) return false
+    const count = Math.ceil(size * EVICTED_PART)
+    let left = count
+    this.#written.removeOldest((producerId, entry) => {
+      if (left-- === 0) return false
+      this.#evicted.add(producerId, entry)
+      return true
+    })
+    if (this.#budget !== null) this.#budget.evictedCount += count
+    return true
   }
 
   /** Whether the batch, as it stands in the log, is among the last ones of its producer. */
@@ -114,35 +167,51 @@ export class ProducerState {
    * again: a producer that has sent five more never repeats them.
    */
   truncateTo(endOffset: Offset): void {
-    for (const [producerId, entry] of this.#written) {
+    this.#rewrite((entry) => {
       const lostAt = entry.batches.findIndex(({ baseOffset }) => baseOffset >= endOffset)
-      if (lostAt < 0) continue
+      if (lostAt < 0) return entry
       const nextSequence = entry.batches[lostAt]!.baseSequence
-      this.#written.set(producerId, { ...entry, nextSequence, batches: entry.batches.slice(0, lostAt) })
-    }
+      return { ...entry, nextSequence, batches: entry.batches.slice(0, lostAt) }
+    })
   }
 
   /** Forgets the batches that begin in a range of offsets, and each producer whose last batch does. @returns whether any did. */
   forget(fromOffset: Offset, endOffset: Offset): boolean {
-    let hasChanged = false
-    for (const [producerId, entry] of this.#written) {
+    return this.#rewrite((entry) => {
       const batches = entry.batches.filter(
         ({ baseOffset }) => baseOffset < fromOffset || baseOffset >= endOffset,
       )
-      if (batches.length === entry.batches.length) continue
-      hasChanged = true
-      if (batches.at(-1) === entry.batches.at(-1)) this.#written.set(producerId, { ...entry, batches })
-      else this.#written.delete(producerId)
-    }
-    return hasChanged
+      if (batches.length === entry.batches.length) return entry
+      return batches.at(-1) === entry.batches.at(-1) ? { ...entry, batches } : null
+    })
   }
 
   /** Forgets the producers that were last seen before this time. */
   expire(beforeMs: number): void {
-    for (const [producerId, { seenAtMs }] of this.#written) {
-      if (seenAtMs >= beforeMs) return
-      this.#written.delete(producerId)
+    this.#written.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
+    this.#evicted.expire(beforeMs)
+    this.#budget?.resized(this)
+  }
+
+  /** Replaces each entry, or with null removes it, and keeps their order. @returns whether any entry changed. */
+  #rewrite(change: (entry: ProducerEntry) => ProducerEntry | null): boolean {
+    const rewritten = new ProducerTable()
+    let hasChanged = false
+    for (const [producerId, entry] of this.#written) {
+      const changed = change(entry)
+      hasChanged ||= changed !== entry
+      if (changed !== null) rewritten.set(producerId, changed)
     }
+    if (!hasChanged) return false
+    this.#written = rewritten
+    this.#budget?.resized(this)
+    return true
+  }
+
+  #refuseIfEvicted(batch: Uint8Array, producerId: number): void {
+    // Compaction can lower the max timestamp of the original, so the timestamp of the first record counts too.
+    const timestampMs = Math.min(baseTimestampOf(batch, 0), maxTimestampOf(batch, 0))
+    if (this.#evicted.mayHaveHeld(producerId, timestampMs)) throw evictedProducer(producerId)
   }
 
   #newest(producerId: number): ProducerEntry | undefined {
@@ -154,33 +223,43 @@ export class ProducerState {
 function withBatch(
   entry: ProducerEntry | undefined,
   batch: PlacedBatch,
-  { producerEpoch: epoch, nowMs: seenAtMs }: { readonly producerEpoch: number; readonly nowMs: number },
+  noted: { readonly producerEpoch: number; readonly nowMs: number; readonly maxTimestampMs: number },
 ): ProducerEntry {
+  const epoch = noted.producerEpoch
+  const seenAtMs = Math.floor(noted.nowMs)
+  const maxTimestampMs = Math.max(entry?.maxTimestampMs ?? 0, noted.maxTimestampMs)
   const { baseOffset } = batch
   const known = entry?.epoch === epoch ? entry.batches : []
   const before = known.filter((one) => one.baseOffset < baseOffset)
   const after = known.filter((one) => one.baseOffset > baseOffset)
   const batches = [...before, batch, ...after].slice(-BATCHES_IN_FLIGHT_MAX)
   if (entry === undefined || baseOffset > (entry.batches.at(-1)?.baseOffset ?? -1)) {
-    return { epoch, nextSequence: sequenceAfter(batch.baseSequence, batch.count), batches, seenAtMs }
+    return {
+      epoch,
+      nextSequence: sequenceAfter(batch.baseSequence, batch.count),
+      batches,
+      seenAtMs,
+      maxTimestampMs,
+    }
   }
-  return { ...entry, batches: entry.epoch === epoch ? batches : entry.batches, seenAtMs }
+  return { ...entry, batches: entry.epoch === epoch ? batches : entry.batches, seenAtMs, maxTimestampMs }
 }
 
 function forEachPlaced(
   bytes: Uint8Array,
-  visit: (sequence: BatchSequence, batch: PlacedBatch) => void,
+  visit: (sequence: BatchSequence, batch: PlacedBatch, maxTimestampMs: number) => void,
 ): void {
   for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) {
     const sequence = sequenceOf(bytes, at)
     if (sequence === null) continue
     const { baseSequence, count } = sequence
-    visit(sequence, {
+    const batch = {
       baseSequence,
       count,
       baseOffset: baseOffsetOf(bytes, at),
       leaderEpoch: leaderEpochOf(bytes, at),
-    })
+    }
+    visit(sequence, batch, maxTimestampOf(bytes, at))
   }
 }
 
@@ -207,5 +286,13 @@ function fenced({ producerId, producerEpoch }: BatchSequence, newerEpoch: number
   return new VltavaError(
     'INVALID_PRODUCER_EPOCH',
     `The batch of producer ${producerId} has epoch ${producerEpoch}, but the log has epoch ${newerEpoch} already. Take a new producer id.`,
+  )
+}
+
+function evictedProducer(producerId: number): VltavaError {
+  return new VltavaError(
+    'UNKNOWN_PRODUCER_ID',
+    `The partition has evicted the state of producer ${producerId} to make space for others, so it cannot tell whether it has ` +
+      'stored this batch before. A Kafka client may need a new producer to go on. Reuse producers, or raise log.producer.state.bytes.',
   )
 }

@@ -104,7 +104,7 @@ export const ERRORS = {
     59,
     false,
     false,
-    'The producer id may have expired, so a retry could store the batch twice.',
+    'The producer id may have expired or been evicted, so a retry could store the batch twice.',
   ),
   REASSIGNMENT_IN_PROGRESS: row(60, false, true, 'The replicas of the partition are being moved.'),
   FETCH_SESSION_ID_NOT_FOUND: row(

@@ -144,7 +144,7 @@ export const TOKEN_MAX_CHARACTERS = 3_800
 export const TOKEN_EPOCHS_MAX = 8
 /** Batches that a producer has in flight for one partition. A log remembers as many of each producer, as in Kafka. */
 export const BATCHES_IN_FLIGHT_MAX = 5
-/** Idempotent producers that one partition remembers, up to 500 bytes each. One more displaces the least recently seen. */
+/** Idempotent producers that one partition remembers, which bounds its snapshot. Beyond it the least recently seen are evicted. */
 export const PRODUCERS_PER_PARTITION_MAX = 20_000
 /** Producer ids of one block. Ids stay below 2^53 for 2^33 changes of the metadata. Another size would give ids out twice. */
 export const PRODUCER_IDS_PER_BLOCK = 2 ** 20

@@ -65,6 +65,11 @@ export const produce = defineApi({
           ),
           [],
         ),
+        /**
+         * With INVALID_PRODUCER_EPOCH: the partition has evicted this producer and cannot tell whether the batch is a retry. The
+         * code makes every client take a new producer id, and send the batch again only if no earlier attempt can have stored it.
+         */
+        producerEvicted: withUnwrittenFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -37,12 +37,16 @@ export function storageSettingsOf(
   current: CurrentSettings,
   { threadPoolSize, descriptorsMax, memoryMaxBytes }: ProcessLimits,
 ): LogDirectorySettings {
-  const { tailCacheBytes } = current.of('storage')
+  const { tailCacheBytes, producerStateBytes } = current.of('storage')
   const isDefault = current.get('log.tail.cache.bytes').source === 'default'
   const tailShareBytes = Math.floor(memoryMaxBytes / TAIL_SHARE_OF_MEMORY)
   return {
     ...LOG_DIRECTORY_SETTINGS_DEFAULT,
     tailCacheBytes: isDefault ? Math.min(tailCacheBytes, tailShareBytes) : tailCacheBytes,
+    producerStateBytes:
+      current.get('log.producer.state.bytes').source === 'default'
+        ? Math.min(producerStateBytes, Math.floor(memoryMaxBytes / 32))
+        : producerStateBytes,
     disk: current.of('disk'),
     openFilesMax: shareDescriptors(descriptorsMax).files,
     flushesMax: Math.max(1, Math.floor((threadPoolSize * 3) / 4)),

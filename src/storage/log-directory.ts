@@ -15,6 +15,7 @@ import type { Cpu } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
+import { ProducerBudget } from '../log/producer-budget.ts'
 import { shareDescriptors } from '../model/descriptor-shares.ts'
 import { VltavaError } from '../model/errors.ts'
 import {
@@ -48,6 +49,8 @@ import { SegmentCache } from './segment/segment-cache.ts'
 export interface LogDirectorySettings {
   /** `log.tail.cache.bytes`: memory for the latest batches of all logs. 0 or more, default 64 MiB. */
   readonly tailCacheBytes: number
+  /** `log.producer.state.bytes`: memory for the idempotent producers of all logs. Default 128 MiB. */
+  readonly producerStateBytes: number
   /** fsyncs that may run at once; 1 or more and below UV_THREADPOOL_SIZE. Default 3, which fits the default pool of 4. */
   readonly flushesMax: number
   /** Sealed segments that stay open, with their indexes in memory. 0 or more, default 128. */
@@ -59,6 +62,7 @@ export interface LogDirectorySettings {
 
 export const LOG_DIRECTORY_SETTINGS_DEFAULT: LogDirectorySettings = {
   tailCacheBytes: 64 * 1024 * 1024,
+  producerStateBytes: 128 * 1024 * 1024,
   flushesMax: 3,
   openSegmentsMax: 128,
   openFilesMax: shareDescriptors(Number.POSITIVE_INFINITY).files,
@@ -166,6 +170,7 @@ export class LogDirectory {
         removals,
         cache: new SegmentCache(settings.openSegmentsMax, log),
         budget: new TailBudget(settings.tailCacheBytes),
+        producerBudget: new ProducerBudget(settings.producerStateBytes),
       }
       await room.start()
       const parts = { options, environment, topics, lock, files, room, logs, found }
@@ -180,6 +185,10 @@ export class LogDirectory {
 
   get path(): string {
     return this.#options.path
+  }
+
+  get producerBudget(): ProducerBudget {
+    return this.#environment.producerBudget
   }
 
   get clusterId(): ClusterId | null {

@@ -344,9 +344,12 @@ export class FakeCluster {
           leaderEpoch: (original ?? partition).leaderEpoch,
           logStartOffset: partition.logStartOffset,
           replicas: [],
+          producerEvicted: false,
         }
       } catch (thrown) {
         const { code, message } = toVltavaError(thrown)
+        if (code === 'UNKNOWN_PRODUCER_ID')
+          return { ...producedError('INVALID_PRODUCER_EPOCH', message), producerEvicted: true }
         return producedError(code, message)
       }
     })
@@ -529,5 +532,12 @@ export class FakeCluster {
 }
 
 export function producedError(error: ErrorName, detail?: string) {
-  return { error: wireError(error, detail), baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [] }
+  return {
+    error: wireError(error, detail),
+    baseOffset: 0,
+    leaderEpoch: 0,
+    logStartOffset: 0,
+    replicas: [],
+    producerEvicted: false,
+  }
 }

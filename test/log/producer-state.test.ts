@@ -5,6 +5,7 @@ import { PRODUCERS_PER_PARTITION_MAX } from '../../src/model/limits.ts'
 import { type BatchSpec, batchOf, joined, stamped } from '../storage/fixtures.ts'
 
 type Numbers = NonNullable<BatchSpec['producer']>
+const EVICTED = 'UNKNOWN_PRODUCER_ID'
 const GAP = 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
 const at = (offset: number, producer: Numbers): Uint8Array =>
@@ -106,9 +107,10 @@ describe('producer state', () => {
     expect([verdict(state, [8, 0, 40]), verdict(state, [7, 1, 12])]).toEqual(['append', 114])
   })
 
-  it('SEC-43: one producer beyond the limit -> the least recently seen goes', () => {
+  it('SEC-43: one producer beyond the limit -> the least recently seen are evicted, and their retries refused', () => {
     const state = new ProducerState()
     for (let id = 0; id <= PRODUCERS_PER_PARTITION_MAX; id++) state.written(at(2 * id, [id, 0, 0]), 0)
-    expect([state.entries.size, state.entries.has(0)]).toEqual([PRODUCERS_PER_PARTITION_MAX, false])
+    expect(state.entries.size).toBe(17_500)
+    expect([0, 2_500, 2_501].map((id) => verdict(state, [id, 0, 0]))).toEqual([EVICTED, EVICTED, 5_002])
   })
 })

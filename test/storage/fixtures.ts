@@ -1,6 +1,7 @@
 // Shared parts of the storage tests: batches whose content tells where they came from, and logs on an in-memory disk.
 import { type Log, silentLog } from '../../src/base/log.ts'
 import { type Random, seededRandom } from '../../src/base/random.ts'
+import { ProducerBudget } from '../../src/log/producer-budget.ts'
 import type { Offset } from '../../src/model/ids.ts'
 import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
 import { BatchBuilder } from '../../src/record/batch-builder.ts'
@@ -116,6 +117,7 @@ export interface TestLogOptions {
   readonly observer?: LogObserver
   readonly path?: string
   readonly tailCacheBytes?: number
+  readonly producerBudget?: ProducerBudget
   readonly openSegmentsMax?: number
   /** Default 1,000. */
   readonly openFilesMax?: number
@@ -159,6 +161,7 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
     failure,
     cache: new SegmentCache(options.openSegmentsMax ?? 4, log),
     budget: new TailBudget(options.tailCacheBytes ?? 1024 * 1024),
+    producerBudget: options.producerBudget ?? new ProducerBudget(Number.POSITIVE_INFINITY),
   }
   const opened = await openLog(environment, {
     topicId: TOPIC_ID,

@@ -4,6 +4,7 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { wireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
 import type { LeaderAppended } from '../../storage/append/append-queue.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
@@ -119,17 +120,12 @@ export class ProduceFlow {
           leaderEpoch: appended.leaderEpoch,
           logStartOffset: role.log.logStartOffset,
           replicas: role.core.holdersOf(appended.endOffset),
+          producerEvicted: false,
         }
       })
     } catch (thrown) {
       if (counted !== null) countFailure(counted, thrown, batches.length)
-      return {
-        error: partitionErrorOf(thrown),
-        baseOffset: 0,
-        leaderEpoch: 0,
-        logStartOffset: 0,
-        replicas: [],
-      }
+      return failedResponse(thrown)
     }
   }
 
@@ -166,6 +162,15 @@ export class ProduceFlow {
       role.pendingAcks.release(role.highWatermark)
     })
   }
+}
+
+function failedResponse(thrown: unknown): PartitionResponse {
+  const producerEvicted = thrown instanceof VltavaError && thrown.code === 'UNKNOWN_PRODUCER_ID'
+  // Clients of 0.2.0 would keep their producer id after UNKNOWN_PRODUCER_ID, and be refused again and again.
+  const error = producerEvicted
+    ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
+    : partitionErrorOf(thrown)
+  return { error, baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted }
 }
 
 function countFailure(counted: TopicCounters, thrown: unknown, bytes: number): void {

@@ -34,6 +34,7 @@ const REFUSED_AS_A_WHOLE: ReadonlySet<ErrorName> = new Set<ErrorName>(['MESSAGE_
 const OUT_OF_SEQUENCE: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'INVALID_PRODUCER_EPOCH',
+  'UNKNOWN_PRODUCER_ID',
 ])
 
 export class BatchOutcomes {
@@ -52,10 +53,14 @@ export class BatchOutcomes {
       return
     }
     for (let i = 0; i < batches.length; i++) {
-      const { error, baseOffset, leaderEpoch, replicas } = results[i]!
+      const { error, baseOffset, leaderEpoch, replicas, producerEvicted } = results[i]!
       const { attempt, topicId } = batches[i]!
       const answer = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
-      this.ended(attempt, error === null ? { offset: baseOffset, leaderEpoch, answer } : errorOfWire(error))
+      if (error === null) this.ended(attempt, { offset: baseOffset, leaderEpoch, answer })
+      // This attempt was refused for certain. The history of the batch knows about the earlier ones.
+      else if (producerEvicted)
+        this.ended(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
+      else this.ended(attempt, errorOfWire(error))
     }
   }
 
@@ -107,13 +112,16 @@ export class BatchOutcomes {
   #outOfSequence(queue: PartitionQueue, refusal: VltavaError): void {
     const { sequence, topic, partition, retry, batches } = queue
     const error = sequence.refused(refusal, retry.triedEpoch)
-    this.#options.environment.log.warn('producer-sequence-broken', {
+    const { isDefinite } = batches[0]!.history
+    // An eviction that only costs a new producer id is routine.
+    const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinite ? 'debug' : 'warn'
+    this.#options.environment.log[level]('producer-sequence-broken', {
       topic: topic.name,
       partition,
       detail: error.message,
     })
-    if (error.code === 'INVALID_PRODUCER_EPOCH') this.#ids.discard()
-    if (batches[0]!.history.isDefinite) this.#retry(queue, error, 'retry')
+    if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#ids.discard()
+    if (isDefinite) this.#retry(queue, error, 'retry')
     else this.giveUp(queue, error)
   }
 

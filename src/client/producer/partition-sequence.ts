@@ -77,6 +77,10 @@ export class PartitionSequence {
 
   /** The leader of this epoch refused the numbers of the first batch. @returns the error with its cause in words. */
   refused(refusal: VltavaError, leaderEpoch: LeaderEpoch): VltavaError {
+    if (refusal.code === 'UNKNOWN_PRODUCER_ID') {
+      this.#gap = 'The partition had evicted this producer.'
+      return refusal
+    }
     this.#gap ??=
       refusal.code === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && leaderEpoch !== this.#acknowledgedIn
         ? 'The new leader has lost a batch of this producer, by an unclean election or a deletion; "vltava explain" shows elections.'

@@ -66,7 +66,7 @@ const RECORDS: readonly Row[] = [
       return refusals[i] === null ? [payload.subarray(end - batchesBytes, end)] : []
     })
     const served = await serve({ ...body, partitions: allowed }, concatBytes(batches))
-    const blank = { baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [] }
+    const blank = { baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted: false }
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
   whole(initProducerId, (rights) => rights.refusalOfProducerId()),

@@ -83,11 +83,13 @@ async function produce(producing: Producing): Promise<Response | null> {
     partitionResponses: partitionData.map(({ index }, p) => {
       const plan = plans[t]![p]!
       if ('errorCode' in plan) return { index, ...failed(plan, acks) }
-      const { error, baseOffset, logStartOffset } = results.partitions[next++]!
+      const { error, baseOffset, logStartOffset, producerEvicted } = results.partitions[next++]!
       if (error === null) {
         sequences.stored(plan.label)
         return { index, baseOffset, logStartOffset }
       }
+      // After any error about sequences or producer ids, Kafka's clients renumber the batch and send it again, or give up for good.
+      if (producerEvicted) return { index, ...failed(refusal('UNKNOWN_SERVER_ERROR', error.detail), acks) }
       const told = failed(kafkaErrorOf(error, 'produce'), acks)
       return { index, ...told, ...hints.beside(told.errorCode, plan) }
     }),

@@ -371,6 +371,11 @@ export const NODE_SETTINGS = {
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },
     'Memory for recent records of all partitions. The default is an eighth of what the process may use where that is less.',
   ),
+  'log.producer.state.bytes': atStart(
+    'storage.producerStateBytes',
+    { unit: 'bytes', fallback: 128 * MIB, min: 0, max: 64 * 1024 * MIB },
+    'Memory for the idempotent producers of all partitions, about 40 bytes for each producer and partition. The default is 1/32 of what the process may use where that is less.',
+  ),
   'log.disk.usage.warn.percent': live(
     'disk.warnPercent',
     { unit: 'percent', fallback: 85, min: 1, max: 100 },

@@ -3,7 +3,8 @@
 // with the leader epochs of the log, and reads the batches behind it (partition-log/producer-replay.ts).
 import type { Clock } from '../../base/clock.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
-import { ProducerState } from '../../log/producer-state.ts'
+import type { ProducerBudget } from '../../log/producer-budget.ts'
+import { NO_PRODUCERS, ProducerState } from '../../log/producer-state.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { AtomicFile } from '../files/atomic-file.ts'
 import type { SegmentList } from '../segment/segment-list.ts'
@@ -20,13 +21,14 @@ interface LogProducersOptions {
   readonly segments: SegmentList
   readonly epochs: EpochView
   readonly clock: Clock
+  readonly budget: ProducerBudget
   /** null for a log without producers: the metadata log. */
   readonly file: AtomicFile | null
   readonly hasFile: boolean
 }
 
 export class LogProducers {
-  readonly state = new ProducerState()
+  readonly state: ProducerState
   readonly #options: LogProducersOptions
   /** Exclusive: the state knows the batches below it. The log end offset, once the log is open. */
   #endOffset: Offset = 0
@@ -43,6 +45,7 @@ export class LogProducers {
 
   constructor(options: LogProducersOptions) {
     this.#options = options
+    this.state = new ProducerState(options.budget)
     this.#hasFile = options.hasFile
     this.#savedAtMs = options.clock.monotonicMs()
   }
@@ -57,7 +60,8 @@ export class LogProducers {
     if (file === null) return segments.active.endOffset
     if (!this.#hasFile) return null
     const content = await file.read()
-    const snapshot = content.status === 'ok' ? decodeProducers(content.data, clock.monotonicMs()) : null
+    const snapshot =
+      content.status === 'ok' ? decodeProducers(content.data, clock.monotonicMs(), clock.wallMs()) : null
     const confirmedOffset = snapshot === null ? null : this.#confirmedOffset(snapshot, startOffset)
     if (snapshot === null || confirmedOffset === null) {
       const reason = snapshot === null ? 'it cannot be read' : 'the log no longer has its last record'
@@ -65,7 +69,7 @@ export class LogProducers {
       this.#isStale = true
       return startOffset
     }
-    this.state.restore(snapshot.entries)
+    this.state.restore(snapshot)
     this.state.truncateTo(confirmedOffset)
     this.#savedOffset = snapshot.endOffset
     this.#isStale = confirmedOffset < snapshot.endOffset
@@ -80,7 +84,7 @@ export class LogProducers {
 
   /** Notes the next batches of the log, which end at the offset. */
   written(bytes: Uint8Array, endOffset: Offset): void {
-    this.state.written(bytes, this.#options.clock.monotonicMs())
+    this.#note(bytes)
     this.#endOffset = endOffset
     this.#unsavedBytes += bytes.length
     if (this.#unsavedBytes >= SNAPSHOT_INTERVAL_BYTES) this.#save()
@@ -88,7 +92,7 @@ export class LogProducers {
 
   /** Notes batches that a start could not read, because they were damaged. */
   async repaired(batches: readonly Uint8Array[]): Promise<void> {
-    for (const batch of batches) this.state.written(batch, this.#options.clock.monotonicMs())
+    for (const batch of batches) this.#note(batch)
     if (!batches.some((batch) => this.state.remembers(batch))) return
     this.#save()
     await this.#saving
@@ -103,7 +107,7 @@ export class LogProducers {
 
   /** The log begins anew at the offset. To be awaited before its leader epochs go, which could show that the file is wrong. */
   async emptied(endOffset: Offset): Promise<void> {
-    this.state.restore([])
+    this.state.restore(NO_PRODUCERS)
     this.#endOffset = endOffset
     await this.#remove()
   }
@@ -115,7 +119,7 @@ export class LogProducers {
 
   /** To be awaited before the log start moves here: no start can read the batches below it again. Works on a full disk. */
   async beforeTrim(startOffset: Offset): Promise<void> {
-    const isNeeded = this.#savedOffset < startOffset && (this.#hasFile || this.state.entries.size > 0)
+    const isNeeded = this.#savedOffset < startOffset && (this.#hasFile || !this.state.isEmpty)
     if (isNeeded || this.#isStale) this.#save()
     await this.#saving
     if (this.#isStale) await this.#remove()
@@ -134,7 +138,13 @@ export class LogProducers {
   async close({ save }: { readonly save: boolean }): Promise<void> {
     if (save && (this.#isStale || this.#isWorthSaving)) this.#save()
     this.#isClosed = true
+    this.state.release()
     await this.#saving
+  }
+
+  #note(bytes: Uint8Array): void {
+    const { clock } = this.#options
+    this.state.written(bytes, clock.monotonicMs(), clock.wallMs())
   }
 
   /** Whether a start would read many bytes, or open sealed segments. */
@@ -160,14 +170,15 @@ export class LogProducers {
     this.#unsavedBytes = 0
     if (file === null || this.#isClosed) return
     const endOffset = this.#endOffset
-    this.#savedAtMs = clock.monotonicMs()
-    const snapshot = { endOffset, leaderEpoch: epochs.epochAt(endOffset - 1), entries: this.state.entries }
-    const data = encodeProducers(snapshot, this.#savedAtMs)
+    const nowMs = clock.monotonicMs()
+    // The copy stays packed until it is written: all logs may save at once, and encoded it takes several times the memory.
+    const snapshot = { endOffset, leaderEpoch: epochs.epochAt(endOffset - 1), ...this.state.snapshot() }
+    this.#savedAtMs = nowMs
     this.#savedOffset = endOffset
     this.#isStale = false
     this.#hasFile = true
     this.#saving = this.#saving
-      .then(() => file.write(data))
+      .then(() => file.write(encodeProducers(snapshot, nowMs)))
       .catch((error: unknown) => {
         this.#isStale = true
         segments.context.log.warn('producer-state-not-saved', { path: file.path, error })

@@ -1,57 +1,99 @@
 // The content of the file `producer-state`: the idempotent producers of a log as of one offset.
-import type { PlacedBatch, ProducerEntry } from '../../log/producer-state.ts'
+import type { EvictedRange } from '../../log/evicted-producers.ts'
+import type { SavedProducers } from '../../log/producer-state.ts'
+import { type PlacedBatch, ProducerTable } from '../../log/producer-table.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import { isCount, isObject } from '../files/atomic-file.ts'
 
 export const PRODUCER_STATE_FILE = 'producer-state'
 export const PRODUCER_STATE_VERSION = 1
 
-export interface ProducerSnapshot {
+export interface ProducerSnapshot extends SavedProducers {
   /** Exclusive: the snapshot knows the batches below it. */
   readonly endOffset: Offset
   /** The leader epoch of the record before `endOffset`, which shows whether the log still has that record; -1 without one. */
   readonly leaderEpoch: LeaderEpoch
-  readonly entries: ReadonlyMap<number, ProducerEntry>
 }
 
 /** Monotonic times mean nothing to the next process, so the file says how long each producer was idle. */
 export function encodeProducers(
-  { endOffset, leaderEpoch, entries }: ProducerSnapshot,
+  { endOffset, leaderEpoch, entries, evicted }: ProducerSnapshot,
   nowMs: number,
 ): unknown {
-  const producers = [...entries].map(([producerId, { epoch, nextSequence, seenAtMs, batches }]) => [
-    [producerId, epoch, nextSequence, Math.floor(nowMs - seenAtMs)],
-    ...batches.map((batch) => [batch.baseSequence, batch.count, batch.baseOffset, batch.leaderEpoch]),
-  ])
-  return { endOffset, leaderEpoch, producers }
+  const producers: Row[][] = []
+  const maxTimestamps: number[] = []
+  for (const [producerId, { epoch, nextSequence, seenAtMs, batches, maxTimestampMs }] of entries) {
+    producers.push([
+      [producerId, epoch, nextSequence, Math.floor(nowMs - seenAtMs)],
+      ...batches.map(batchRow),
+    ])
+    maxTimestamps.push(maxTimestampMs)
+  }
+  return {
+    endOffset,
+    leaderEpoch,
+    producers,
+    // Fields of their own, which release 0.2.0 ignores; it would refuse longer rows.
+    ...(producers.length > 0 && { maxTimestamps }),
+    ...(evicted.length > 0 && { evicted: evicted.map((range) => evictedRow(range, nowMs)) }),
+  }
 }
 
-/** @returns null when the data is no snapshot. */
-export function decodeProducers(data: unknown, nowMs: number): ProducerSnapshot | null {
+/**
+ * @param wallMs stands in for the timestamps that release 0.2.0 did not save.
+ * @returns null when the data is no snapshot.
+ */
+export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): ProducerSnapshot | null {
   if (!isObject(data)) return null
-  const { endOffset, leaderEpoch, producers } = data
+  const { endOffset, leaderEpoch, producers, maxTimestamps = [], evicted = [] } = data
   if (!isCount(endOffset) || !(leaderEpoch === -1 || isCount(leaderEpoch)) || !Array.isArray(producers))
     return null
-  const entries = new Map<number, ProducerEntry>()
-  for (const rows of producers as unknown[]) {
-    if (!Array.isArray(rows) || rows.length === 0 || !rows.every(isRow)) return null
+  if (!Array.isArray(maxTimestamps) || !maxTimestamps.every(isCount) || !isRows(evicted)) return null
+  const wholeNowMs = Math.floor(nowMs)
+  const entries = new ProducerTable()
+  for (const [i, rows] of (producers as unknown[]).entries()) {
+    if (!isRows(rows) || rows.length === 0 || rows.length > 1 + BATCHES_IN_FLIGHT_MAX) return null
     const [producerId, epoch, nextSequence, idleMs] = rows[0]!
     entries.set(producerId, {
       epoch,
       nextSequence,
       batches: rows.slice(1).map(batchOf),
-      seenAtMs: nowMs - idleMs,
+      seenAtMs: wholeNowMs - idleMs,
+      maxTimestampMs: maxTimestamps[i] ?? wallMs,
     })
   }
-  return { endOffset, leaderEpoch, entries }
+  return { endOffset, leaderEpoch, entries, evicted: evicted.map((row) => evictedRange(row, wholeNowMs)) }
 }
 
 type Row = readonly [number, number, number, number]
 
-function isRow(row: unknown): row is Row {
-  return Array.isArray(row) && row.length === 4 && row.every(isCount)
+function isRows(rows: unknown): rows is readonly Row[] {
+  return (
+    Array.isArray(rows) && rows.every((row) => Array.isArray(row) && row.length === 4 && row.every(isCount))
+  )
+}
+
+function batchRow({ baseSequence, count, baseOffset, leaderEpoch }: PlacedBatch): Row {
+  return [baseSequence, count, baseOffset, leaderEpoch]
 }
 
 function batchOf([baseSequence, count, baseOffset, leaderEpoch]: Row): PlacedBatch {
   return { baseSequence, count, baseOffset, leaderEpoch }
+}
+
+function evictedRow(range: EvictedRange, nowMs: number): Row {
+  return [
+    range.firstProducerId,
+    range.lastProducerId,
+    range.maxTimestampMs,
+    Math.floor(nowMs - range.seenAtMs),
+  ]
+}
+
+function evictedRange(
+  [firstProducerId, lastProducerId, maxTimestampMs, idleMs]: Row,
+  nowMs: number,
+): EvictedRange {
+  return { firstProducerId, lastProducerId, maxTimestampMs, seenAtMs: nowMs - idleMs }
 }

@@ -123,6 +123,7 @@ class LogLoader {
         segments,
         epochs: epochs.view,
         clock: this.#environment.clock,
+        budget: this.#environment.producerBudget,
         file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
         hasFile: names.includes(PRODUCER_STATE_FILE),
       })

@@ -11,7 +11,8 @@ import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
-import type { PlacedBatch } from '../../log/producer-state.ts'
+import type { ProducerBudget } from '../../log/producer-budget.ts'
+import type { PlacedBatch } from '../../log/producer-table.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Append, Appended, LeaderAppended } from '../append/append-queue.ts'
 import { checkContinues, stampBatches } from '../append/batch-checks.ts'
@@ -49,6 +50,7 @@ export interface LogEnvironment {
   readonly failure: StorageFailure
   readonly cache: SegmentCache
   readonly budget: TailBudget
+  readonly producerBudget: ProducerBudget
   readonly removals: DelayedRemovals
 }
 

@@ -245,6 +245,7 @@ describe('consumer: readFrom', () => {
               leaderEpoch: 0,
               logStartOffset: 0,
               replicas: [],
+              producerEvicted: false,
             },
           })),
         },

@@ -59,13 +59,13 @@ describe('producer: compression', () => {
         'large',
         'last',
       ])
-      const refusal = (words) => ({
+      const refusal = (words: string) => ({
         code: 'RECORD_TOO_LARGE',
         definite: true,
         message: expect.stringContaining(words),
       })
-      expect(sent[3].error).toMatchObject(refusal('after compression; at most 1048588 bytes'))
-      expect(sent[4].error).toMatchObject(refusal('at most 8388608 bytes'))
+      expect(sent[3]!.error).toMatchObject(refusal('after compression; at most 1048588 bytes'))
+      expect(sent[4]!.error).toMatchObject(refusal('at most 8388608 bytes'))
       expect(producer.bufferedBytes).toBe(0)
       await expectCleanClose(harness)
     },

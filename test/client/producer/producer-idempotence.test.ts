@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { Receipt } from '../../../src/client/common/records.ts'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
+import { NO_PRODUCERS } from '../../../src/log/producer-state.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { Answer, Call } from '../../../src/net/router.ts'
@@ -147,13 +148,29 @@ describe('producer: idempotence', () => {
     broker.onProduce = appendSilently
     const sent = send('a')
     await clock.run(11_000)
-    partition.producers.restore([])
+    partition.producers.restore(NO_PRODUCERS)
     broker.onProduce = () => undefined
     await clock.run(30_000)
     expect(sent.error).toMatchObject({ code: 'UNKNOWN_PRODUCER_ID', definite: false })
     send('b')
     await clock.run(100)
     expect(stored()).toEqual(['a', 'b'])
+  })
+
+  it('SEC-43: retries after an eviction -> indefinite errors instead of second copies, and the producer goes on', async () => {
+    const { broker, partition, clock, send, stored, appendSilently } = await setUp()
+    broker.onProduce = appendSilently
+    const sent = [send('a'), send('b')]
+    await clock.run(100)
+    partition.append(batchOf({ text: 'other', producer: [900, 0, 0] }))
+    partition.producers.evict()
+    broker.onProduce = () => undefined
+    await clock.run(40_000)
+    for (const { error } of sent)
+      expect(error).toMatchObject({ code: 'UNKNOWN_PRODUCER_ID', definite: false })
+    send('c')
+    await clock.run(100)
+    expect(stored()).toEqual(['a', 'b', 'other', 'c'])
   })
 
   it('a broker that is too old for ids -> one batch in flight, without numbers, and one warning', async () => {

@@ -58,6 +58,7 @@ describe('codec', () => {
           leaderEpoch: 5,
           logStartOffset: 0,
           replicas: [{ id: 1, flushed: true }],
+          producerEvicted: false,
         },
         {
           error: { code: 6, detail: 'moved' },
@@ -65,6 +66,7 @@ describe('codec', () => {
           leaderEpoch: 0,
           logStartOffset: 0,
           replicas: [],
+          producerEvicted: true,
         },
       ],
     }

@@ -10,7 +10,7 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
       file: 'src/storage/partition-log/partition-log.ts',
       text: 'this.#epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })',
       replacement:
-        'this.#epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset }); this.producers.state.restore([])',
+        'this.#epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset }); this.producers.state.restore({ entries: new Map(), evicted: [] })',
     },
     killer: { kind: 'simulation', expected: /CHK-5\b/ },
   },

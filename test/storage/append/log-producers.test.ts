@@ -1,5 +1,7 @@
 // Deduplication in a log on a disk: across restarts, truncation, retention, compaction and repair.
 import { describe, expect, it } from 'vitest'
+import { ProducerBudget } from '../../../src/log/producer-budget.ts'
+import { decodeProducers } from '../../../src/storage/append/producer-snapshot.ts'
 import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
@@ -200,6 +202,38 @@ describe('the producers of a log', () => {
     expect(producers.state.entries.size).toBe(0)
   })
 
+  it('SEC-43: a producer is evicted and its batch deleted -> its retry is refused, also after a restart', async () => {
+    const disk = new MemoryFileSystem()
+    const log = await fiveBatches(disk, { producerBudget: new ProducerBudget(0) })
+    for (let producerId = 8; producerId <= 28; producerId++) await send(log, 0, { producerId })
+    await log.trimTo(26)
+    await expect(send(log, 4)).rejects.toMatchObject({ code: 'UNKNOWN_PRODUCER_ID', definite: false })
+    const restartedBudget = new ProducerBudget(0)
+    const restarted = await open(disk.afterPowerLoss(), { producerBudget: restartedBudget })
+    await expect(send(restarted, 4)).rejects.toMatchObject({ code: 'UNKNOWN_PRODUCER_ID' })
+    expect(await send(restarted, 0, { producerId: 28 })).toBe('duplicate of 25 in 1')
+    expect(restartedBudget.usedBytes).toBeGreaterThan(0)
+    await restarted.close()
+    expect(restartedBudget.usedBytes).toBe(0)
+  })
+
+  it('a snapshot of 0.2.0, which has no timestamps -> the time of the start stands in for them', () => {
+    const data = {
+      endOffset: 4,
+      leaderEpoch: 1,
+      producers: [
+        [
+          [7, 0, 2, 30],
+          [0, 2, 2, 1],
+        ],
+      ],
+    }
+    const batches = [{ baseSequence: 0, count: 2, baseOffset: 2, leaderEpoch: 1 }]
+    expect([...decodeProducers(data, 10, 5_000)!.entries]).toEqual([
+      [7, { epoch: 0, nextSequence: 2, batches, seenAtMs: -20, maxTimestampMs: 5_000 }],
+    ])
+  })
+
   it('a long log -> it has a snapshot without a stop; without that file a start reads only the last 64 MiB', async () => {
     const disk = new MemoryFileSystem()
     const log = await open(disk, { settings: {} })
@@ -209,6 +243,8 @@ describe('the producers of a log', () => {
     await log.close({ flush: false })
     await disk.remove(SNAPSHOT)
     const { producers } = await open(disk, { settings: {}, recoveryPoint: 11 })
-    expect([...producers.state.entries.keys()]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
+    expect([...producers.state.entries].map(([producerId]) => producerId)).toEqual([
+      1, 2, 3, 4, 5, 6, 7, 8, 9, 10,
+    ])
   })
 })

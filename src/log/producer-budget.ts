@@ -1,0 +1,66 @@
+// The memory for the producer state of all logs of a broker. Beyond it, the logs that use the most evict their least recently seen
+// producers, so a flood of short-lived producers on one topic does not displace the few producers of another.
+
+export interface EvictableState {
+  readonly sizeBytes: number
+  /** Evicts some of the least recently seen producers, never the last one. @returns whether it evicted any. */
+  evict(): boolean
+}
+
+/** One round of evictions frees at least this part of the budget, because it has to look at every log. */
+const FREED_PART = 1 / 64
+
+export class ProducerBudget {
+  readonly limitBytes: number
+  /** Producers evicted before they expired, whether for this budget or for the limit of one partition. */
+  evictedCount = 0
+  /** The bytes counted for each state that has any. */
+  readonly #counted = new Map<EvictableState, number>()
+  #usedBytes = 0
+  /** Above the limit only while nothing is left to evict, so that not every append starts a round in vain. */
+  #evictAboveBytes: number
+
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes
+    this.#evictAboveBytes = limitBytes
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes
+  }
+
+  /** Counts the current size of a state. This may evict producers of any state, including this one. */
+  resized(state: EvictableState): void {
+    this.#count(state, state.sizeBytes)
+    if (this.#usedBytes > this.#evictAboveBytes) this.#evict()
+    else if (this.#usedBytes <= this.limitBytes) this.#evictAboveBytes = this.limitBytes
+  }
+
+  release(state: EvictableState): void {
+    this.#count(state, 0)
+  }
+
+  #count(state: EvictableState, bytes: number): void {
+    const before = this.#counted.get(state) ?? 0
+    if (bytes === before) return
+    this.#usedBytes += bytes - before
+    if (bytes === 0) this.#counted.delete(state)
+    else this.#counted.set(state, bytes)
+  }
+
+  #evict(): void {
+    const targetBytes = this.limitBytes * (1 - FREED_PART)
+    let candidates = [...this.#counted.keys()]
+    while (this.#usedBytes > targetBytes && candidates.length > 0) {
+      const meanBytes = candidates.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) / candidates.length
+      candidates = candidates.filter((state) => {
+        if (this.#usedBytes <= targetBytes || state.sizeBytes < meanBytes) return true
+        const hasEvicted = state.evict()
+        this.#count(state, state.sizeBytes)
+        return hasEvicted
+      })
+    }
+    const isExhausted = this.#usedBytes > this.limitBytes
+    this.#evictAboveBytes = isExhausted ? this.#usedBytes * (1 + FREED_PART) : this.limitBytes
+  }
+}

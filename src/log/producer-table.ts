@@ -1,0 +1,212 @@
+// The producer entries of one log, packed as varints into one buffer. A producer with one batch takes about 40 bytes here, where
+// a Map of objects takes 300, and the garbage collector has nothing to trace.
+//
+// Rows are only appended: a changed entry gets a new row at the end and its old row is marked dead, so the buffer lists the least
+// recently seen producer first. When the buffer is full, the live rows are moved together.
+import type { LeaderEpoch, Offset } from '../model/ids.ts'
+import { readVarlong, type VarintCursor, varlongBytes, writeVarlong } from '../record/varint.ts'
+
+/** A batch of a producer and its place in the log. */
+export interface PlacedBatch {
+  readonly baseSequence: number
+  readonly count: number
+  readonly baseOffset: Offset
+  readonly leaderEpoch: LeaderEpoch
+}
+
+export interface ProducerEntry {
+  readonly epoch: number
+  /** The base sequence of the batch that continues this epoch. */
+  readonly nextSequence: number
+  /** The last batches of the epoch, in offset order. Empty when a truncation took them all. */
+  readonly batches: readonly PlacedBatch[]
+  /** When this replica noted the last batch, in whole monotonic milliseconds. Timestamps of records could be anything. */
+  readonly seenAtMs: number
+  /** The largest record timestamp in the batches of this producer. */
+  readonly maxTimestampMs: number
+}
+
+/** Producer ids with their entries, the least recently seen first. */
+export interface ProducerEntries extends Iterable<readonly [number, ProducerEntry]> {
+  readonly size: number
+}
+
+/** A row is its length in one byte, a byte that is 1 while it is live, the producer id, and the fields of the entry. */
+const LIVE_POSITION = 1
+const ID_POSITION = 2
+/** The buffer grows by a quarter, and half of the index is free after a rebuild. */
+const BUFFER_GROWTH = 1.25
+const SLOTS_PER_ROW = 2
+const INDEX_LOAD_MAX = 0.75
+/** Spares a log with a single producer a rebuild at every batch. */
+const BUFFER_MIN_BYTES = 256
+const SLOTS_MIN = 4
+
+const NO_ROWS = new Uint8Array(0)
+const NO_SLOTS = new Uint32Array(0)
+
+export class ProducerTable implements ProducerEntries {
+  #rows: Uint8Array = NO_ROWS
+  /** A hash index with linear probing. A slot holds the position of a live row plus one, or 0 while it is free. */
+  #slots: Uint32Array = NO_SLOTS
+  #endPosition = 0
+  #liveBytes = 0
+  #size = 0
+  /** The entry of the last row. A busy producer reads its entry three times for each batch, and decoding would double the cost. */
+  #newest: { readonly producerId: number; readonly entry: ProducerEntry } | null = null
+  readonly #cursor: VarintCursor = { position: 0, value: 0 }
+
+  constructor(entries: Iterable<readonly [number, ProducerEntry]> = []) {
+    for (const [producerId, entry] of entries) this.set(producerId, entry)
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** The memory of the table, including its free space. */
+  get sizeBytes(): number {
+    return this.#rows.byteLength + this.#slots.byteLength
+  }
+
+  get(producerId: number): ProducerEntry | undefined {
+    if (this.#size === 0) return undefined
+    if (this.#newest?.producerId === producerId) return this.#newest.entry
+    const slot = this.#slots[this.#findSlot(producerId)]!
+    return slot === 0 ? undefined : this.#readEntry(slot - 1)
+  }
+
+  /** Adds or replaces an entry, which becomes the most recently seen. */
+  set(producerId: number, entry: ProducerEntry): void {
+    const values = rowValues(producerId, entry)
+    let rowBytes = ID_POSITION
+    for (const value of values) rowBytes += varlongBytes(value)
+    const isFull = this.#endPosition + rowBytes > this.#rows.length
+    if (isFull || this.#size + 1 > this.#slots.length * INDEX_LOAD_MAX) this.#rebuild(rowBytes)
+    const index = this.#findSlot(producerId)
+    if (this.#slots[index] !== 0) this.#markDead(this.#slots[index]! - 1)
+    const rows = this.#rows
+    const start = this.#endPosition
+    rows[start] = rowBytes
+    rows[start + LIVE_POSITION] = 1
+    let position = start + ID_POSITION
+    for (const value of values) position = writeVarlong(rows, position, value)
+    this.#slots[index] = start + 1
+    this.#endPosition = position
+    this.#liveBytes += rowBytes
+    this.#size++
+    this.#newest = { producerId, entry }
+  }
+
+  /** Removes the least recently seen entries for as long as `removes` returns true, and frees their memory. */
+  removeOldest(removes: (producerId: number, entry: ProducerEntry) => boolean): void {
+    const sizeBefore = this.#size
+    for (let at = this.#nextLive(0); at < this.#endPosition; at = this.#nextLive(at)) {
+      if (!removes(this.#readId(at), this.#readEntry(at))) break
+      this.#markDead(at)
+    }
+    if (this.#size < sizeBefore) this.#rebuild(0)
+  }
+
+  /** The table must not change meanwhile. */
+  *[Symbol.iterator](): Iterator<readonly [number, ProducerEntry]> {
+    for (let at = this.#nextLive(0); at < this.#endPosition; at = this.#nextLive(at + this.#rows[at]!))
+      yield [this.#readId(at), this.#readEntry(at)]
+  }
+
+  copy(): ProducerTable {
+    const copy = new ProducerTable()
+    copy.#rows = this.#rows.slice(0, this.#endPosition)
+    copy.#slots = this.#slots.slice()
+    copy.#endPosition = this.#endPosition
+    copy.#liveBytes = this.#liveBytes
+    copy.#size = this.#size
+    return copy
+  }
+
+  /** The slot of this producer, or the free slot that it would get. */
+  #findSlot(producerId: number): number {
+    const slots = this.#slots
+    let index = hashProducerId(producerId) % slots.length
+    while (slots[index] !== 0 && this.#readId(slots[index]! - 1) !== producerId)
+      index = index + 1 === slots.length ? 0 : index + 1
+    return index
+  }
+
+  #nextLive(start: number): number {
+    let at = start
+    while (at < this.#endPosition && this.#rows[at + LIVE_POSITION] === 0) at += this.#rows[at]!
+    return at
+  }
+
+  #markDead(at: number): void {
+    this.#rows[at + LIVE_POSITION] = 0
+    this.#liveBytes -= this.#rows[at]!
+    this.#size--
+  }
+
+  /** Drops the dead rows, and sizes the buffer and the index for the live ones and a further row of `extraBytes`. */
+  #rebuild(extraBytes: number): void {
+    const old = this.#rows
+    const neededBytes = this.#liveBytes + extraBytes
+    const bufferBytes =
+      neededBytes === 0 ? 0 : Math.max(BUFFER_MIN_BYTES, Math.ceil(neededBytes * BUFFER_GROWTH))
+    const slotsCount = neededBytes === 0 ? 0 : Math.max(SLOTS_MIN, (this.#size + 1) * SLOTS_PER_ROW)
+    let end = 0
+    for (let at = this.#nextLive(0); at < this.#endPosition; ) {
+      const rowBytes = old[at]!
+      if (at !== end) old.copyWithin(end, at, at + rowBytes)
+      end += rowBytes
+      at = this.#nextLive(at + rowBytes)
+    }
+    this.#endPosition = end
+    if (bufferBytes !== old.length) {
+      this.#rows = new Uint8Array(bufferBytes)
+      this.#rows.set(old.subarray(0, end))
+    }
+    this.#slots = slotsCount === this.#slots.length ? this.#slots.fill(0) : new Uint32Array(slotsCount)
+    for (let at = 0; at < end; at += this.#rows[at]!) this.#slots[this.#findSlot(this.#readId(at))] = at + 1
+  }
+
+  #readId(at: number): number {
+    this.#cursor.position = at + ID_POSITION
+    return this.#readNext()
+  }
+
+  #readEntry(at: number): ProducerEntry {
+    this.#readId(at)
+    const epoch = this.#readNext()
+    const nextSequence = this.#readNext()
+    const seenAtMs = this.#readNext()
+    const maxTimestampMs = this.#readNext()
+    const batches: PlacedBatch[] = []
+    while (this.#cursor.position < at + this.#rows[at]!) {
+      batches.push({
+        baseSequence: this.#readNext(),
+        count: this.#readNext(),
+        baseOffset: this.#readNext(),
+        leaderEpoch: this.#readNext(),
+      })
+    }
+    return { epoch, nextSequence, batches, seenAtMs, maxTimestampMs }
+  }
+
+  #readNext(): number {
+    readVarlong(this.#rows, this.#cursor, this.#endPosition)
+    return this.#cursor.value
+  }
+}
+
+/** Five batches make 25 values of at most 8 bytes, so the length of a row fits into its byte. */
+function rowValues(producerId: number, entry: ProducerEntry): readonly number[] {
+  const values = [producerId, entry.epoch, entry.nextSequence, entry.seenAtMs, entry.maxTimestampMs]
+  for (const batch of entry.batches)
+    values.push(batch.baseSequence, batch.count, batch.baseOffset, batch.leaderEpoch)
+  return values
+}
+
+/** Ids are consecutive within a block, and blocks differ in their high bits; both must spread over the index. */
+function hashProducerId(producerId: number): number {
+  const mixed = Math.imul((producerId | 0) ^ Math.imul(producerId / 2 ** 32, 0x85ebca6b), 0x9e3779b1)
+  return (mixed ^ (mixed >>> 15)) >>> 1
+}
