@@ -1,12 +1,12 @@
 /**
- * Makes text from outside safe for a terminal: control characters except line ends and tabs become \u00xx, so that they cannot
- * move the cursor or give commands.
+ * Makes text from outside safe to show. Control characters other than line feeds and tabs, bidi controls and Unicode's line and
+ * paragraph separators become \uxxxx, so that they cannot move the cursor, give commands or reorder what is around them.
  */
 export function printable(text: string): string {
-  return text.replace(/[^\P{Cc}\n\t]/gu, escaped)
+  return text.replace(/[^\P{Cc}\n\t]|[\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, escaped)
 }
 
-/** The same for a name in a table: it can neither begin a row of its own nor turn the rest of its row around. */
+/** The same for text that must stay on one line, such as a name in a table: line feeds and tabs are escaped too. */
 export function printableLine(text: string): string {
   return text.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, escaped)
 }

@@ -1,6 +1,6 @@
 // Formats log lines for people; programs get JSON. Values stay in JSON, so that text from outside cannot forge a line or a
 // field.
-import { printable } from '../base/printable.ts'
+import { printable, printableLine } from '../base/printable.ts'
 
 const LEVEL_WIDTH = 5
 
@@ -10,12 +10,21 @@ const PLAIN = /^[\w./:@+-]+$/
 function shown(value: unknown): string {
   return typeof value === 'string' && PLAIN.test(value)
     ? value
-    : printable(JSON.stringify(value) ?? 'undefined')
+    : printableLine(JSON.stringify(value) ?? 'undefined')
 }
 
+/** The fields that hold errors. A client may send a name that looks like a stack, so the value alone does not decide. */
+const ERROR_FIELD = /^(?:error|cause)$|(?:Error|Cause)$/
+/** A line break of the stack itself. Any other belongs to a message, which may quote a client. */
+const STACK_BREAK = /\n(?= {4}at | *[Cc]aused by)/
+
 /** The stack of an error, one frame on each line below; everything else stays on the line. */
-function isStack(value: unknown): value is string {
-  return typeof value === 'string' && /\n {4}at /.test(value)
+function isStack(name: string, value: unknown): value is string {
+  return ERROR_FIELD.test(name) && typeof value === 'string' && /\n {4}at /.test(value)
+}
+
+function indentedStack(name: string, stack: string): string {
+  return `    ${shown(name)}: ${stack.split(STACK_BREAK).map(printableLine).join('\n    ')}`
 }
 
 /**
@@ -35,12 +44,17 @@ export function readableLine(line: string): string {
     return printable(line)
   const entries = Object.entries(rest)
   const values = entries
-    .filter(([, value]) => !isStack(value))
-    .map(([name, value]) => `${name}=${shown(value)}`)
+    .filter(([name, value]) => !isStack(name, value))
+    .map(([name, value]) => `${shown(name)}=${shown(value)}`)
   const stacks = entries.flatMap(([name, value]) =>
-    isStack(value) ? [`    ${name}: ${printable(value).replaceAll('\n', '\n    ')}`] : [],
+    isStack(name, value) ? [indentedStack(name, value)] : [],
   )
-  const head = [timeOfDay(time), level.toUpperCase().padEnd(LEVEL_WIDTH), shown(event), ...values].join(' ')
+  const head = [
+    timeOfDay(time),
+    shown(level).toUpperCase().padEnd(LEVEL_WIDTH),
+    shown(event),
+    ...values,
+  ].join(' ')
   return `${[head, ...stacks].join('\n')}\n`
 }
 

@@ -32,6 +32,24 @@ describe('readableLine', () => {
     expect(stack).not.toContain('\u001b')
   })
 
+  it.each([
+    ['a bidi control', { clientId: 'a\u202eb\u2066' }, 'clientId="a\\u202eb\\u2066"'],
+    ['a line separator', { groups: ['a\u2028b\u0085'] }, 'groups=["a\\u2028b\\u0085"]'],
+    ['a name that looks like a stack', { user: 'a\n    at b' }, 'user="a\\n    at b"'],
+    ['a control in the name of a field', { 'a\nb': 1 }, '"a\\nb"=1'],
+  ])('%s -> escaped, on one line', (_what, fields, shown) => {
+    expect(readableLine(line(fields)).replace(TIME, '')).toBe(`WARN  disk-full ${shown}\n`)
+  })
+
+  it('an error whose message quotes a client -> only its frames get lines', () => {
+    const text = readableLine(line({ error: 'Error: no "a\nERROR forged\u202e"\n    at one' }))
+    expect(text.split('\n').slice(1)).toEqual([
+      '    error: Error: no "a\\u000aERROR forged\\u202e"',
+      '        at one',
+      '',
+    ])
+  })
+
   it.each(['not json\n', '[]\n', 'null\n', '{"level":"info"}\n'])('%j -> as it is', (text) => {
     expect(readableLine(text)).toBe(text)
   })
