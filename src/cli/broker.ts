@@ -7,7 +7,7 @@ import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { columns, plural } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress-line.ts'
-import { EXIT, type RunAction, say, type Terminal } from './terminal/terminal.ts'
+import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 /** Shorter than the default of the client, because a person waits. */
@@ -53,9 +53,8 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
 
 async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   const brokers = await withClient(options, terminal, ({ admin }) => admin.brokers.list())
-  terminal.stdout.write(
-    options.json === true ? `${JSON.stringify(brokers)}\n` : `${columns(brokerTable(brokers))}\n`,
-  )
+  if (options.json === true) printJson(terminal, brokers)
+  else terminal.stdout.write(`${columns(brokerTable(brokers))}\n`)
   return EXIT.done
 }
 

@@ -16,7 +16,15 @@ import { askNode, expectFreePorts } from './local/port-user.ts'
 import { expectOwnAddresses, upSettingsOf } from './local/up-settings.ts'
 import { operatorAuth } from './terminal/login-options.ts'
 import { columns, plural } from './terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import {
+  EXIT,
+  printJson,
+  type RunAction,
+  say,
+  sayLines,
+  type Terminal,
+  UsageError,
+} from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 import { DEFAULT_DATA_DIR } from './terminal/tls-options.ts'
 
@@ -195,8 +203,8 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   if (kafka.length > 0) say(terminal, `Kafka's clients connect to ${kafka.join(',')}`)
   if (config.texts['console.enable'] === 'true')
     say(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
-  if (cluster.hasTls) say(terminal, trustAdvice(cluster.dataDir))
-  if (isLocked(cluster.dataDir)) say(terminal, loginAdvice(cluster))
+  if (cluster.hasTls) sayLines(terminal, trustAdvice(cluster.dataDir))
+  if (isLocked(cluster.dataDir)) sayLines(terminal, loginAdvice(cluster))
   for (const warning of await warningsOf(cluster)) say(terminal, `Warning: ${warning}`)
   if (options.detach === true) {
     say(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
@@ -310,7 +318,7 @@ async function logs(
 async function status(options: { dataDir: string; json?: boolean }, terminal: Terminal): Promise<number> {
   const found = await clusterStatus(LocalCluster.load(options.dataDir))
   if (options.json === true) {
-    terminal.stdout.write(`${JSON.stringify(found)}\n`)
+    printJson(terminal, found)
     return EXIT.done
   }
   const rows = found.brokers.map(({ id, url, pid, state }) => [

@@ -5,7 +5,7 @@ import type { Client } from '../client/client.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { columns } from './terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger, parsePair } from './terminal/text-options.ts'
 
 /** The owner of the settings. Exactly one option must be given. */
@@ -70,7 +70,7 @@ async function describe(options: DescribeOptions, terminal: Terminal): Promise<n
   const configs = await withClient(options, terminal, ({ admin }) =>
     owner.kind === 'topic' ? admin.describeConfigs(owner.topic) : admin.brokers.describeConfigs(owner.broker),
   )
-  if (options.json === true) terminal.stdout.write(`${JSON.stringify(configs)}\n`)
+  if (options.json === true) printJson(terminal, configs)
   else terminal.stdout.write(`${columns(configRows(owner, configs))}\n`)
   return EXIT.done
 }
@@ -106,7 +106,7 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
   const owner = configOwnerOf(options)
   const change = { ...configChangeOf(options), validateOnly }
   await withClient(options, terminal, ({ admin }) => alterOf(admin, owner, change))
-  if (options.json === true) terminal.stdout.write(`${JSON.stringify({ ...owner, ...change })}\n`)
+  if (options.json === true) printJson(terminal, { ...owner, ...change })
   else
     say(terminal, validateOnly ? 'The change would be taken.' : `Changed the settings of ${nameOf(owner)}.`)
   return EXIT.done

@@ -1,17 +1,33 @@
 // vltava consume: prints records of one or several topics to standard output.
 import type { Command } from 'commander'
+import { printable } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
 import type { StartPosition as ClientPosition } from '../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../client/common/records.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
 import type { ReadFrom } from '../client/reads/replica-choice.ts'
 import { GroupReading } from './records/group-reading.ts'
-import { FORMAT_LETTERS, parseFormat, type RecordFormat } from './records/record-format.ts'
+import {
+  FORMAT_LETTERS,
+  parseFormat,
+  printableBytes,
+  type RecordFormat,
+  unchanged,
+} from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
 import { tokenGiven, whenCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reading.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError, wallMs, write } from './terminal/terminal.ts'
+import {
+  EXIT,
+  isOutputTty,
+  type RunAction,
+  say,
+  type Terminal,
+  UsageError,
+  wallMs,
+  write,
+} from './terminal/terminal.ts'
 import {
   parseDelimiter,
   parseFrom,
@@ -92,7 +108,7 @@ function positionOf(start: StartPosition): ClientPosition {
   return typeof start === 'object' && 'offset' in start ? start.offset : start
 }
 
-function parse(options: ConsumeOptions): Parsed {
+function parse(options: ConsumeOptions, terminal: Terminal): Parsed {
   const { from, fromBeginning, partition, maxRecords, num } = options
   if (from !== undefined && fromBeginning === true)
     throw new UsageError('--from and --from-beginning both say where to start; use one of them')
@@ -115,7 +131,7 @@ function parse(options: ConsumeOptions): Parsed {
       most === undefined
         ? Number.POSITIVE_INFINITY
         : parseInteger(most, { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }),
-    render: rendererOf(options),
+    render: rendererOf(options, { isTty: isOutputTty(terminal) }),
   }
 }
 
@@ -124,7 +140,7 @@ async function consume(
   options: ConsumeOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const parsed = parse(options)
+  const parsed = parse(options, terminal)
   return withClient(options, terminal, async (client) => {
     const { after, partition } = parsed
     if (after !== undefined && parsed.exitAtEnd)
@@ -180,9 +196,13 @@ function openConsumer(
 const NULL_TEXT = Buffer.from('NULL')
 const EMPTY = new Uint8Array(0)
 
-/** How records are written. @throws UsageError */
+/**
+ * How records are written. A terminal gets the control characters of records as escapes; a pipe or file gets their bytes.
+ * @throws UsageError
+ */
 export function rendererOf(
   options: Pick<ConsumeOptions, 'delimiter' | 'format' | 'json' | 'keySeparator' | 'null'>,
+  { isTty = false }: { readonly isTty?: boolean } = {},
 ): Parsed['render'] {
   // --json wins over --key-separator, as in 0.1.0.
   if (options.format !== undefined && (options.json === true || options.keySeparator !== undefined)) {
@@ -190,20 +210,24 @@ export function rendererOf(
     throw new UsageError(`--format and ${other} both say how a record is written; use one of them`)
   }
   if (options.json === true) {
-    return (records) =>
-      Buffer.from(records.map((record) => `${JSON.stringify(recordToJson(record))}\n`).join(''))
+    return (records) => {
+      const lines = records.map((record) => `${JSON.stringify(recordToJson(record))}\n`).join('')
+      return Buffer.from(isTty ? printable(lines) : lines)
+    }
   }
   const nullText = options.null === true ? NULL_TEXT : EMPTY
   const format = options.format === undefined ? plainFormat(options) : parseFormat(options.format)
-  return (records) => Buffer.concat(records.map((record) => format(record, nullText)))
+  return (records) =>
+    Buffer.concat(records.map((record) => format(record, nullText, isTty ? printableBytes : undefined)))
 }
 
 /** The value and the delimiter, after the key if a separator is given. */
 function plainFormat(options: Pick<ConsumeOptions, 'delimiter' | 'keySeparator'>): RecordFormat {
   const delimiter = parseDelimiter(options.delimiter, '--delimiter')
   if (options.keySeparator === undefined)
-    return ({ value }, nullText = EMPTY) => Buffer.concat([value ?? nullText, delimiter])
+    return ({ value }, nullText = EMPTY, show = unchanged) =>
+      Buffer.concat([show(value ?? nullText), delimiter])
   const separator = parseDelimiter(options.keySeparator, '--key-separator')
-  return ({ key, value }, nullText = EMPTY) =>
-    Buffer.concat([key ?? nullText, separator, value ?? nullText, delimiter])
+  return ({ key, value }, nullText = EMPTY, show = unchanged) =>
+    Buffer.concat([show(key ?? nullText), separator, show(value ?? nullText), delimiter])
 }

@@ -1,6 +1,6 @@
 // vltava explain <topic>/<partition>: shows every change of a partition with its cause.
 import type { Command } from 'commander'
-import { printable } from '../base/printable.ts'
+import { printableLine } from '../base/printable.ts'
 import type { TopicListing } from '../client/admin/admin.ts'
 import type { Client } from '../client/client.ts'
 import type { MetadataRecord } from '../metadata/metadata-records.ts'
@@ -10,7 +10,15 @@ import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { partitionNameOf } from './terminal/partition-name.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
+import {
+  EXIT,
+  printJson,
+  type RunAction,
+  say,
+  type Terminal,
+  UsageError,
+  wallMs,
+} from './terminal/terminal.ts'
 import { parseTime, TIME_FORMS } from './terminal/time-text.ts'
 
 interface ExplainOptions extends BootstrapOptions {
@@ -45,8 +53,7 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
     ({ observedAtMs }) => sinceMs === null || (observedAtMs !== null && observedAtMs >= sinceMs),
   )
   if (options.json === true) {
-    for (const { metadataOffset, record } of events)
-      terminal.stdout.write(`${JSON.stringify({ metadataOffset, ...record })}\n`)
+    for (const { metadataOffset, record } of events) printJson(terminal, { metadataOffset, ...record })
     return EXIT.done
   }
   if (startOffset > 1)
@@ -64,7 +71,7 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
 export function lineOf({ observedAtMs, metadataOffset, what, why, observerId }: StoryEvent): string {
   const time = observedAtMs === null ? '-'.padEnd(24) : new Date(observedAtMs).toISOString()
   const seen = observerId === null ? '' : `  (node ${observerId}: ${why === '' ? 'no more is known' : why})`
-  return printable(`${time}  #${metadataOffset}  ${what}${seen}`)
+  return printableLine(`${time}  #${metadataOffset}  ${what}${seen}`)
 }
 
 interface Told {

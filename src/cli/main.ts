@@ -6,7 +6,14 @@ import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMANDS } from './commands.ts'
 import { nameOf } from './terminal/command-entry.ts'
 import { inOptionWords } from './terminal/option-words.ts'
-import { EXIT, processTerminal, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import {
+  EXIT,
+  processTerminal,
+  type RunAction,
+  sayLines,
+  type Terminal,
+  UsageError,
+} from './terminal/terminal.ts'
 
 async function buildProgram(
   args: readonly string[],
@@ -70,13 +77,13 @@ function exitCodeOf(thrown: unknown, terminal: Terminal): number {
   if (terminal.isOutputClosed()) return EXIT.done
   if (terminal.interrupted.aborted) return EXIT.interrupted
   if (thrown instanceof UsageError) {
-    say(terminal, `vltava: ${thrown.message}`)
+    sayLines(terminal, `vltava: ${thrown.message}`)
     return EXIT.usage
   }
   const error = toVltavaError(thrown)
-  say(terminal, `vltava: ${inOptionWords(error.message)}`)
+  sayLines(terminal, `vltava: ${inOptionWords(error.message)}`)
   if (error.code === 'UNKNOWN_SERVER_ERROR' && thrown instanceof Error && !(thrown instanceof VltavaError)) {
-    say(terminal, thrown.stack ?? '')
+    sayLines(terminal, thrown.stack ?? '')
   }
   return error.code === 'INVALID_ARGUMENT' || error.code === 'INVALID_CONFIG' ? EXIT.usage : EXIT.failed
 }

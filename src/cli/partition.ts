@@ -5,7 +5,7 @@ import { INT32_MAX } from '../model/id-schemas.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { partitionNameOf } from './terminal/partition-name.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 export const UNCLEAN_RISK =
@@ -81,7 +81,7 @@ async function elect(topic: string, options: ElectOptions, terminal: Terminal): 
   )
   if (options.json === true) {
     const shown = results.map(({ error, ...result }) => ({ ...result, error: error?.message ?? null }))
-    terminal.stdout.write(`${JSON.stringify({ topic, partitions: shown })}\n`)
+    printJson(terminal, { topic, partitions: shown })
   } else {
     for (const { partition, leader, error, unclean } of results) {
       if (error !== null) say(terminal, `Partition ${partition}: ${error.message}`)

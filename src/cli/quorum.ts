@@ -4,7 +4,7 @@ import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-adm
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { columns, count, seconds } from './terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal } from './terminal/terminal.ts'
+import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 /** Shorter than the default of the client, because a person waits. */
@@ -78,7 +78,8 @@ async function describe(options: QuorumOptions, terminal: Terminal): Promise<num
   const description = await withClient(options, terminal, (client) =>
     client.admin.quorum.describe({ timeoutMs: WAIT_MS }),
   )
-  terminal.stdout.write(`${options.json === true ? JSON.stringify(description) : showQuorum(description)}\n`)
+  if (options.json === true) printJson(terminal, description)
+  else terminal.stdout.write(`${showQuorum(description)}\n`)
   return EXIT.done
 }
 
@@ -97,7 +98,7 @@ async function changeVoter(
   const voters = await withClient(options, terminal, ({ admin: { quorum } }) =>
     kind === 'add' ? quorum.addVoter(request) : quorum.removeVoter(request),
   )
-  if (options.json === true) terminal.stdout.write(`${JSON.stringify({ voters })}\n`)
+  if (options.json === true) printJson(terminal, { voters })
   else
     say(terminal, `Controller ${nodeId} was ${kind === 'add' ? 'added' : 'removed'}. ${votersText(voters)}`)
   return EXIT.done
@@ -122,7 +123,7 @@ async function transfer(node: string, options: QuorumOptions, terminal: Terminal
   await withClient(options, terminal, (client) =>
     client.admin.quorum.transferController({ nodeId, timeoutMs: WAIT_MS }),
   )
-  if (options.json === true) terminal.stdout.write(`${JSON.stringify({ controllerId: nodeId })}\n`)
+  if (options.json === true) printJson(terminal, { controllerId: nodeId })
   else say(terminal, `Node ${nodeId} is the active controller.`)
   return EXIT.done
 }

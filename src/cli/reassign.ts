@@ -15,7 +15,7 @@ import { parseThrottle, removeIdleThrottle, setThrottle, type ThrottleState } fr
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { columns } from './terminal/output.ts'
 import { partitionNameOf } from './terminal/partition-name.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 interface ReassignOptions extends BootstrapOptions {
@@ -64,7 +64,7 @@ async function reassign(
   )
   if (options.json === true) {
     const partitions = results.map(({ error, ...of }) => ({ ...of, error: error?.message ?? null }))
-    terminal.stdout.write(`${JSON.stringify({ partitions, throttle })}\n`)
+    printJson(terminal, { partitions, throttle })
   } else {
     const done =
       options.cancel === true ? 'back to the replicas of before.' : 'the move is under way or done.'
@@ -181,7 +181,7 @@ function planOf(text: string): readonly WantedReplicas[] {
 
 async function verify(options: ReassignOptions, terminal: Terminal): Promise<number> {
   const { ongoing, throttle } = await withClient(options, terminal, ({ admin }) => removeIdleThrottle(admin))
-  if (options.json === true) terminal.stdout.write(`${JSON.stringify({ ongoing, throttle })}\n`)
+  if (options.json === true) printJson(terminal, { ongoing, throttle })
   else {
     show(ongoing, terminal)
     sayThrottle(throttle, terminal)
@@ -191,7 +191,7 @@ async function verify(options: ReassignOptions, terminal: Terminal): Promise<num
 
 async function list(options: ReassignOptions, terminal: Terminal): Promise<number> {
   const ongoing = await withClient(options, terminal, (client) => client.admin.listReassignments())
-  if (options.json === true) terminal.stdout.write(`${JSON.stringify(ongoing)}\n`)
+  if (options.json === true) printJson(terminal, ongoing)
   else show(ongoing, terminal)
   return EXIT.done
 }

@@ -4,7 +4,7 @@ import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { whyOffline } from '../client/cluster/cluster-view.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { byteSize, columns, plural, seconds } from './terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger, parsePair } from './terminal/text-options.ts'
 
 const INT32 = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
@@ -108,9 +108,12 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
     return { created: made, away: await brokersAway(admin, made.replicationFactor + observers) }
   })
   if (options.json === true) {
-    terminal.stdout.write(
-      `${JSON.stringify({ name, id: created.topicId, partitions: created.partitions, replicationFactor: created.replicationFactor })}\n`,
-    )
+    printJson(terminal, {
+      name,
+      id: created.topicId,
+      partitions: created.partitions,
+      replicationFactor: created.replicationFactor,
+    })
   } else {
     say(
       terminal,
@@ -141,8 +144,9 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   )
   const sorted = [...topics].sort((a, b) => (a.name < b.name ? -1 : 1))
   if (options.json === true) {
-    terminal.stdout.write(
-      `${JSON.stringify(sorted.map(({ name, id, partitions }) => ({ name, id, partitions: partitions.length })))}\n`,
+    printJson(
+      terminal,
+      sorted.map(({ name, id, partitions }) => ({ name, id, partitions: partitions.length })),
     )
   } else {
     for (const { name } of sorted) terminal.stdout.write(`${name}\n`)
@@ -172,7 +176,7 @@ async function describe(
       logEndOffset: partition.logEndOffset,
       replicaStates: partition.replicaStates,
     }))
-    terminal.stdout.write(`${JSON.stringify({ name: topic.name, id: topic.id, partitions })}\n`)
+    printJson(terminal, { name: topic.name, id: topic.id, partitions })
     return EXIT.done
   }
   const hasObservers = topic.partitions.some(({ observers }) => observers.length > 0)

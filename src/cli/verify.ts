@@ -3,7 +3,7 @@
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
-import { printable } from '../base/printable.ts'
+import { printable, printableLine } from '../base/printable.ts'
 import { listEntries } from '../base/text-list.ts'
 import { type CheckedHistory, checkHistory, type HistoryStatistics } from '../history/check-history.ts'
 import { CHECK_NAMES, CHECKS, type CheckName, type Finding } from '../history/finding.ts'
@@ -11,7 +11,15 @@ import { type HistoryFile, HistoryParser } from '../history/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
 import { withoutMark } from './terminal/marked-text.ts'
 import { columns, count, plural, seconds } from './terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError, write } from './terminal/terminal.ts'
+import {
+  EXIT,
+  jsonForOutput,
+  type RunAction,
+  say,
+  type Terminal,
+  UsageError,
+  write,
+} from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 const FINDINGS_SHOWN = 20
@@ -50,7 +58,7 @@ async function verify(path: string, options: VerifyOptions, terminal: Terminal):
   const source = path === '-' ? terminal.stdin : createReadStream(path)
   const file = await readHistory(source, { path, allowTornTail: options.allowTornTail === true, terminal })
   const checked = checkHistory(file.events, rules)
-  const text = options.json === true ? asJson(file, checked) : asText(checked)
+  const text = options.json === true ? jsonForOutput(terminal, asJson(file, checked)) : asText(checked)
   if (file.tornLine !== null) say(terminal, `Line ${file.tornLine} was cut off and is left out.`)
   await write(terminal.stdout, text)
   return checked.valid ? EXIT.done : EXIT.failed
@@ -136,5 +144,5 @@ function summaryOf(statistics: HistoryStatistics): string {
 }
 
 function inWords({ check, name, message }: Finding): string {
-  return `${check} ${name}: ${message}`
+  return `${check} ${name}: ${printableLine(message)}`
 }

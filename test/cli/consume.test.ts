@@ -13,6 +13,27 @@ describe('how consume writes a record', () => {
     expect(JSON.parse(Buffer.from(render([RECORD])).toString())).toMatchObject({ key: 'k', value: 'v' })
   })
 
+  const odd = 'a\n\r\u001b[2J\u009b\u202e\tž'
+  const shown = 'a\\u000a\\u000d\\u001b[2J\\u009b\\u202e\tž'
+  const bytes = Buffer.from(odd)
+  const oddRecord = { ...RECORD, key: bytes, value: bytes, headers: [{ key: odd, value: bytes }] }
+
+  it.each([
+    [{}, (text: string) => `${text}\n`],
+    [{ keySeparator: '\\x1b' }, (text: string) => `${text}\u001b${text}\n`],
+    [{ format: '\\x1b[1m%k %S %s %h\\n' }, (text: string) => `\u001b[1m${text} 15 ${text} ${text}=${text}\n`],
+  ])('controls in a record, with %j -> escapes for a terminal, the bytes for a pipe', (options, line) => {
+    const written = (isTty: boolean): string =>
+      Buffer.from(rendererOf({ delimiter: '\\n', ...options }, { isTty })([oddRecord])).toString()
+    expect([written(true), written(false)]).toEqual([line(shown), line(odd)])
+  })
+
+  it('bytes that are not UTF-8 -> no 8-bit control for a terminal, the bytes for a pipe', () => {
+    const record = { ...RECORD, value: Uint8Array.of(0x9b) }
+    const written = (isTty: boolean): Uint8Array => rendererOf({ delimiter: '\\n' }, { isTty })([record])
+    expect([written(true), written(false)]).toEqual([Buffer.from('\ufffd\n'), Buffer.of(0x9b, 0x0a)])
+  })
+
   it.each([
     ['--json', { json: true }],
     ['--key-separator', { keySeparator: ':' }],

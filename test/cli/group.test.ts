@@ -4,6 +4,7 @@ import { runCommand } from '../../src/cli/main.ts'
 import { EXIT } from '../../src/cli/terminal/terminal.ts'
 import type { Client } from '../../src/client/client.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { capture } from './capture.ts'
 
 let cluster: TestCluster
 let client: Client
@@ -82,6 +83,29 @@ describe('consume --group', () => {
     await other.close()
     const all = first.out + (await consume('u t -G two -e')).out
     expect(all.split('').sort().join('')).toBe('abcdefxy')
+  })
+})
+
+describe('text of clients on a terminal', () => {
+  const value = 'a\n\u001b[2J\u009b\u202e'
+  beforeAll(async () => {
+    await client.admin.createTopic({ name: 'odd' })
+    await client.producer().send({ topic: 'odd', value })
+    return () => client.admin.deleteTopic('odd')
+  })
+
+  it.each(['', ' -G tty', ' --json'])('consume%s -> one line without controls', async (options) => {
+    const stdout = Object.assign(new PassThrough({ encoding: 'utf8' }), { isTTY: true })
+    const args = `consume odd -e -b ${cluster.bootstrap}${options}`.split(' ')
+    await capture((terminal) => runCommand(args, terminal), { stdout })
+    const out = String(stdout.read())
+    expect(out).toMatch(/^[ -~]+\n$/)
+    expect(options === ' --json' ? JSON.parse(out).value : JSON.parse(`"${out.trim()}"`)).toBe(value)
+  })
+
+  it('an error of the cluster that quotes a name -> one line without controls', async () => {
+    const { said } = await vltava(`config alter --topic odd --set ${value}=1`)
+    expect(said).toMatch(/^vltava: [ -~]+\n$/)
   })
 })
 

@@ -2,7 +2,7 @@
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { readableLine } from '../../server/readable-log.ts'
-import { type Terminal, write } from '../terminal/terminal.ts'
+import { jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
 import type { LocalCluster } from './local-cluster.ts'
 
 /** The last lines are searched in this many bytes at the end of each log. */
@@ -72,7 +72,12 @@ export async function printLogs(
   const nodes = broker === null ? cluster.nodes : [cluster.node(broker)]
   const tails = nodes.map(({ logFile }) => new LogTail(logFile))
   const print = (some: readonly string[]): Promise<void> =>
-    write(terminal.stdout, some.map((line) => (isJson ? `${line}\n` : readableLine(`${line}\n`))).join(''))
+    write(
+      terminal.stdout,
+      some
+        .map((line) => (isJson ? jsonForOutput(terminal, `${line}\n`) : readableLine(`${line}\n`)))
+        .join(''),
+    )
   await print(lines === 0 ? [] : inOrder(tails).slice(-lines))
   while (isFollowing && !terminal.interrupted.aborted && !terminal.isOutputClosed()) {
     await delay(FOLLOW_INTERVAL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})

@@ -8,7 +8,7 @@ import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { type DumpItem, dump } from '../../storage/inspect/file-dump.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { plural } from '../terminal/output.ts'
-import { EXIT, say, type Terminal, write } from '../terminal/terminal.ts'
+import { EXIT, jsonForOutput, say, type Terminal, write } from '../terminal/terminal.ts'
 import { parseInteger } from '../terminal/text-options.ts'
 import { explainingAccess } from './log-access.ts'
 import { overviewAsText } from './log-overview.ts'
@@ -33,7 +33,8 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
       : parseInteger(options.limit, { option: '--limit', ...range, min: 1 })
   const { fileSystem, cpu } = createNodeEnvironment(silentLog)
   const items = dump({ fileSystem, cpu, path: resolve(path), records: options.records === true, fromOffset })
-  const render = options.json === true ? asJson : (item: DumpItem) => printable(asText(item))
+  const render = (item: DumpItem): string =>
+    options.json === true ? jsonForOutput(terminal, asJson(item)) : printable(asText(item))
   let isDamaged = false
   let printed = 0
   let text = ''

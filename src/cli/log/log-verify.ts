@@ -12,7 +12,7 @@ import {
 import type { Finding, Severity } from '../../storage/inspect/findings.ts'
 import { byteSize, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
-import { EXIT, type Terminal, write } from '../terminal/terminal.ts'
+import { EXIT, jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
 import { explainingAccess } from './log-access.ts'
 
 export interface LogVerifyOptions {
@@ -48,7 +48,10 @@ export async function verifyLogs(
   } finally {
     line.end()
   }
-  await write(terminal.stdout, options.json === true ? `${JSON.stringify(report)}\n` : asText(report))
+  await write(
+    terminal.stdout,
+    options.json === true ? jsonForOutput(terminal, `${JSON.stringify(report)}\n`) : asText(report),
+  )
   return report.counts.damage === 0 ? EXIT.done : EXIT.failed
 }
 

@@ -1,6 +1,8 @@
 import type { Command } from 'commander'
+import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { authOf, type LoginOptions, withLogin } from './login-options.ts'
 import { type Terminal, UsageError } from './terminal.ts'
 import { type TlsOptions, tlsOf, withTls } from './tls-options.ts'
@@ -64,6 +66,10 @@ export async function withClient<T>(
   try {
     interrupted.throwIfAborted()
     return await task(client)
+  } catch (thrown) {
+    // Errors of the cluster quote what clients sent. Only local errors, such as the end of a log, may have several lines.
+    if (thrown instanceof VltavaError) thrown.message = printableLine(thrown.message)
+    throw thrown
   } finally {
     interrupted.removeEventListener('abort', interrupt)
     await client.close()

@@ -1,9 +1,9 @@
 // Formats tables, sizes, rates and times for people.
-import { printable, printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/printable.ts'
 
 /** Aligns rows in columns that are two spaces apart. The last column is not padded. */
 export function columns(given: readonly (readonly string[])[]): string {
-  const rows = given.map((row) => row.map(printable))
+  const rows = given.map((row) => row.map(printableLine))
   const widths: number[] = []
   for (const row of rows)
     row.forEach((cell, i) => {
@@ -43,7 +43,7 @@ export function plural(value: number, noun: string): string {
 
 /** Empty without rows. */
 export function table(header: string, rows: readonly (readonly (string | number | null)[])[]): string {
-  const cells = rows.map((row) => row.map((cell) => printableLine(String(cell ?? '')) || '-'))
+  const cells = rows.map((row) => row.map((cell) => String(cell ?? '') || '-'))
   return rows.length === 0 ? '' : `${columns([header.split(' '), ...cells])}\n`
 }
 

@@ -1,7 +1,7 @@
 // The streams, environment and signals of a command. Data goes to stdout, everything else to stderr. This room has the code that
 // all commands share.
 import type { Readable, Writable } from 'node:stream'
-import { printable } from '../../base/printable.ts'
+import { printable, printableLine } from '../../base/printable.ts'
 import { listenForSignals, processSignals, type StopInOrder } from './signals.ts'
 
 export interface Terminal {
@@ -57,9 +57,30 @@ export function wallMs(): number {
   return Math.floor(performance.timeOrigin + performance.now())
 }
 
-/** Prints a line for people to stderr. It may contain text from outside, such as the details of an error. */
+/** Prints one line for people to stderr. It may contain text from outside, such as the details of an error. */
 export function say(terminal: Terminal, line: string): void {
-  terminal.stderr.write(`${printable(line)}\n`)
+  terminal.stderr.write(`${printableLine(line)}\n`)
+}
+
+/** Like `say`, for text whose line breaks are the command's own. */
+export function sayLines(terminal: Terminal, lines: string): void {
+  terminal.stderr.write(`${printable(lines)}\n`)
+}
+
+export function isOutputTty({ stdout }: Terminal): boolean {
+  return 'isTTY' in stdout && stdout.isTTY === true
+}
+
+/**
+ * Lines of JSON as stdout gets them. JSON.stringify leaves C1 and bidi controls as they are, so a terminal gets their escapes,
+ * which mean the same in JSON. A pipe or file gets the text unchanged.
+ */
+export function jsonForOutput(terminal: Terminal, lines: string): string {
+  return isOutputTty(terminal) ? printable(lines) : lines
+}
+
+export function printJson(terminal: Terminal, value: unknown): void {
+  terminal.stdout.write(jsonForOutput(terminal, `${JSON.stringify(value)}\n`))
 }
 
 /**
