@@ -2,6 +2,7 @@
 
 import { render, type VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { printableLine } from '../src/base/printable.ts'
 import type { Auth } from '../src/client/browser.ts'
 import { ANONYMOUS_PRINCIPAL, userNameOf } from '../src/model/login.ts'
 import { ClientContext } from './app/client.ts'
@@ -64,7 +65,7 @@ function Account({ auth, permissions, logIn }: Session): VNode {
   const isAnonymous = permissions?.principal === ANONYMOUS_PRINCIPAL
   return (
     <>
-      {!isAnonymous && permissions && <bdi>{userNameOf(permissions.principal)}</bdi>}
+      {!isAnonymous && permissions && <bdi>{printableLine(userNameOf(permissions.principal))}</bdi>}
       {isAnonymous && permissions.isEnforced && (
         <button type="button" onClick={() => setQuery({ login: '1' })}>
           Log in

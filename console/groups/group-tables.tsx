@@ -18,7 +18,7 @@ const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
   {
     title: 'Member',
     sortBy: nameOf,
-    cell: (member) => <span title={member.memberId}>{nameOf(member)}</span>,
+    cell: (member) => <span title={printableLine(member.memberId)}>{nameOf(member)}</span>,
   },
   {
     title: 'Host',

@@ -73,7 +73,8 @@ function GroupList({ groups, isPartial }: GroupLags): VNode | null {
   const rows = groups.filter(
     ({ group, topics }) => matches(group) || topics.some(({ topic }) => matches(topic)),
   )
-  const byName = isPartial && typed ? <a href={href(['groups', typed])}>Open the group “{typed}”</a> : null
+  const byName =
+    isPartial && typed ? <a href={href(['groups', typed])}>Open the group “{printableLine(typed)}”</a> : null
   if (rows.length > 0)
     return (
       <>

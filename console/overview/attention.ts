@@ -1,4 +1,5 @@
 // Decides what an operator should look at first. Pure.
+import { printableLine } from '../../src/base/printable.ts'
 import type { QuorumMember } from '../../src/client/admin/quorum-admin.ts'
 import type { BrokerFigures, Surveyed, TopicHealth } from '../../src/client/admin/survey-admin.ts'
 import { byteSize, plural } from '../ui/format.ts'
@@ -59,7 +60,7 @@ export function concernsOf(cluster: ClusterState): readonly Concern[] {
   const [group] = stalledGroups
   if (group !== undefined) {
     const title = `${plural(stalledGroups.length, 'group')} stalled`
-    const advice = `Records wait for ${group}, but its members do not move on. Check their logs.`
+    const advice = `Records wait for ${printableLine(group)}, but its members do not move on. Check their logs.`
     concerns.push({ tone: 'warn', title, advice, command: `group describe ${shellWord(group)}` })
   }
   const url = brokers.find((broker) => stateOf(broker) === 'up')?.url
@@ -128,5 +129,5 @@ function* ofBroker(broker: Surveyed<BrokerFigures>): Iterable<Concern> {
 function shellWord(text: string): string {
   return /^[\w./:-]+$/.test(text)
     ? text
-    : `'${text.replaceAll(/['\\]/g, "'\\$&'").replaceAll(/\p{Cc}/gu, '?')}'`
+    : `'${text.replaceAll(/['\\]/g, "'\\$&'").replaceAll(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, '?')}'`
 }

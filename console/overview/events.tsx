@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useMemo, useRef } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 import type { TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
 import { useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
@@ -41,7 +42,7 @@ export function Events({ survey }: { readonly survey: TopicsSurvey }): VNode {
     {
       title: 'Cause',
       cell: ({ cause }) => (
-        <div class="prose muted">{`Node ${cause.observerId}: ${cause.detail || cause.kind}`}</div>
+        <div class="prose muted">{`Node ${cause.observerId}: ${printableLine(cause.detail || cause.kind)}`}</div>
       ),
     },
   ]

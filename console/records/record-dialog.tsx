@@ -78,7 +78,7 @@ function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
       <p class="muted">
         {timeFormat(timeZone)(timestampMs)} ({timeZone})
       </p>
-      {key === null ? <p>The record has no key.</p> : <Bytes name="Key" bytes={key} />}
+      {key === null ? <p>The record has no key.</p> : <Bytes name="Key" bytes={key} isOneLine />}
       {value === null ? (
         <p>The record has no value: it is a tombstone.</p>
       ) : (
@@ -93,7 +93,7 @@ function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
                 <dt class="muted">{printableLine(header.key)}</dt>
                 <dd>
                   {header.value?.length && formatsOf(header.value)[0] !== 'hex'
-                    ? formatted(header.value, 'text').text
+                    ? printableLine(formatted(header.value, 'text').text)
                     : preview(header.value, 'null')}
                 </dd>
               </>
@@ -108,7 +108,13 @@ function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
   )
 }
 
-function Bytes({ name, bytes }: { readonly name: string; readonly bytes: Uint8Array }): VNode {
+function Bytes(props: {
+  readonly name: string
+  readonly bytes: Uint8Array
+  /** Whether line breaks in text are shown as escapes. A value may be a document, so it keeps them, inside its frame. */
+  readonly isOneLine?: boolean
+}): VNode {
+  const { name, bytes, isOneLine } = props
   const formats = useMemo(() => formatsOf(bytes), [bytes])
   const [format, setFormat] = useState(formats[0])
   const { text, isCut } = useMemo(() => formatted(bytes, format), [bytes, format])
@@ -135,7 +141,7 @@ function Bytes({ name, bytes }: { readonly name: string; readonly bytes: Uint8Ar
           <CopyButton text={() => (format === 'hex' ? hexOf(bytes) : textOf(bytes))} />
         </div>
       </div>
-      <pre class={format}>{text}</pre>
+      <pre class={format}>{isOneLine && format === 'text' ? printableLine(text) : text}</pre>
       {isCut && <small>This is only the beginning. “Copy” takes all of it.</small>}
     </section>
   )

@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 import type { ConfigDescription } from '../../src/client/browser.ts'
 import { SOON, useClient } from '../app/client.ts'
 import { useMay } from '../app/permissions.ts'
@@ -16,7 +17,7 @@ const COLUMNS: readonly Column<ConfigDescription>[] = [
     title: 'Value',
     cell: (row) => (
       <>
-        {row.value} <small>{inWords(row)}</small>
+        {printableLine(row.value)} <small>{inWords(row)}</small>
       </>
     ),
   },

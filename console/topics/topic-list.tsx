@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 import type { TopicHealth, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { CONDITIONS } from '../../src/protocol/surveys/surveys.ts'
@@ -48,7 +49,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
     cell: ({ slowest }) =>
       slowest ? (
         <a class="name" href={href(['groups', slowest.group])}>
-          {slowest.group}
+          {printableLine(slowest.group)}
         </a>
       ) : (
         '–'

@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 import { Problem } from './states.tsx'
 
 interface DialogProps {
@@ -88,9 +89,13 @@ export function FormDialog(props: FormDialogProps): VNode {
 export function ConfirmDialog(props: FormDialogProps & { readonly name: string }): VNode {
   const [typed, setTyped] = useState('')
   return (
-    <FormDialog {...props} isDangerous isDisabled={typed !== props.name}>
+    <FormDialog
+      {...props}
+      isDangerous
+      isDisabled={typed !== props.name && typed !== printableLine(props.name)}
+    >
       <p>{props.children}</p>
-      <Field label={`Type ${props.name} to confirm`}>
+      <Field label={`Type ${printableLine(props.name)} to confirm`}>
         <input
           autocomplete="off"
           autocapitalize="off"

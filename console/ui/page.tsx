@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 
 export type Tone = 'good' | 'warn' | 'bad' | 'plain'
 
@@ -14,7 +15,8 @@ interface Titled {
 export function Page(
   props: Titled & { readonly parent?: { readonly label: string; readonly href: string } },
 ): VNode {
-  const { title, parent } = props
+  const { parent } = props
+  const title = printableLine(props.title)
   const heading = useRef<HTMLHeadingElement>(null)
   useLayoutEffect(() => {
     document.title = `${title} · Vltava`

@@ -1,4 +1,5 @@
 import type { ComponentChildren, VNode } from 'preact'
+import { printableLine } from '../../src/base/printable.ts'
 import { VltavaError } from '../../src/client/browser.ts'
 import type { Polled } from '../app/poll.ts'
 
@@ -12,7 +13,7 @@ export function Empty({
 }): VNode {
   return (
     <div class="empty">
-      <strong>{title}</strong>
+      <strong>{printableLine(title)}</strong>
       <div>{children}</div>
     </div>
   )
@@ -31,7 +32,9 @@ export function Problem({
     <div class="notice bad" role="alert">
       {children && <strong>{children}</strong>}
       <span>
-        {error instanceof Error ? error.message : typeof error === 'string' ? error : 'An unknown error.'}
+        {printableLine(
+          error instanceof Error ? error.message : typeof error === 'string' ? error : 'An unknown error.',
+        )}
       </span>
     </div>
   )

@@ -26,6 +26,12 @@ describe('formats', () => {
     expect([formatsOf(bytesOfText(text))[0], previewOf(bytesOfText(text))]).toEqual([format, line])
   })
 
+  it.each(['text', 'json'] as const)('%s: bidi, C1 and line separators -> escaped', (format) => {
+    expect(formatted(bytesOfText('"a\u202e\u2067\u009b\u2028"'), format).text).toBe(
+      '"a\\u202e\\u2067\\u009b\\u2028"',
+    )
+  })
+
   it('JSON: large numbers, repeated and numeric names -> as written', () => {
     expect(formatted(bytesOfText('{"2":9007199254740993,"1":1.0,"1":1e999}'), 'json').text).toBe(
       '{\n  "2": 9007199254740993,\n  "1": 1.0,\n  "1": 1e999\n}',
