@@ -76,9 +76,9 @@ const partitionColumns = (readable: readonly string[]): Column<GroupPartition>[]
   {
     title: 'Verdict',
     sortBy: ({ verdict }) => VERDICTS[verdict].rank,
-    cell: ({ verdict, reason }) => (
+    cell: ({ verdict, reason, isFormerTopic }) => (
       <>
-        <Verdict verdict={verdict} /> {verdict === 'stalled' && <small>{reason}</small>}
+        <Verdict verdict={verdict} /> {(verdict === 'stalled' || isFormerTopic) && <small>{reason}</small>}
       </>
     ),
   },

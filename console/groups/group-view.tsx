@@ -140,6 +140,16 @@ function Details({ description, samples, ...rights }: Watched & Parameters<typeo
             : 'Read the log of its member. To get past a record, stop the consumers and reset the position.'}
         </div>
       )}
+      {verdict === 'falling behind' && (
+        <div class="notice bad">
+          <strong>
+            The group is falling behind: its lag grows by{' '}
+            {plural(Math.ceil(60 * description.lagGrowthPerSecond!), 'record')} a minute.
+          </strong>
+          Records arrive faster than its members process them. Add members, up to one for each partition,
+          raise their concurrency, or make the handler faster.
+        </div>
+      )}
       <dl class="stats">
         <Stat label="Verdict" tone={VERDICTS[verdict].tone}>
           {verdict}

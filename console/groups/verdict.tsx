@@ -5,9 +5,10 @@ import { Badge, type Tone } from '../ui/page.tsx'
 /** The lowest rank needs attention first. */
 export const VERDICTS: Readonly<Record<GroupVerdict, { readonly rank: number; readonly tone: Tone }>> = {
   stalled: { rank: 0, tone: 'bad' },
-  'catching up': { rank: 1, tone: 'warn' },
-  stopped: { rank: 2, tone: 'plain' },
-  ok: { rank: 3, tone: 'good' },
+  'falling behind': { rank: 1, tone: 'bad' },
+  'catching up': { rank: 2, tone: 'warn' },
+  stopped: { rank: 3, tone: 'plain' },
+  ok: { rank: 4, tone: 'good' },
 }
 
 export function Verdict({ verdict }: { readonly verdict: GroupVerdict }): VNode {

@@ -20,6 +20,7 @@ export interface ClusterState {
   readonly topics: readonly TopicHealth[]
   readonly quorum?: readonly QuorumMember[]
   readonly stalledGroups: readonly string[]
+  readonly fallingGroups?: readonly string[]
 }
 
 /** A broker that refuses the survey or does not know it has answered, so it is up. */
@@ -36,7 +37,7 @@ type Counted = 'offline' | 'belowMinimum' | 'underReplicated'
 
 /** The most urgent first. */
 export function concernsOf(cluster: ClusterState): readonly Concern[] {
-  const { hasController, brokers, topics, stalledGroups } = cluster
+  const { hasController, brokers, topics, stalledGroups, fallingGroups = [] } = cluster
   const concerns: Concern[] = []
   if (!hasController) {
     const advice = 'No leader can be elected and no topic changed. Start a majority of the controllers.'
@@ -62,6 +63,12 @@ export function concernsOf(cluster: ClusterState): readonly Concern[] {
     const title = `${plural(stalledGroups.length, 'group')} stalled`
     const advice = `Records wait for ${printableLine(group)}, but its members do not move on. Check their logs.`
     concerns.push({ tone: 'warn', title, advice, command: `group describe ${shellWord(group)}` })
+  }
+  const [falling] = fallingGroups
+  if (falling !== undefined) {
+    const title = `${plural(fallingGroups.length, 'group')} falling behind`
+    const advice = `Records arrive faster than ${printableLine(falling)} processes them. Add members, or make its handler faster.`
+    concerns.push({ tone: 'warn', title, advice, command: `group describe ${shellWord(falling)}` })
   }
   const url = brokers.find((broker) => stateOf(broker) === 'up')?.url
   const bootstrap = url === undefined ? '' : ` --bootstrap ${shellWord(url)}`

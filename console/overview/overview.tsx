@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
 import type { BrokerFigures, Surveyed, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
-import type { Admin } from '../../src/client/browser.ts'
+import type { Admin, GroupVerdict } from '../../src/client/browser.ts'
 import { SOON, useClient } from '../app/client.ts'
 import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
@@ -67,7 +67,8 @@ async function loadCluster(admin: Admin, last: Cluster | null, hasFigures: boole
 
 function Attention({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
   const groups = useGroupLags().value?.groups ?? []
-  const stalledGroups = groups.filter(({ verdict }) => verdict === 'stalled').map(({ group }) => group)
+  const groupsWith = (wanted: GroupVerdict): readonly string[] =>
+    groups.filter(({ verdict }) => verdict === wanted).map(({ group }) => group)
   const { admin } = useClient()
   const seesQuorum = usePermissions().cluster.includes('describe')
   // It has a poll of its own, because it waits while there is no controller.
@@ -81,7 +82,8 @@ function Attention({ controllerId, brokers, survey: { topics } }: Cluster): VNod
     brokers,
     topics,
     quorum,
-    stalledGroups,
+    stalledGroups: groupsWith('stalled'),
+    fallingGroups: groupsWith('falling behind'),
   })
   return (
     <section class="halves" aria-label="Needs attention" aria-live="polite">

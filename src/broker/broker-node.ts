@@ -41,6 +41,7 @@ import type {
   ConnectPeer,
 } from './common/broker-environment.ts'
 import { GroupCoordinator } from './coordinator/group-coordinator.ts'
+import { LagTrends } from './coordinator/lag-trends.ts'
 import { addGroupHandlers } from './coordinator/native-groups.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
@@ -85,6 +86,7 @@ export interface BrokerNodeOptions {
 
 export class BrokerNode {
   readonly lagMeter: LagMeter
+  readonly lagTrends: LagTrends
   /** Counted since the start of the node. */
   readonly counters = new BrokerCounters()
   readonly groups: GroupCoordinator
@@ -178,6 +180,7 @@ export class BrokerNode {
       },
     })
     this.groups = this.#makeCoordinator()
+    this.lagTrends = this.#makeLagTrends()
     this.#lifecycle = this.#makeLifecycle()
     this.flows = this.#makeFlows()
   }
@@ -243,6 +246,7 @@ export class BrokerNode {
     this.#running.push(this.#care.run().catch(died('the care for damaged logs')))
     this.#running.push(this.#metadata.run().catch(died('following the metadata')))
     this.#lagCheck.start()
+    this.lagTrends.start()
     const checkpoint = (): void => {
       this.#checkpointing = this.#checkpoint()
       this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
@@ -258,7 +262,7 @@ export class BrokerNode {
       if (api.servedBy !== 'controller through any broker') continue
       router.handle(api, async ({ body }) => ({ body: await flows.forward(api, body) }))
     }
-    addGroupHandlers(router, this.groups, settings.groups)
+    addGroupHandlers(router, this.groups, { settings: settings.groups, lagTrends: this.lagTrends })
     router.handle(produce, async ({ body, payload }) => ({ body: await flows.produce.handle(body, payload) }))
     router.handle(initProducerId, async () => ({ body: await flows.producerIds.handle() }))
     router.handle(fetch, ({ body, connection }) => flows.fetch.handle(body, connection))
@@ -346,6 +350,7 @@ export class BrokerNode {
     this.#stopped = true
     this.groups.stop()
     this.#lagCheck.stop()
+    this.lagTrends.stop()
     this.#survey.stop()
     this.#checkpointTimer?.cancel()
     this.#metadata.stop()
@@ -389,6 +394,15 @@ export class BrokerNode {
       link: this.#link,
       clockCheck: this.#care.clockCheck,
       whenApplied: (offset, timeoutMs) => this.#waiters.when(offset, timeoutMs),
+    })
+  }
+
+  #makeLagTrends(): LagTrends {
+    return new LagTrends({
+      environment: this.#options.environment,
+      registry: this.#registry,
+      lagMeter: this.lagMeter,
+      groups: () => this.groups.views({ withMembersOnly: true }),
     })
   }
 

@@ -26,10 +26,13 @@ interface DeleteOptions extends GroupOptions {
 
 const VERDICTS_HELP = `
 Verdicts:
-  ok           no record has waited for 10 s
-  catching up  one has, but the group is not stalled
-  stalled      a record has waited for 30 s without a commit, or cannot be read
-  stopped      no connected member reads`
+  ok              no record has waited for 10 s
+  catching up     one has, and the lag is not known to grow
+  falling behind  one has, and the lag grew in the last 30 s
+  stalled         a record has waited for 30 s without a commit, or cannot be read
+  stopped         no connected member reads
+
+The lag and verdict of a group with members leave out the topics that none of them reads any more.`
 
 export function addGroupCommands(group: Command, terminal: Terminal, run: RunAction): void {
   withBootstrap(group.command('list'))
@@ -81,7 +84,7 @@ async function describe(name: string, options: GroupOptions, terminal: Terminal)
 
 function groupText(group: GroupDescription): string {
   const lag = group.lag === null ? 'unknown' : plural(group.lag, 'record')
-  const head = `group ${printableLine(group.group)}: ${group.verdict}; lag ${lag}, ${plural(group.members.length, group.kind === 'classic' ? 'classic member' : 'member')}, ${group.state}, coordinator ${group.coordinator}\n`
+  const head = `group ${printableLine(group.group)}: ${group.verdict}; lag ${lag}${trendText(group)}, ${plural(group.members.length, group.kind === 'classic' ? 'classic member' : 'member')}, ${group.state}, coordinator ${group.coordinator}\n`
   const partitions = group.partitions.map((one) => [
     one.topic,
     one.partition,
@@ -90,7 +93,7 @@ function groupText(group: GroupDescription): string {
     one.lag,
     one.lagSeconds?.toFixed(1) ?? null,
     one.memberId,
-    one.verdict === 'stalled' ? `stalled: ${one.reason}` : one.verdict,
+    one.verdict === 'stalled' || one.isFormerTopic ? `${one.verdict}: ${one.reason}` : one.verdict,
   ])
   const members = group.members.map((one) => [
     one.memberId,
@@ -108,6 +111,11 @@ function groupText(group: GroupDescription): string {
   ]
     .filter((part) => part !== '')
     .join('\n')
+}
+
+function trendText({ verdict, lagGrowthPerSecond: growth }: GroupDescription): string {
+  if (verdict === 'ok' || growth === null || growth === 0) return ''
+  return ` (${growth > 0 ? 'growing' : 'shrinking'} by ${Math.abs(growth).toLocaleString('en-US')} a second)`
 }
 
 function targetOf({ to, by }: ResetOptions): ResetTarget {

@@ -3,7 +3,7 @@ import type { GroupKind } from './group-names.ts'
 import type { Offset, PartitionIndex, TopicId, TopicName } from './ids.ts'
 
 /** From the best to the worst. */
-export const GROUP_VERDICTS = ['ok', 'catching up', 'stalled', 'stopped'] as const
+export const GROUP_VERDICTS = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
 export interface GroupPlace {
   readonly topic: TopicName
@@ -13,6 +13,14 @@ export interface GroupPlace {
   readonly offset: Offset
   /** null without a stored position. */
   readonly committedAtMs: number | null
+}
+
+export interface LagTrend {
+  readonly topic: TopicName
+  readonly topicId: TopicId
+  readonly partition: PartitionIndex
+  /** Offsets per second; negative while the lag shrinks. */
+  readonly growthPerSecond: number
 }
 
 interface GroupTopics {
@@ -54,6 +62,27 @@ export function placesOfGroup(
 /** Without a position a classic member starts where its own settings say, mostly at the end. So such a partition has no lag to tell. */
 export function countsForLag(kind: GroupKind, { committedAtMs }: Pick<GroupPlace, 'committedAtMs'>): boolean {
   return kind !== 'classic' || committedAtMs !== null
+}
+
+/**
+ * A group that has moved to other topics keeps its committed offsets in the former ones until they expire. It will never read
+ * what arrives there, so that is no lag. A group without members has no former topics: it may come back to any.
+ */
+export function isFormerTopicOf(group: {
+  readonly kind: GroupKind
+  readonly members: readonly {
+    readonly topics: readonly TopicName[]
+    readonly assignment: readonly { readonly topic: TopicName }[]
+  }[]
+}): (topic: TopicName) => boolean {
+  const { kind, members } = group
+  // The subscription of a classic member is opaque unless it follows the format of Kafka's consumers.
+  if (members.length === 0 || (kind === 'classic' && members.some(({ topics }) => topics.length === 0)))
+    return () => false
+  const read = new Set(
+    members.flatMap(({ topics, assignment }) => [...topics, ...assignment.map(({ topic }) => topic)]),
+  )
+  return (topic) => !read.has(topic)
 }
 
 /** null if a part is unknown, because a partial sum would look like progress. */

@@ -129,6 +129,17 @@ describe('summaries of the console', () => {
     )
   })
 
+  it('a group that falls behind, with a bidi control in its name -> a concern without the control', () => {
+    const state = { hasController: true, brokers: [], topics: [], stalledGroups: [] }
+    expect(concernsOf({ ...state, fallingGroups: ['a\u202eb'] })).toMatchObject([
+      {
+        title: '1 group falling behind',
+        advice: expect.stringContaining('a\\u202eb'),
+        command: "vltava group describe 'a?b'",
+      },
+    ])
+  })
+
   it('a silent voter that is no broker -> a concern; a silent observer -> none', () => {
     const voter = {
       nodeId: 7,

@@ -91,9 +91,11 @@ export class GroupCoordinator {
   }
 
   /** The loaded groups of this broker, for metrics: with changes that are not committed yet. */
-  *views(): Iterable<GroupView> {
+  *views({ withMembersOnly = false } = {}): Iterable<GroupView> {
     for (const { groups, hasEnded } of this.#shards.values())
-      if (!hasEnded) for (const group of groups) yield group.view(this.#catalog)
+      if (!hasEnded)
+        for (const group of groups)
+          if (!withMembersOnly || group.active.size > 0) yield group.view(this.#catalog)
   }
 
   /** The pause of a member that gets its answer now. */

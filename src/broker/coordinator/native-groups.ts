@@ -12,12 +12,13 @@ import {
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
+import type { LagTrends } from './lag-trends.ts'
 import type { MemberLink } from './member-links.ts'
 
 export function addGroupHandlers(
   router: Pick<Router, 'handle'>,
   groups: GroupCoordinator,
-  settings: GroupSettings,
+  { settings, lagTrends }: { readonly settings: GroupSettings; readonly lagTrends: LagTrends },
 ): void {
   const links = new WeakMap<Connection, MemberLink>()
   const { sessionTimeoutMs } = settings
@@ -64,7 +65,9 @@ export function addGroupHandlers(
     body: { positions: await groups.positions(body.groupId, body.topics) },
   }))
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
-  router.handle(describeGroup, async ({ body }) => ({ body: await groups.describe(body.groupId) }))
+  router.handle(describeGroup, async ({ body }) => ({
+    body: { ...(await groups.describe(body.groupId)), lagTrends: lagTrends.of(body.groupId) },
+  }))
   router.handle(deleteGroup, async ({ body }) => {
     await groups.delete(body.groupId)
     return { body: {} }

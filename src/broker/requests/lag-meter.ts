@@ -42,7 +42,11 @@ export class LagMeter {
   }
 
   /** Never rejects. */
-  async measure({ positions, relay }: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
+  async measure({
+    positions,
+    relay,
+    skipsAges,
+  }: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
     const { environment, registry } = this.#options
     const led = positions.map((position) => this.#ledHere(position))
     const lags: (Lag | null)[] = led.map((one) => one?.found ?? null)
@@ -54,19 +58,22 @@ export class LagMeter {
       byLeader.get(leaderId)!.push(i)
     }
     const asked = [...byLeader].map(async ([leaderId, indexes]) => {
-      const answers = await this.#ask(
-        leaderId,
-        indexes.map((i) => positions[i]!),
-      )
+      const relayed = indexes.map((i) => positions[i]!)
+      const answers = await this.#ask(leaderId, { relay: false, positions: relayed, skipsAges })
       for (const [at, i] of indexes.entries()) lags[i] = answers[at] ?? null
     })
-    const deadlineMs = environment.clock.monotonicMs() + READING_MS
+    await settledWithin(environment.clock, skipsAges ? asked : [...asked, this.#queueAges(led)], ANSWER_MS)
+    return lags
+  }
+
+  #queueAges(led: readonly (Waiting | null)[]): Promise<unknown> {
+    const { clock, log } = this.#options.environment
+    const deadlineMs = clock.monotonicMs() + READING_MS
     const waiting = led.filter((one): one is Waiting => one !== null && one.found.lag > 0)
     this.#reading = this.#reading
       .then(() => this.#addAges(waiting, deadlineMs))
-      .catch((error: unknown) => environment.log.error('lag-not-measured', { error }))
-    await settledWithin(environment.clock, [...asked, this.#reading], ANSWER_MS)
-    return lags
+      .catch((error: unknown) => log.error('lag-not-measured', { error }))
+    return this.#reading
   }
 
   #ledHere(position: Position): Waiting | null {
@@ -99,14 +106,10 @@ export class LagMeter {
     }
   }
 
-  async #ask(leaderId: NodeId, positions: readonly Position[]): Promise<readonly (Lag | null)[]> {
+  async #ask(leaderId: NodeId, request: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
     const { connectPeer, registry } = this.#options
     const connection = await connectPeer(leaderId, registry.applied.brokers.get(leaderId)?.url ?? null)
-    const { body } = await connection.request(
-      measureLag,
-      { relay: false, positions },
-      { timeoutMs: ANSWER_MS },
-    )
+    const { body } = await connection.request(measureLag, request, { timeoutMs: ANSWER_MS })
     return body.lags
   }
 }

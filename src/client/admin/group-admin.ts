@@ -67,7 +67,10 @@ export class GroupAdmin {
     const lags: Lags[] = []
     for (let at = 0; at < places.length; at += PARTITIONS_PER_REQUEST_MAX) {
       const positions = places.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
-      lags.push((await coordinator.ask(sending(measureLag, { relay: true, positions }), deadlineMs)).lags)
+      lags.push(
+        (await coordinator.ask(sending(measureLag, { relay: true, positions, skipsAges: false }), deadlineMs))
+          .lags,
+      )
     }
     return descriptionOf({ group, coordinator: coordinator.brokerId!, answer, places, lags: lags.flat() })
   }

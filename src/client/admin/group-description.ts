@@ -3,6 +3,7 @@ import {
   countsForLag,
   GROUP_VERDICTS,
   type GroupPlace,
+  isFormerTopicOf,
   largestLag,
   sumOfLags,
 } from '../../model/group-lag.ts'
@@ -17,8 +18,9 @@ const BEHIND_MS = 10_000
 const STALLED_MS = 30_000
 
 /**
- * `ok`: no record has waited for 10 s. `catching up`: one has, but the group is not stalled. `stalled`: a record has waited for
- * 30 s without a commit, or the partition cannot be read. `stopped`: no connected member reads.
+ * `ok`: no record has waited for 10 s. `catching up`: one has, and the lag is not known to grow. `falling behind`: one has, and
+ * the lag grows. `stalled`: a record has waited for 30 s without a commit, or the partition cannot be read. `stopped`: no
+ * connected member reads.
  */
 export type GroupVerdict = (typeof GROUP_VERDICTS)[number]
 
@@ -51,6 +53,13 @@ export interface GroupPartition {
   readonly lag: number | null
   /** The age of the first waiting record, by its timestamp; also null if the leader cannot tell it. */
   readonly lagSeconds: number | null
+  /**
+   * Offsets per second by which the lag grew in the last 30 s; negative while it shrinks. null until the coordinator has seen a
+   * lag for 5 to 10 s, and in a group without members.
+   */
+  readonly lagGrowthPerSecond: number | null
+  /** Whether the group has members, and none of them reads this topic any more. Its lag then is no part of the group's. */
+  readonly isFormerTopic: boolean
   readonly verdict: GroupVerdict
   /** The cause of `stalled` or `stopped` in words; else null. */
   readonly reason: string | null
@@ -60,17 +69,22 @@ export interface GroupDescription {
   readonly group: string
   readonly kind: GroupKind
   readonly state: GroupState
-  /** The worst verdict in the topics that members subscribe to; `stopped` without a connected member. */
+  /**
+   * The worst verdict in the topics that members subscribe to; `stopped` without a connected member. Between `catching up` and
+   * `falling behind`, the trend of the total lag decides.
+   */
   readonly verdict: GroupVerdict
   /** The broker that coordinates the group. */
   readonly coordinator: NodeId
   readonly groupEpoch: number
   /** `uniform` or `range`; in a classic group, the choice of its members. */
   readonly assignor: string
-  /** The sum over all partitions; null if one is unknown. */
+  /** The sum over all partitions but those of former topics; null if one is unknown. */
   readonly lag: number | null
-  /** The largest of all partitions. */
+  /** The largest of the same partitions. */
   readonly lagSeconds: number | null
+  /** The sum over the partitions whose trend is known; null if there is none. */
+  readonly lagGrowthPerSecond: number | null
   /** Sorted by id. */
   readonly members: readonly GroupMember[]
   /** Sorted by topic and number. */
@@ -80,15 +94,61 @@ export interface GroupDescription {
 export type GroupAnswer = ResponseOf<typeof describeGroup>
 export type Lags = ResponseOf<typeof measureLag>['lags']
 
-export function descriptionOf(parts: {
+interface DescriptionParts {
   readonly group: string
   readonly coordinator: NodeId
   readonly answer: GroupAnswer
   readonly places: readonly GroupPlace[]
   readonly lags: Lags
-}): GroupDescription {
-  const { group, coordinator, places, lags } = parts
-  const { kind, state, groupEpoch, assignor, members, nowMs } = parts.answer
+}
+
+export function descriptionOf(parts: DescriptionParts): GroupDescription {
+  const { group, coordinator } = parts
+  const { kind, state, groupEpoch, assignor, members } = parts.answer
+  const partitions = partitionsOf(parts)
+  const read = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
+  const counted = read.filter((one) => countsForLag(kind, one))
+  // If none counts, the total is unknown too.
+  const summed = counted.length > 0 ? counted : read
+  const growths = summed.flatMap(({ lagGrowthPerSecond }) => lagGrowthPerSecond ?? [])
+  const growth = growths.length === 0 ? null : Number(growths.reduce((sum, one) => sum + one).toPrecision(3))
+  return {
+    group,
+    kind,
+    state,
+    verdict: groupVerdictOf(members, partitions, growth),
+    coordinator,
+    groupEpoch,
+    assignor,
+    lag: sumOfLags(summed.map(({ lag }) => lag)),
+    lagSeconds: largestLag(summed.map(({ lagSeconds }) => lagSeconds)),
+    lagGrowthPerSecond: growth,
+    members: members.map(memberOf).toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
+    partitions,
+  }
+}
+
+function groupVerdictOf(
+  members: GroupAnswer['members'],
+  partitions: readonly GroupPartition[],
+  lagGrowthPerSecond: number | null,
+): GroupVerdict {
+  if (!members.some(({ isConnected }) => isConnected)) return 'stopped'
+  const subscribed = new Set(members.flatMap(({ topics }) => topics))
+  const verdicts = new Set(
+    partitions.filter(({ topic }) => subscribed.has(topic)).map(({ verdict }) => verdict),
+  )
+  const worst = GROUP_VERDICTS.findLast((verdict) => verdicts.has(verdict)) ?? 'ok'
+  // A member works on its partitions in turns, so the lag of one may grow while that of the group shrinks.
+  return worst === 'catching up' || worst === 'falling behind' ? verdictByTrend(lagGrowthPerSecond) : worst
+}
+
+function verdictByTrend(lagGrowthPerSecond: number | null): GroupVerdict {
+  return (lagGrowthPerSecond ?? 0) > 0 ? 'falling behind' : 'catching up'
+}
+
+function partitionsOf({ answer, places, lags }: DescriptionParts): readonly GroupPartition[] {
+  const { kind, members, nowMs, lagTrends } = answer
   const owners = new Map(
     members.flatMap((member) =>
       member.assignment.flatMap(({ topicId, partitions }) =>
@@ -98,7 +158,14 @@ export function descriptionOf(parts: {
   )
   const subscribed = new Set(members.flatMap(({ topics }) => topics))
   const hasReaders = members.some(({ isConnected }) => isConnected)
-  const partitions = places.map(({ topic, topicId, partition, offset, committedAtMs }, i): GroupPartition => {
+  const isFormer = isFormerTopicOf(answer)
+  const trends = new Map(
+    lagTrends.map(({ topicId, partition, growthPerSecond }) => [
+      partitionKey(topicId, partition),
+      growthPerSecond,
+    ]),
+  )
+  return places.map(({ topic, topicId, partition, offset, committedAtMs }, i): GroupPartition => {
     const owner = owners.get(partitionKey(topicId, partition))
     const measured = lags[i] ?? null
     const counts = countsForLag(kind, { committedAtMs })
@@ -109,6 +176,8 @@ export function descriptionOf(parts: {
     const isRead = owner?.isConnected ?? (hasReaders && subscribed.has(topic))
     // A new owner does not start this time anew, or a worker that crashes at one record again and again would never be stalled.
     const stillMs = nowMs - (committedAtMs ?? owner?.assignedAtMs ?? nowMs)
+    const isFormerTopic = isFormer(topic)
+    const lagGrowthPerSecond = lag ? (trends.get(partitionKey(topicId, partition)) ?? null) : null
     return {
       topic,
       partition,
@@ -119,28 +188,11 @@ export function descriptionOf(parts: {
       highWatermark,
       lag,
       lagSeconds: lagMs === null ? null : lagMs / 1_000,
-      ...verdictOf({ isRead, counts, position, stillMs, measured }),
+      lagGrowthPerSecond,
+      isFormerTopic,
+      ...verdictOf({ isRead, isFormerTopic, counts, position, stillMs, measured, lagGrowthPerSecond }),
     }
   })
-  const counted = partitions.filter((one) => countsForLag(kind, one))
-  // If none counts, the total is unknown too.
-  const summed = counted.length > 0 ? counted : partitions
-  const verdicts = new Set(
-    partitions.filter(({ topic }) => subscribed.has(topic)).map(({ verdict }) => verdict),
-  )
-  return {
-    group,
-    kind,
-    state,
-    verdict: hasReaders ? (GROUP_VERDICTS.findLast((verdict) => verdicts.has(verdict)) ?? 'ok') : 'stopped',
-    coordinator,
-    groupEpoch,
-    assignor,
-    lag: sumOfLags(summed.map(({ lag }) => lag)),
-    lagSeconds: largestLag(summed.map(({ lagSeconds }) => lagSeconds)),
-    members: members.map(memberOf).toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
-    partitions,
-  }
 }
 
 function memberOf({
@@ -158,12 +210,15 @@ function memberOf({
 
 function verdictOf(partition: {
   readonly isRead: boolean
+  readonly isFormerTopic: boolean
+  readonly lagGrowthPerSecond: number | null
   readonly counts: boolean
   readonly position: Offset | null
   readonly stillMs: number
   readonly measured: Lags[number]
 }): Pick<GroupPartition, 'verdict' | 'reason'> {
   const { isRead, counts, position, stillMs, measured } = partition
+  if (partition.isFormerTopic) return { verdict: 'stopped', reason: 'no member subscribes to the topic' }
   if (!isRead) return { verdict: 'stopped', reason: 'no connected member reads it' }
   if (measured === null) return { verdict: 'stalled', reason: 'no leader answers' }
   if (!counts) return { verdict: 'ok', reason: null }
@@ -173,5 +228,5 @@ function verdictOf(partition: {
   const waitedMs = measured.lagMs ?? Number.POSITIVE_INFINITY
   if (Math.min(waitedMs, stillMs) >= STALLED_MS)
     return { verdict: 'stalled', reason: `no commit for ${Math.round(stillMs / 1_000)} s` }
-  return { verdict: waitedMs < BEHIND_MS ? 'ok' : 'catching up', reason: null }
+  return { verdict: waitedMs < BEHIND_MS ? 'ok' : verdictByTrend(partition.lagGrowthPerSecond), reason: null }
 }

@@ -5,6 +5,7 @@ import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protoc
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { naturalGiven, topicGiven } from '../common/options.ts'
+import type { GroupVerdict } from './group-description.ts'
 
 /** For each step. The next survey follows soon, so none waits long. */
 const TIMEOUT_MS = 5_000
@@ -16,6 +17,14 @@ export interface TopicsSurvey {
   readonly metadataOffset: MetadataOffset
   /** Sorted by name, with the internal one. */
   readonly topics: readonly TopicHealth[]
+}
+
+type WireLags = ResponseOf<typeof surveyLags>
+
+export interface LagsSurvey extends Omit<WireLags, 'groups'> {
+  readonly groups: readonly (Omit<WireLags['groups'][number], 'verdict' | 'isFallingBehind'> & {
+    readonly verdict: GroupVerdict
+  })[]
 }
 
 /** The answer of one broker, or the reason why it gave none. */
@@ -59,8 +68,9 @@ export class SurveyAdmin {
     })
   }
 
-  lags(): Promise<readonly Surveyed<ResponseOf<typeof surveyLags>>[]> {
-    return this.#askEach(surveyLags, {})
+  async lags(): Promise<readonly Surveyed<LagsSurvey>[]> {
+    const brokers = await this.#askEach(surveyLags, {})
+    return brokers.map((broker) => ({ ...broker, answer: broker.answer && lagsSurveyOf(broker.answer) }))
   }
 
   async #askEach<Request, Answer>(
@@ -82,4 +92,12 @@ export class SurveyAdmin {
     }
     return await Promise.all(brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(ask))
   }
+}
+
+function lagsSurveyOf(response: WireLags): LagsSurvey {
+  const groups = response.groups.map(({ isFallingBehind, ...group }) => ({
+    ...group,
+    verdict: isFallingBehind ? ('falling behind' as const) : group.verdict,
+  }))
+  return { ...response, groups }
 }

@@ -173,7 +173,9 @@ const GROUPS: readonly Row[] = [
       topics: member.topics.filter(isShown),
       assignment: member.assignment.filter(({ topic }) => isShown(topic)),
     }))
-    return { body: { ...group, members, positions: group.positions.filter(({ topic }) => isShown(topic)) } }
+    const positions = group.positions.filter(({ topic }) => isShown(topic))
+    const lagTrends = group.lagTrends.filter(({ topic }) => isShown(topic))
+    return { body: { ...group, members, positions, lagTrends } }
   }),
 ]
 

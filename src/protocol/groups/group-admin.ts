@@ -1,14 +1,26 @@
 import { GROUP_KINDS, GROUP_STATES } from '../../model/group-names.ts'
-import { metadataOffsetSchema, partitionIndexSchema } from '../../model/id-schemas.ts'
+import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import {
   GROUP_NAME_MAX_CHARACTERS,
   GROUPS_PER_PARTITION_MAX,
   MEMBERS_PER_GROUP_MAX,
+  METERED_POSITIONS_MAX,
   PARTITIONS_PER_TOPIC_MAX,
   RACK_MAX_CHARACTERS,
   REPLICAS_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { boolean, integer, list, nullable, oneOf, struct, text } from '../../schema/schema.ts'
+import {
+  boolean,
+  decimal,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  struct,
+  text,
+  withFallback,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import {
   assignmentSchema,
@@ -93,6 +105,21 @@ export const describeGroup = defineApi({
     positions: storedPositionsSchema,
     /** `classic`: its members use Kafka's classic protocol, or did so last. */
     kind: oneOf(GROUP_KINDS),
+    /** The partitions in which the coordinator has seen a lag for long enough to know its trend. */
+    lagTrends: withFallback(
+      list(
+        struct({
+          /** The name of the topic. */
+          topic: text(TOPIC_NAME_MAX_CHARACTERS),
+          topicId: topicIdSchema,
+          partition: partitionIndexSchema,
+          /** Offsets per second by which the lag grows; negative while it shrinks. */
+          growthPerSecond: decimal(),
+        }),
+        METERED_POSITIONS_MAX,
+      ),
+      [],
+    ),
   }),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND'],
 })

@@ -1,6 +1,6 @@
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { boolean, integer, list, nullable, struct } from '../../schema/schema.ts'
+import { boolean, integer, list, nullable, struct, withUnwrittenFallback } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 
 export const measureLag = defineApi({
@@ -24,6 +24,8 @@ export const measureLag = defineApi({
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
+    /** Whether the caller needs only offsets. The leader then reads no records, and `lagMs` may be null. */
+    skipsAges: withUnwrittenFallback(boolean(), false),
   }),
   response: struct({
     /** In the order of the request. null: no leader that is sure of its high watermark answered in time. */

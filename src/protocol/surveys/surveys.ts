@@ -1,10 +1,18 @@
 // This room has the summaries for the console. Each replaces a request for every partition or group, so that an open page costs a
 // broker little.
-import { GROUP_VERDICTS } from '../../model/group-lag.ts'
 import { GROUP_KINDS, GROUP_STATES } from '../../model/group-names.ts'
 import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import { METERED_POSITIONS_MAX, SURVEY_ROWS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { boolean, integer, list, nullable, oneOf, struct, text } from '../../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  struct,
+  text,
+  withUnwrittenFallback,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { groupIdSchema } from '../groups/group-schemas.ts'
 
@@ -13,6 +21,9 @@ const topicName = text(TOPIC_NAME_MAX_CHARACTERS)
 
 /** From the best to the worst. Here `at minimum` means that a replica is missing, and no other may fail. */
 export const CONDITIONS = ['healthy', 'under-replicated', 'at minimum', 'below minimum', 'offline'] as const
+
+/** Clients of 0.2.0 refuse a response with any other verdict, so `falling behind` has a field of its own. */
+const WIRE_VERDICTS = ['ok', 'catching up', 'stalled', 'stopped'] as const
 
 export const surveyBroker = defineApi({
   key: 120,
@@ -151,9 +162,9 @@ export const surveyLags = defineApi({
         state: oneOf(GROUP_STATES),
         /** The number of members. */
         members: amount,
-        /** As `vltava group describe` tells it. */
-        verdict: oneOf(GROUP_VERDICTS),
-        /** The topics that it reads or has positions in. */
+        /** As `vltava group describe` reports it, but see `isFallingBehind`. */
+        verdict: oneOf(WIRE_VERDICTS),
+        /** The topics that it reads; without members, those with committed offsets. */
         topics: list(
           struct({
             /** The name of the topic. */
@@ -165,6 +176,8 @@ export const surveyLags = defineApi({
           }),
           METERED_POSITIONS_MAX,
         ),
+        /** Whether the verdict is `falling behind`; `verdict` is then `catching up`. */
+        isFallingBehind: withUnwrittenFallback(boolean(), false),
       }),
       METERED_POSITIONS_MAX,
     ),

@@ -1,49 +1,65 @@
 // Metrics of each group, reported by its coordinator. Dashboards know two families: that of kafka_exporter has the label
 // `consumergroup`, that of kafka-lag-exporter (`kafka_consumergroup_group_...`) has `group`.
-import { largestLag, sumOfLags } from '../../model/group-lag.ts'
-import type { MeteredGroup, MeteredPlace } from './group-survey.ts'
+import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
+import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import type { MetricRow, Sample } from './metric-row.ts'
 
 /** The values of one group, with their further labels. null: unknown, so there is no sample. */
 interface Scope {
   readonly labels: readonly string[]
-  readonly values: (group: MeteredGroup) => readonly (readonly [Sample['labels'], number | null])[]
+  readonly values: (group: GroupDescription) => readonly (readonly [Sample['labels'], number | null])[]
 }
 
-type PlaceValue = (place: MeteredPlace) => number | null
+type PartitionValue = (partition: GroupPartition) => number | null
 
-const offsetOf: PlaceValue = ({ offset, committedAtMs }) => (committedAtMs === null ? null : offset)
-const lagOf: PlaceValue = ({ lag }) => lag
-const secondsOf: PlaceValue = ({ lagSeconds }) => lagSeconds
+const offsetOf: PartitionValue = ({ position }) => position
+const lagOf: PartitionValue = ({ lag, isFormerTopic }) => (isFormerTopic ? null : lag)
+const secondsOf: PartitionValue = ({ lagSeconds, isFormerTopic }) => (isFormerTopic ? null : lagSeconds)
 
-function byPartition(value: PlaceValue): Scope {
+function counted({ kind, partitions }: GroupDescription): readonly GroupPartition[] {
+  return partitions.filter((partition) => countsForLag(kind, partition))
+}
+
+function byPartition(value: PartitionValue): Scope {
   return {
     labels: ['topic', 'partition'],
-    values: ({ places }) =>
-      places.map((place) => [{ topic: place.topic, partition: place.partition }, value(place)]),
+    values: (group) =>
+      counted(group).map((one) => [{ topic: one.topic, partition: one.partition }, value(one)]),
   }
 }
 
-function sumByTopic(value: PlaceValue): Scope {
-  const values: Scope['values'] = ({ places }) => {
-    const topics = new Map<string, (number | null)[]>(places.map(({ topic }) => [topic, []]))
-    for (const place of places) topics.get(place.topic)!.push(value(place))
+function sumByTopic(value: PartitionValue): Scope {
+  const values: Scope['values'] = (group) => {
+    const partitions = counted(group)
+    const topics = new Map<string, (number | null)[]>(partitions.map(({ topic }) => [topic, []]))
+    for (const partition of partitions) topics.get(partition.topic)!.push(value(partition))
     return [...topics].map(([topic, parts]) => [{ topic }, sumOfLags(parts)])
   }
   return { labels: ['topic'], values }
 }
 
-function whole(value: (group: MeteredGroup) => number | null): Scope {
+function whole(value: (group: GroupDescription) => number | null): Scope {
   return { labels: [], values: (group) => [[{}, value(group)]] }
+}
+
+/** One value of all partitions that the group reads. */
+function total(combine: (values: readonly (number | null)[]) => number | null, value: PartitionValue): Scope {
+  return whole((group) =>
+    combine(
+      counted(group)
+        .filter(({ isFormerTopic }) => !isFormerTopic)
+        .map(value),
+    ),
+  )
 }
 
 function gauge(suffix: string, help: string, scope: Scope): MetricRow {
   const label = suffix.startsWith('group_') ? 'group' : 'consumergroup'
-  const samplesOf = (group: MeteredGroup): readonly Sample[] =>
+  const samplesOf = (group: GroupDescription): readonly Sample[] =>
     scope
       .values(group)
       .flatMap(([labels, value]) =>
-        value === null ? [] : [{ labels: { [label]: group.groupId, ...labels }, value }],
+        value === null ? [] : [{ labels: { [label]: group.group, ...labels }, value }],
       )
   return {
     name: `kafka_consumergroup_${suffix}`,
@@ -68,33 +84,32 @@ export const GROUP_METRICS: readonly MetricRow[] = [
   gauge(
     'members',
     'Members of the group.',
-    whole(({ members }) => members),
+    whole(({ members }) => members.length),
   ),
   gauge('current_offset', 'Stored position: the next offset to process.', byPartition(offsetOf)),
   gauge(
     'current_offset_sum',
     'Sum of the stored positions.',
-    sumByTopic(({ offset }) => offset),
+    sumByTopic(({ position }) => position ?? 0),
   ),
   gauge('lag', 'Offsets from the position to the high watermark.', byPartition(lagOf)),
   gauge('lag_sum', 'Sum of the lags in the topic.', sumByTopic(lagOf)),
   gauge('group_lag', 'The same as kafka_consumergroup_lag.', byPartition(lagOf)),
   gauge('group_lag_seconds', 'Age of the first waiting record, by its timestamp.', byPartition(secondsOf)),
-  gauge(
-    'group_sum_lag',
-    'Sum of all lags of the group.',
-    whole(({ places }) => sumOfLags(places.map(lagOf))),
-  ),
-  gauge(
-    'group_max_lag',
-    'Largest lag of a partition.',
-    whole(({ places }) => largestLag(places.map(lagOf))),
-  ),
-  gauge(
-    'group_max_lag_seconds',
-    'Largest lag of a partition in seconds.',
-    whole(({ places }) => largestLag(places.map(secondsOf))),
-  ),
+  gauge('group_sum_lag', 'Sum of all lags of the group.', total(sumOfLags, lagOf)),
+  gauge('group_max_lag', 'Largest lag of a partition.', total(largestLag, lagOf)),
+  gauge('group_max_lag_seconds', 'Largest lag of a partition in seconds.', total(largestLag, secondsOf)),
+  {
+    name: 'vltava_group_falling_behind',
+    help: '1 when the verdict of the group is "falling behind": records have waited for 10 s, and the lag grows.',
+    type: 'gauge',
+    labels: ['group'],
+    samples: async (_node, survey) =>
+      (await survey()).groups.map(({ group, verdict }) => ({
+        labels: { group },
+        value: Number(verdict === 'falling behind'),
+      })),
+  },
   counter('commits', 'Commits of positions at this coordinator.'),
   counter('rebalances', 'Assignments that this coordinator computed.'),
   {

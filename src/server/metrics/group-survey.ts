@@ -1,43 +1,38 @@
-// Measures the groups that this broker coordinates, once for all metrics of a scrape.
+// Measures the groups that this broker coordinates, for a scrape and for the console.
 import type { BrokerNode } from '../../broker/broker-node.ts'
+import { descriptionOf, type GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
-import { countsForLag, type GroupPlace, placesOfGroup, topicsOfGroup } from '../../model/group-lag.ts'
+import { placesOfGroup, topicsOfGroup } from '../../model/group-lag.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { METERED_POSITIONS_MAX, SURVEYED_POSITIONS_MAX } from '../../model/limits.ts'
 
-export interface MeteredPlace extends GroupPlace {
-  readonly lag: number | null
-  readonly lagSeconds: number | null
-}
-
-export interface MeteredGroup {
-  readonly groupId: string
-  readonly members: number
-  readonly places: readonly MeteredPlace[]
-}
-
 export interface GroupSurvey {
-  readonly groups: readonly MeteredGroup[]
+  /** As `group describe` reports them, so that all views of a lag agree. */
+  readonly groups: readonly GroupDescription[]
   readonly isTruncated: boolean
 }
 
 export async function surveyGroups(broker: BrokerNode | null): Promise<GroupSurvey> {
   if (broker === null) return { groups: [], isTruncated: false }
+  const { nodeId, environment } = broker.flows
   const partitionsCount = (topicId: TopicId): number =>
     broker.image.topics.get(topicId)?.partitions.length ?? 0
   const { chosen, isTruncated } = chooseGroups(broker.groups.views(), partitionsCount)
-  const places = chosen.map((view) =>
-    placesOfGroup(view, partitionsCount).filter((place) => countsForLag(view.kind, place)),
-  )
-  const lags = (await broker.lagMeter.measure({ relay: true, positions: places.flat() })).values()
-  const groups = chosen.map(({ groupId, members }, i) => ({
-    groupId,
-    members: members.length,
-    places: places[i]!.map((place): MeteredPlace => {
-      const { lag = null, lagMs = null } = lags.next().value ?? {}
-      return { ...place, lag, lagSeconds: lagMs === null ? null : lagMs / 1_000 }
-    }),
-  }))
+  const nowMs = environment.clock.wallMs()
+  const placesOfAll = chosen.map((view) => placesOfGroup(view, partitionsCount))
+  const lags = await broker.lagMeter.measure({ relay: true, positions: placesOfAll.flat(), skipsAges: false })
+  let end = 0
+  const groups = chosen.map((view, i) => {
+    const places = placesOfAll[i]!
+    end += places.length
+    return descriptionOf({
+      group: view.groupId,
+      coordinator: nodeId,
+      answer: { ...view, nowMs, lagTrends: broker.lagTrends.of(view.groupId) },
+      places,
+      lags: lags.slice(end - places.length, end),
+    })
+  })
   return { groups, isTruncated }
 }
 

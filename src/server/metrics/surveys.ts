@@ -3,16 +3,11 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import {
-  descriptionOf,
-  type GroupDescription,
-  type GroupPartition,
-} from '../../client/admin/group-description.ts'
+import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import { type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
 import { minIsrsOf } from '../../metadata/eligible-replicas.ts'
-import { countsForLag, largestLag, placesOfGroup, sumOfLags } from '../../model/group-lag.ts'
+import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { Router } from '../../net/router.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import {
@@ -23,11 +18,10 @@ import {
   surveyTopics,
 } from '../../protocol/surveys/surveys.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
-import { chooseGroups } from './group-survey.ts'
+import { surveyGroups } from './group-survey.ts'
 import { countOf, isUnderReplicated, ledPartitions } from './hosted-partitions.ts'
 
 export interface SurveyedNode {
-  readonly nodeId: NodeId
   readonly software: string
   readonly broker: BrokerNode
   readonly directory: LogDirectory
@@ -137,42 +131,28 @@ async function logsOf(broker: BrokerNode, wanted: string | null): Promise<readon
   return [...rows.values()]
 }
 
-async function lagsOf({ broker, nodeId, environment }: SurveyedNode): Promise<Lags> {
-  const partitionsCount = (topicId: TopicId): number =>
-    broker.image.topics.get(topicId)?.partitions.length ?? 0
-  const { chosen, isTruncated } = chooseGroups(broker.groups.views(), partitionsCount)
-  const nowMs = environment.clock.wallMs()
-  const placesOfAll = chosen.map((view) => placesOfGroup(view, partitionsCount))
-  const measured = await broker.lagMeter.measure({ relay: true, positions: placesOfAll.flat() })
-  let positions = 0
-  const groups = chosen.map((view, i) => {
-    const { groupId, kind, state, members } = view
-    const places = placesOfAll[i]!
-    const lags = measured.slice(positions, positions + places.length)
-    positions += places.length
-    const group = descriptionOf({
-      group: groupId,
-      coordinator: nodeId,
-      answer: { ...view, nowMs },
-      places,
-      lags,
-    })
+async function lagsOf({ broker }: SurveyedNode): Promise<Lags> {
+  const survey = await surveyGroups(broker)
+  const groups = survey.groups.map((description): Lags['groups'][number] => {
+    const { group: groupId, kind, state, members, verdict } = description
     return {
       groupId,
       kind,
       state,
       members: members.length,
-      verdict: group.verdict,
-      topics: lagsByTopic(group),
+      verdict: verdict === 'falling behind' ? 'catching up' : verdict,
+      topics: lagsByTopic(description),
+      isFallingBehind: verdict === 'falling behind',
     }
   })
-  return { groups, positions, isTruncated }
+  const positions = survey.groups.reduce((sum, { partitions }) => sum + partitions.length, 0)
+  return { groups, positions, isTruncated: survey.isTruncated }
 }
 
 function lagsByTopic({ kind, partitions }: GroupDescription): Lags['groups'][number]['topics'] {
   const byTopic = new Map<string, GroupPartition[]>()
   for (const partition of partitions) {
-    if (!countsForLag(kind, partition)) continue
+    if (partition.isFormerTopic || !countsForLag(kind, partition)) continue
     if (!byTopic.has(partition.topic)) byTopic.set(partition.topic, [])
     byTopic.get(partition.topic)!.push(partition)
   }

@@ -54,7 +54,7 @@ export function nativeCases(topicId: string): readonly Case[] {
     ],
     ['describe-replicas', ['describe topic'], { partitions: [place] }],
     ['delete-records', ['delete topic'], { partitions: [{ ...place, beforeOffset: 0 }], timeoutMs }],
-    ['measure-lag', ['describe topic'], { relay: true, positions: [stored] }],
+    ['measure-lag', ['describe topic'], { relay: true, positions: [stored], skipsAges: false }],
     [
       'group-heartbeat',
       ['read group', 'read topic'],

@@ -13,7 +13,7 @@ import {
 } from '../../../src/kafka/apis/consumer-groups.ts'
 import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../../src/kafka/apis/group-admin.ts'
 import { offsetDeleteApi, offsetFetchApi } from '../../../src/kafka/apis/group-offsets.ts'
-import { surveyGroups } from '../../../src/server/metrics/group-survey.ts'
+import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { expectRefusal, groupId, WiredGroup } from '../../broker/coordinator/wired-group.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { ASSIGNMENT, JOIN, JOIN_848, KafkaGroup, SUBSCRIPTION } from './kafka-group.ts'
@@ -139,9 +139,9 @@ describe('classic groups', () => {
         { memberId, lag: null },
       ],
     })
-    expect((await virtual.done(surveyGroups(group.coordinator.server!.broker))).groups).toMatchObject([
-      { members: 1, places: [{ lag: 6 }] },
-    ])
+    const { body } = await virtual.done(new MetricsEndpoint(group.coordinator.server!).answer())
+    const metered = String(body).match(/(?<=^kafka_consumergroup_(members|lag|group_sum_lag)\{.*\} ).*/gm)
+    expect(metered).toEqual(['1', '6', '6'])
 
     await expectRefusal(group.beat('native'), 'INCONSISTENT_GROUP_PROTOCOL', 'classic')
     await expectRefusal(virtual.done(admin.groups.reset({ group: groupId, to: 'end' })), 'NON_EMPTY_GROUP')

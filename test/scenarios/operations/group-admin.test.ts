@@ -5,6 +5,8 @@ import type { GroupDescription } from '../../../src/client/admin/group-descripti
 import type { ResetGroupOptions } from '../../../src/client/admin/group-reset.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
+import { GROUP_METRICS } from '../../../src/server/metrics/group-metrics.ts'
+import { surveyGroups } from '../../../src/server/metrics/group-survey.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 let virtual: VirtualCluster
@@ -131,6 +133,35 @@ describe('Admin.groups', () => {
       lag: null,
       partitions: partitions.map(({ leader }) => ({ lag: leader === frozen ? null : 6 })),
     })
+  })
+
+  it('records arrive faster than they are handled, then stop -> falling behind in every view, then catching up', async () => {
+    const { client: reader, clock } = virtual.cluster.client()
+    const consumer = reader.consumer({ group: 'g', topics: ['t'] })
+    consumer.run(() => new Promise<void>((resolve) => clock.setTimer(500, resolve))).catch(() => {})
+    await done(consumer.ready())
+    const producer = client.producer()
+    for (let second = 0; second < 25; second++) {
+      await done(
+        Promise.all(
+          [0, 0, 1, 1, 2, 2].map((partition) => producer.send({ topic: 't', partition, value: 'v' })),
+        ),
+      )
+      await virtual.pass(1_000)
+    }
+    const views = async (): Promise<unknown> => {
+      const { verdict, coordinator } = await described()
+      const surveyed = (await done(client.admin.surveys.lags())).flatMap(({ answer }) => answer!.groups)
+      const node = { broker: virtual.cluster.node(coordinator).server!.broker, controller: null }
+      const row = GROUP_METRICS.find(({ name }) => name === 'vltava_group_falling_behind')!
+      const [sample] = await done(Promise.resolve(row.samples(node, () => surveyGroups(node.broker))))
+      return [verdict, surveyed[0]!.verdict, sample!.value]
+    }
+    expect(await views()).toEqual(['falling behind', 'falling behind', 1])
+    expect((await described()).lagGrowthPerSecond).toBeGreaterThan(2)
+    await virtual.pass(15_000)
+    expect((await described()).lagGrowthPerSecond).toBeLessThan(0)
+    expect(await views()).toEqual(['catching up', 'catching up', 0])
   })
 
   it('a member that waits, then works, then leaves -> each verdict in turn, and no reset meanwhile', async () => {

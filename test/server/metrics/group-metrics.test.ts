@@ -48,6 +48,33 @@ describe('metrics of groups', () => {
     expect(await scrape()).toBeNull()
   })
 
+  it('a group that moved to another topic -> the former one counts in no view of its lag, until the group stops', async () => {
+    const cluster = await startCluster({ brokers: 1 })
+    onTestFinished(() => cluster.stop())
+    const client = cluster.client()
+    const { admin } = client
+    for (const name of ['former', 'present']) await admin.createTopic({ name })
+    await admin.groups.reset({ group: 'g', to: 'end', topics: ['former'] })
+    const consumer = client.consumer({ group: 'g', topics: ['present'] })
+    await consumer.ready()
+    await client.producer().send({ topic: 'former', value: 'v', timestampMs: Date.now() - 3_600_000 })
+    const text = String((await new MetricsEndpoint(cluster.server(1)).answer()).body)
+    expect(text.match(/^\w+(?=\{.*group="g",topic="former")/gm)).toEqual([
+      'kafka_consumergroup_current_offset',
+      'kafka_consumergroup_current_offset_sum',
+    ])
+    expect(text.match(/(?<=^kafka_consumergroup_group_(sum|max)_\S+ ).*/gm)).toEqual(['0', '0', '0'])
+    expect((await admin.surveys.lags())[0]!.answer!.groups).toMatchObject([
+      { topics: [{ topic: 'present' }] },
+    ])
+    expect(await admin.groups.describe('g')).toMatchObject({
+      ...{ verdict: 'ok', lag: 0, lagSeconds: 0 },
+      partitions: [{ topic: 'former', lag: 1, isFormerTopic: true }, { isFormerTopic: false }],
+    })
+    await consumer.close()
+    expect(await admin.groups.describe('g')).toMatchObject({ verdict: 'stopped', lag: 1 })
+  })
+
   it('groups without end -> whole ones up to the limit, first the one with members', () => {
     function* views(): Iterable<GroupView> {
       for (let i = 0; ; i++) {

@@ -1,0 +1,121 @@
+// Samples the lag of the running groups of this coordinator, so that a single describe can report a trend.
+import type { Timer } from '../../base/clock.ts'
+import type { GroupView } from '../../groups/group-view.ts'
+import {
+  countsForLag,
+  type GroupPlace,
+  isFormerTopicOf,
+  type LagTrend,
+  placesOfGroup,
+} from '../../model/group-lag.ts'
+import { type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
+import {
+  LAG_SAMPLE_INTERVAL_MS,
+  type LagSample,
+  lagGrowthPerSecond,
+  withSample,
+} from '../../model/lag-trend.ts'
+import { METERED_POSITIONS_MAX, SURVEYED_POSITIONS_MAX } from '../../model/limits.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { LagMeter } from '../requests/lag-meter.ts'
+
+export interface LagTrendsOptions {
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
+  readonly registry: Pick<PartitionRegistry, 'applied'>
+  readonly lagMeter: Pick<LagMeter, 'measure'>
+  /** The groups that have members. */
+  readonly groups: () => Iterable<GroupView>
+}
+
+interface History {
+  readonly place: GroupPlace
+  readonly samples: readonly LagSample[]
+}
+
+interface SampledGroup {
+  readonly groupId: string
+  readonly places: readonly GroupPlace[]
+}
+
+export class LagTrends {
+  readonly #options: LagTrendsOptions
+  /** By group, only of partitions with a lag. Each round replaces it, so it holds METERED_POSITIONS_MAX histories at most. */
+  #histories = new Map<string, ReadonlyMap<PartitionKey, History>>()
+  #timer: Timer | null = null
+
+  constructor(options: LagTrendsOptions) {
+    this.#options = options
+  }
+
+  /** A measurement ends within the interval, so rounds do not overlap. */
+  start(): void {
+    const { clock, log } = this.#options.environment
+    this.#timer = clock.setTimer(LAG_SAMPLE_INTERVAL_MS, () => {
+      this.start()
+      this.#sample().catch((error: unknown) => log.error('lag-not-measured', { error }))
+    })
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  /** The partitions of a group that have had a lag for two samples or more. */
+  of(groupId: string): readonly LagTrend[] {
+    return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ place, samples }) => {
+      const { topic, topicId, partition } = place
+      const growthPerSecond = lagGrowthPerSecond(samples)
+      return growthPerSecond === null ? [] : [{ topic, topicId, partition, growthPerSecond }]
+    })
+  }
+
+  async #sample(): Promise<void> {
+    const { environment, lagMeter } = this.#options
+    const groups = this.#chooseGroups()
+    const positions = groups.flatMap(({ places }) => places)
+    const atMs = environment.clock.wallMs()
+    const lags = (
+      positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges: true })
+    ).values()
+    const next = new Map<string, ReadonlyMap<PartitionKey, History>>()
+    for (const { groupId, places } of groups) {
+      const histories = new Map<PartitionKey, History>()
+      for (const place of places) {
+        const key = partitionKey(place.topicId, place.partition)
+        const before = this.#histories.get(groupId)?.get(key)?.samples ?? []
+        const { offset: committedOffset, committedAtMs } = place
+        const highWatermark = lags.next().value?.highWatermark
+        // The history outlasts a change of the leader, during which the high watermark is unknown.
+        const samples =
+          highWatermark === undefined
+            ? before
+            : withSample(before, { atMs, highWatermark, committedOffset, committedAtMs })
+        if (samples.length > 0) histories.set(key, { place, samples })
+      }
+      if (histories.size > 0) next.set(groupId, histories)
+    }
+    this.#histories = next
+  }
+
+  /** Whole groups, as far as they fit into one request. */
+  #chooseGroups(): readonly SampledGroup[] {
+    const { topics } = this.#options.registry.applied
+    const partitionsCount = (topicId: TopicId): number => topics.get(topicId)?.partitions.length ?? 0
+    const chosen: SampledGroup[] = []
+    let left = METERED_POSITIONS_MAX
+    let seen = 0
+    for (const view of this.#options.groups()) {
+      const all = placesOfGroup(view, partitionsCount)
+      const isFormer = isFormerTopicOf(view)
+      const places = all.filter((place) => countsForLag(view.kind, place) && !isFormer(place.topic))
+      if (places.length <= left) {
+        chosen.push({ groupId: view.groupId, places })
+        left -= places.length
+      }
+      seen += Math.max(1, all.length)
+      if (left === 0 || seen >= SURVEYED_POSITIONS_MAX) break
+    }
+    return chosen
+  }
+}
