@@ -11,6 +11,7 @@ import { type ClusterImage, isServing } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type MetadataOffset, type NodeId, partitionKey, type TopicId } from '../model/ids.ts'
+import { WAITS_FOR_CONTROLLER } from '../model/stale-metadata.ts'
 import type { Router } from '../net/router.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
 import { describeConfigs } from '../protocol/configs.ts'
@@ -224,6 +225,10 @@ export class BrokerNode {
     return !this.#stopped && !this.#lifecycle.isFenced && this.#isUnfencedInImage()
   }
 
+  get isMetadataStale(): boolean {
+    return this.#metadata.isStale
+  }
+
   get isStopped(): boolean {
     return this.#stopped
   }
@@ -276,7 +281,7 @@ export class BrokerNode {
       this.#requireReplayed()
       if (connection.identity === null) this.#hints.subscribe(connection)
       const images = { applied: this.image, newest: this.#metadata.image }
-      const answer = describeCluster(images, body, this.#link.controllerId)
+      const answer = describeCluster(images, body, this.isMetadataStale ? null : this.#link.controllerId)
       const { nodeId, isUrlGuess = false } = this.#options.identity
       const reached = isUrlGuess ? reachedAt(answer, nodeId, connection.dialedUrl) : answer
       return { body: connection.tls === null ? reached : withinTls(reached) }
@@ -531,7 +536,8 @@ export class BrokerNode {
   /** Until its own registration is replayed, the image may be older than what clients know (REP-27). */
   #requireReplayed(): void {
     if (this.#registry.isOpened) return
-    throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.`)
+    const why = this.isMetadataStale ? ` ${WAITS_FOR_CONTROLLER}` : ''
+    throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
   }
 
   async #checkpoint(): Promise<void> {

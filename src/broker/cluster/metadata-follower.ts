@@ -14,6 +14,8 @@ import { downloadSnapshot } from './snapshot-fetch.ts'
 const FETCH_WAIT_MS = 1_000
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
+/** The active controller answers a fetch every FETCH_WAIT_MS, and an election takes up to two more. */
+const STALE_AFTER_MS = 3 * FETCH_WAIT_MS
 
 export interface MetadataFollowerOptions {
   readonly environment: BrokerEnvironment
@@ -37,14 +39,22 @@ type Fetched =
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
+  /** When the active controller last answered a fetch. */
+  #confirmedAtMs: number
   #stopped = false
 
   constructor(options: MetadataFollowerOptions) {
     this.#options = options
+    this.#confirmedAtMs = options.environment.clock.monotonicMs()
   }
 
   get image(): ClusterImage {
     return this.#image
+  }
+
+  /** Whether no active controller has confirmed the image lately: the quorum is lost, or this broker is cut off from it. */
+  get isStale(): boolean {
+    return this.#options.environment.clock.monotonicMs() - this.#confirmedAtMs > STALE_AFTER_MS
   }
 
   /** Runs until `stop`. Without a controller it tries again for ever, and the image stays as it is. */
@@ -64,6 +74,7 @@ export class MetadataFollower {
     try {
       const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
       const response = await link.request(fetchMetadata, request, { timeoutMs: FETCH_WAIT_MS * 2 })
+      this.#confirmedAtMs = environment.clock.monotonicMs()
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
       // A controller whose snapshot ends before this offset has nothing new.
       if (response.snapshot.metadataOffset < fromOffset) return null

@@ -32,9 +32,8 @@ function ofBroker(
 }
 
 function countLed(name: string, help: string, counts: (partition: LedPartition) => boolean): MetricRow {
-  return ofBroker(name, help, {
-    value: (broker) => countOf(ledPartitions({ broker, controller: null }), counts),
-  })
+  const value = (broker: BrokerNode): number => countOf(ledPartitions({ broker, controller: null }), counts)
+  return { ...ofBroker(name, help, { value }), needsCurrentMetadata: true }
 }
 
 function ofTopics(name: string, help: string, value: (counters: TopicCounters) => number): MetricRow {

@@ -24,6 +24,8 @@ export interface MetricRow {
   /** A counter only grows while the process lives. */
   readonly type: 'gauge' | 'counter'
   readonly labels: readonly string[]
+  /** The value repeats the metadata. A broker whose metadata is stale has no sample, because a 0 would look like health. */
+  readonly needsCurrentMetadata?: boolean
   readonly samples: (
     node: MeteredNode,
     survey: () => Promise<GroupSurvey>,

@@ -9,6 +9,7 @@ import type { Counter, Gauge, Registry } from 'prom-client'
 import type { HttpResponse } from '../../net/transport.ts'
 import { AUDIT_METRICS } from './audit-metrics.ts'
 import { BROKER_METRICS } from './broker-metrics.ts'
+import { CLUSTER_METRICS } from './cluster-metrics.ts'
 import { CONTROLLER_METRICS } from './controller-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupSurvey, surveyGroups } from './group-survey.ts'
@@ -18,6 +19,7 @@ import { QUOTA_METRICS } from './quota-metrics.ts'
 
 export const METRIC_ROWS: readonly MetricRow[] = [
   ...BROKER_METRICS,
+  ...CLUSTER_METRICS,
   ...PARTITION_METRICS,
   ...GROUP_METRICS,
   ...AUDIT_METRICS,
@@ -58,14 +60,15 @@ export class MetricsEndpoint {
       })
       return this.#survey
     }
-    for (const { name, help, type, labels, samples } of METRIC_ROWS) {
+    for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_ROWS) {
       const metric = {
         name,
         help,
         labelNames: [...labels],
         registers: [registry],
         async collect(this: Counter | Gauge) {
-          const found = await samples(node, survey)
+          const isUnknown = needsCurrentMetadata === true && node.broker?.isMetadataStale === true
+          const found = isUnknown ? [] : await samples(node, survey)
           this.reset()
           // Without labels a reset leaves a sample of 0 behind, also where this node has nothing to tell.
           if (labels.length === 0) this.remove()

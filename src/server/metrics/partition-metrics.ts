@@ -29,6 +29,10 @@ function led(name: string, help: string, value: (partition: LedPartition) => num
   }
 }
 
+function ofMetadata(name: string, help: string, value: (partition: LedPartition) => number): MetricRow {
+  return { ...led(name, help, value), needsCurrentMetadata: true }
+}
+
 /** @param lags all replicas, the leader first. Replicas with the `value` null are left out: they have not fetched yet. */
 function ofReplicas<Lag extends { readonly brokerId: NodeId }>(
   row: Pick<MetricRow, 'name' | 'help'>,
@@ -50,29 +54,6 @@ function ofReplicas<Lag extends { readonly brokerId: NodeId }>(
 }
 
 export const PARTITION_METRICS: readonly MetricRow[] = [
-  {
-    name: 'kafka_brokers',
-    help: 'Brokers that are registered and not fenced.',
-    type: 'gauge',
-    labels: [],
-    *samples({ broker }) {
-      if (broker === null) return
-      let value = 0
-      for (const { fenced } of broker.image.brokers.values()) if (!fenced) value++
-      yield { value }
-    },
-  },
-  {
-    name: 'kafka_topic_partitions',
-    help: 'Partitions of the topic.',
-    type: 'gauge',
-    labels: ['topic'],
-    *samples({ broker }) {
-      if (broker === null) return
-      for (const { name, partitions } of broker.image.topics.values())
-        yield { labels: { topic: name }, value: partitions.length }
-    },
-  },
   led(
     'kafka_topic_partition_current_offset',
     'High watermark: the end of what is committed.',
@@ -83,23 +64,27 @@ export const PARTITION_METRICS: readonly MetricRow[] = [
     'Log start: the first offset that is kept.',
     ({ role }) => role.log.logStartOffset,
   ),
-  led(
+  ofMetadata(
     'kafka_topic_partition_leader',
     'Id of the broker that leads the partition.',
     ({ image }) => image.leader ?? -1,
   ),
-  led(
+  ofMetadata(
     'kafka_topic_partition_leader_is_preferred',
     '1 when the first replica of the assignment leads.',
     ({ image }) => (image.leader === votersOf(image)[0] ? 1 : 0),
   ),
-  led('kafka_topic_partition_replicas', 'Replicas of the partition.', ({ image }) => image.replicas.length),
-  led(
+  ofMetadata(
+    'kafka_topic_partition_replicas',
+    'Replicas of the partition.',
+    ({ image }) => image.replicas.length,
+  ),
+  ofMetadata(
     'kafka_topic_partition_in_sync_replica',
     'Members of the in-sync set.',
     ({ image }) => image.isr.length,
   ),
-  led(
+  ofMetadata(
     'kafka_topic_partition_under_replicated_partition',
     '1 when the in-sync set lacks a replica.',
     (partition) => (isUnderReplicated(partition) ? 1 : 0),

@@ -1,0 +1,44 @@
+// Metrics of the whole cluster under the names of kafka_exporter, whose dashboards sum them over all targets. So one broker
+// reports them: the unfenced one with the lowest id. The active controller would be missed where only brokers are scraped.
+import { type ClusterImage, isServing } from '../../metadata/cluster-image.ts'
+import { countOf } from './hosted-partitions.ts'
+import type { MetricRow, Sample } from './metric-row.ts'
+
+function ofCluster(
+  row: Pick<MetricRow, 'name' | 'help' | 'labels'>,
+  samples: (image: ClusterImage) => readonly Sample[],
+): MetricRow {
+  return {
+    ...row,
+    type: 'gauge',
+    // A broker that is cut off does not learn that it was fenced, and that another reports in its place.
+    needsCurrentMetadata: true,
+    samples({ broker }) {
+      if (broker === null) return []
+      const unfenced = [...broker.image.brokers.values()].filter(isServing).map(({ brokerId }) => brokerId)
+      return Math.min(...unfenced) === broker.flows.nodeId ? samples(broker.image) : []
+    },
+  }
+}
+
+export const CLUSTER_METRICS: readonly MetricRow[] = [
+  {
+    name: 'vltava_metadata_stale',
+    help: '1 when this broker has not heard from an active controller for 3 s: writes that need a missing broker have stopped.',
+    type: 'gauge',
+    labels: [],
+    samples: ({ broker }) => (broker === null ? [] : [{ value: Number(broker.isMetadataStale) }]),
+  },
+  ofCluster(
+    { name: 'kafka_brokers', help: 'Brokers that are registered and not fenced.', labels: [] },
+    ({ brokers }) => [{ value: countOf(brokers.values(), isServing) }],
+  ),
+  ofCluster(
+    { name: 'kafka_topic_partitions', help: 'Partitions of the topic.', labels: ['topic'] },
+    ({ topics }) =>
+      [...topics.values()].map(({ name, partitions }) => ({
+        labels: { topic: name },
+        value: partitions.length,
+      })),
+  ),
+]
