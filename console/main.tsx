@@ -6,6 +6,7 @@ import { printableLine } from '../src/base/printable.ts'
 import type { Auth } from '../src/client/browser.ts'
 import { ANONYMOUS_PRINCIPAL, userNameOf } from '../src/model/login.ts'
 import { ClientContext } from './app/client.ts'
+import { WithFreshness } from './app/freshness.tsx'
 import { PermissionsContext } from './app/permissions.ts'
 import { setQuery, useRoute } from './app/route.ts'
 import { Layout } from './layout.tsx'
@@ -55,7 +56,9 @@ function Content({ client, auth, permissions, refusal, error, logIn }: Session):
   return (
     <ClientContext.Provider value={client}>
       <PermissionsContext.Provider value={permissions}>
-        <Views />
+        <WithFreshness>
+          <Views />
+        </WithFreshness>
       </PermissionsContext.Provider>
     </ClientContext.Provider>
   )

@@ -41,9 +41,10 @@ export function concernsOf(cluster: ClusterState): readonly Concern[] {
   const concerns: Concern[] = []
   if (!hasController) {
     const advice = 'No leader can be elected and no topic changed. Start a majority of the controllers.'
-    concerns.push({ tone: 'bad', title: 'No controller is active', advice, command: 'quorum describe' })
+    concerns.push({ tone: 'bad', title: 'No controller is active', advice, command: 'broker list' })
   }
-  const partitions = [...ofPartitions(topics)]
+  // Without a controller the counts miss every later failure, and would promise that writes go on.
+  const partitions = hasController ? [...ofPartitions(topics)] : []
   concerns.push(...partitions.filter(({ tone }) => tone === 'bad'))
   concerns.push(...brokers.flatMap((broker) => [...ofBroker(broker)]))
   concerns.push(...partitions.filter(({ tone }) => tone === 'warn'))

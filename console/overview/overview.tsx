@@ -1,8 +1,9 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
 import type { BrokerFigures, Surveyed, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
-import type { Admin, GroupVerdict } from '../../src/client/browser.ts'
+import { type Admin, type GroupVerdict, VltavaError } from '../../src/client/browser.ts'
 import { SOON, useClient } from '../app/client.ts'
+import { type Freshness, useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
@@ -29,6 +30,7 @@ interface Cluster {
 export function Overview(): VNode {
   const { admin } = useClient()
   const allowed = usePermissions().cluster
+  const freshness = useFreshness()
   const hasFigures = allowed.includes('describe')
   const polled = usePoll(
     useCallback((last: Cluster | null) => loadCluster(admin, last, hasFigures), [admin, hasFigures]),
@@ -37,7 +39,7 @@ export function Overview(): VNode {
   )
   return (
     <Page title="Overview">
-      <Loaded polled={polled}>
+      <Loaded polled={{ ...polled, value: polled.value && asFarAsKnown(polled.value, freshness) }}>
         {(cluster) => (
           <>
             {polled.error === null && <Attention {...cluster} />}
@@ -63,6 +65,16 @@ async function loadCluster(admin: Admin, last: Cluster | null, hasFigures: boole
   const sample = { timeMs: Date.now(), rates: ratesBetween(last?.brokers ?? [], brokers) }
   const samples = [...(last?.samples ?? []), sample].slice(-SAMPLES_MAX)
   return { controllerId: cluster.controllerId, brokers, survey, samples }
+}
+
+/** The last survey may be older than the loss of the quorum, and a user without `describe` on the cluster has none. */
+function asFarAsKnown(cluster: Cluster, { isStale, isUnreachable }: Freshness): Cluster {
+  if (!isStale) return cluster
+  const silent = { answer: null, error: new VltavaError('CONNECTION_FAILED') }
+  const brokers = cluster.brokers.map((broker) =>
+    isUnreachable(broker.brokerId) ? { ...broker, ...silent } : broker,
+  )
+  return { ...cluster, controllerId: null, brokers }
 }
 
 function Attention({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
@@ -108,6 +120,8 @@ function Figures({ controllerId, brokers, survey: { topics } }: Cluster): VNode 
   const up = brokers.filter((broker) => stateOf(broker) === 'up').length
   const offline = sumOf(topics, 'offline')
   const lacking = sumOf(topics, 'underReplicated')
+  // Only an active controller takes a dead broker out of leaderships and in-sync sets.
+  const known = (partitions: number): string => (controllerId === null ? 'Unknown' : count(partitions))
   return (
     <dl class="stats">
       <Stat
@@ -117,12 +131,12 @@ function Figures({ controllerId, brokers, survey: { topics } }: Cluster): VNode 
       <Stat label="Controller">{controllerId === null ? 'None' : `Node ${controllerId}`}</Stat>
       <Stat label="Partitions">{count(sumOf(topics, 'partitions'))}</Stat>
       <Stat label="Offline" {...(offline > 0 && { tone: 'bad' })}>
-        {count(offline)}
+        {known(offline)}
       </Stat>
       <Stat label="Under-replicated" {...(lacking > 0 && { tone: 'warn' })}>
-        {count(lacking)}
+        {known(lacking)}
       </Stat>
-      <Stat label="At minimum">{count(sumOf(topics, 'atMinimum'))}</Stat>
+      <Stat label="At minimum">{known(sumOf(topics, 'atMinimum'))}</Stat>
     </dl>
   )
 }

@@ -3,6 +3,7 @@ import { useCallback, useState } from 'preact/hooks'
 import type { Admin, PartitionDescription } from '../../src/client/browser.ts'
 import { whyOffline } from '../../src/client/cluster/cluster-view.ts'
 import { SOON, useClient } from '../app/client.ts'
+import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
 import { pauseFor, usePoll } from '../app/poll.ts'
 import { byteSize, count } from '../ui/format.ts'
@@ -18,7 +19,7 @@ const COLUMNS: readonly Column<Row>[] = [
   {
     title: 'Leader',
     sortBy: (row) => row.leader ?? -1,
-    cell: ({ leader }) => (leader === null ? <Badge tone="bad">offline</Badge> : `Broker ${leader}`),
+    cell: ({ leader }) => <Leader id={leader} />,
   },
   {
     title: 'Replicas',
@@ -85,12 +86,21 @@ async function loadRows(admin: Admin, topic: string): Promise<readonly Row[]> {
   return partitions.map((row) => ({ ...row, bytes: sizes.get(row.partition) ?? null }))
 }
 
+function Leader({ id }: { readonly id: number | null }): VNode | string {
+  const { isUnreachable } = useFreshness()
+  if (id === null) return <Badge tone="bad">offline</Badge>
+  return isUnreachable(id) ? <Badge tone="bad">{`Broker ${id}: no answer`}</Badge> : `Broker ${id}`
+}
+
 function Replica({ id, row }: { readonly id: number; readonly row: Row }): VNode {
   const lag = row.replicaStates.find(({ brokerId }) => brokerId === id)?.lagRecords
   const outside = row.observers.includes(id)
     ? (['plain', 'observer'] as const)
     : (['bad', 'out of sync'] as const)
-  const [tone, state] = row.isr.includes(id) ? (['good', 'in sync'] as const) : outside
+  const { isStale, isUnreachable } = useFreshness()
+  const inside = isStale ? (['plain', 'last known in sync'] as const) : (['good', 'in sync'] as const)
+  const listed = row.isr.includes(id) ? inside : outside
+  const [tone, state] = isUnreachable(id) ? (['bad', 'no answer'] as const) : listed
   return (
     <>
       <Badge tone={tone}>{`${id}: ${state}${lag ? `, ${count(lag)} behind` : ''}`}</Badge>{' '}

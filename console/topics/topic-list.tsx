@@ -5,6 +5,7 @@ import type { TopicHealth, TopicsSurvey } from '../../src/client/admin/survey-ad
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { CONDITIONS } from '../../src/protocol/surveys/surveys.ts'
 import { useClient } from '../app/client.ts'
+import { useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { pauseFor, usePoll } from '../app/poll.ts'
@@ -24,6 +25,12 @@ const TONES: Readonly<Record<TopicHealth['condition'], Tone>> = {
   offline: 'bad',
 }
 
+function Health({ condition }: Pick<TopicHealth, 'condition'>): VNode {
+  // Without a controller no partition gets a leader, so only `offline` is sure to hold.
+  if (useFreshness().isStale && condition !== 'offline') return <Badge tone="plain">unknown</Badge>
+  return <Badge tone={TONES[condition]}>{condition}</Badge>
+}
+
 function figure(title: string, pick: (row: TopicRow) => number | null, format = count): Column<TopicRow> {
   return { title, isNumber: true, cell: (row) => format(pick(row)), sortBy: (row) => pick(row) ?? -1 }
 }
@@ -41,7 +48,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   {
     title: 'Health',
     sortBy: ({ condition }) => -CONDITIONS.indexOf(condition),
-    cell: ({ condition }) => <Badge tone={TONES[condition]}>{condition}</Badge>,
+    cell: ({ condition }) => <Health condition={condition} />,
   },
   figure('Lag', (row) => row.slowest?.lag ?? null),
   {

@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: "No controller of {{ $labels.job }} answers."
           description: "Start the voters, and list each as a target of Prometheus."
+      - alert: VltavaMetadataStale
+        expr: vltava_metadata_stale{job=~"vltava.*"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no contact with an active controller."
+          description: "Writes that need a missing broker have stopped. `vltava broker list` shows which brokers answer."
       - alert: VltavaPartitionsOffline
         expr: sum by (job) (kafka_controller_kafkacontroller_offlinepartitionscount{job=~"vltava.*"}) > 0
         for: 1m
@@ -65,6 +72,13 @@ groups:
         annotations:
           summary: "A record has waited {{ $value | humanizeDuration }} for group {{ $labels.group }}."
           description: "`vltava group describe` shows the partition and its member."
+      - alert: VltavaGroupFallingBehind
+        expr: max by (job, group) (vltava_group_falling_behind{job=~"vltava.*"}) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The lag of group {{ $labels.group }} keeps growing."
+          description: "Add members, or make the handler faster. `vltava group describe` shows the rate."
       - alert: VltavaEventLoopSlow
         expr: nodejs_eventloop_lag_p99_seconds{job=~"vltava.*"} > 0.25
         for: 5m

@@ -62,15 +62,19 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
 export function brokerTable(brokers: readonly BrokerListing[]): readonly (readonly string[])[] {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']
-  const rows = brokers.map(({ id, url, isFenced, isController, isCordoned, rack, replicas, leaders }) => {
-    const state = [
-      isFenced ? 'fenced' : isController ? 'alive, controller' : 'alive',
-      ...(isCordoned ? ['cordoned'] : []),
-    ].join(', ')
+  const rows = brokers.map((broker) => {
+    const { id, url, isCordoned, rack, replicas, leaders } = broker
+    const state = `${livenessOf(broker)}${isCordoned ? ', cordoned' : ''}`
     const shownRack = hasRacks ? [rack ?? '-'] : []
     return [String(id), state, ...shownRack, String(replicas), String(leaders), url]
   })
   return [header, ...rows]
+}
+
+function livenessOf({ isFenced, isController, isReachable }: BrokerListing): string {
+  if (isFenced) return 'fenced'
+  if (isReachable === false) return 'unreachable'
+  return isController ? 'alive, controller' : 'alive'
 }
 
 async function changeBroker(

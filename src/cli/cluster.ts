@@ -2,6 +2,7 @@
 import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
+import type { ClusterDescription } from '../client/admin/admin.ts'
 import { createClient } from '../client/node.ts'
 import { VltavaError } from '../model/errors.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
@@ -16,6 +17,7 @@ import { askNode, expectFreePorts } from './local/port-user.ts'
 import { expectOwnAddresses, upSettingsOf } from './local/up-settings.ts'
 import { operatorAuth } from './terminal/login-options.ts'
 import { columns, plural } from './terminal/output.ts'
+import { warnOfStaleMetadata } from './terminal/stale-warning.ts'
 import {
   EXIT,
   printJson,
@@ -45,6 +47,8 @@ interface BrokerStatus {
 }
 
 export interface ClusterStatus {
+  /** Present only while brokers run, and none of them is in contact with an active controller. */
+  readonly isStale?: true
   readonly clusterId: string | null
   readonly controller: number | null
   readonly brokers: readonly BrokerStatus[]
@@ -235,7 +239,7 @@ async function watch(cluster: LocalCluster, terminal: Terminal): Promise<number>
   return EXIT.done
 }
 
-/** Asks the running brokers for the state of the cluster. Without an answer, running brokers count as fenced. */
+/** Asks the running brokers for the state of the cluster. Running brokers that give no answer count as fenced. */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.nodes.filter((node) => cluster.isRunning(node))
   const described =
@@ -248,7 +252,8 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
   const brokers = cluster.nodes.map((node): BrokerStatus => {
     const isRunning = running.includes(node)
     const registered = described?.brokers.find((broker) => broker.brokerId === node.id)
-    const state = !isRunning ? 'down' : registered?.fenced === false ? 'up' : 'fenced'
+    const isUp = registered?.fenced === false && (described?.reachableBrokers?.includes(node.id) ?? true)
+    const state = !isRunning ? 'down' : isUp ? 'up' : 'fenced'
     return {
       id: node.id,
       url: node.url,
@@ -261,6 +266,7 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
   const isAlive = brokers.some(({ id, state }) => id === controller && state !== 'down')
   const warnings = await warningsOf(cluster)
   return {
+    ...(running.length > 0 && !isAlive && { isStale: true }),
     clusterId: described?.clusterId ?? null,
     controller: isAlive ? controller : null,
     brokers,
@@ -283,7 +289,7 @@ async function describe(
   cluster: LocalCluster,
   urls: readonly string[],
   logsIn = isLocked(cluster.dataDir),
-): Promise<Awaited<ReturnType<ReturnType<typeof createClient>['admin']['describeCluster']>> | null> {
+): Promise<ClusterDescription | null> {
   const tls = await localClientTls(cluster.dataDir)
   const auth = logsIn ? await operatorAuth(secretFileOf(cluster.dataDir), 'the cluster secret') : null
   const client = createClient({ bootstrap: [...urls], tls, auth, connectTimeoutMs: STATUS_TIMEOUT_MS })
@@ -317,6 +323,11 @@ async function logs(
 
 async function status(options: { dataDir: string; json?: boolean }, terminal: Terminal): Promise<number> {
   const found = await clusterStatus(LocalCluster.load(options.dataDir))
+  if (found.isStale)
+    warnOfStaleMetadata(
+      terminal,
+      found.brokers.filter(({ state }) => state !== 'up').map(({ id }) => id),
+    )
   if (options.json === true) {
     printJson(terminal, found)
     return EXIT.done

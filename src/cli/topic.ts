@@ -146,7 +146,12 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   if (options.json === true) {
     printJson(
       terminal,
-      sorted.map(({ name, id, partitions }) => ({ name, id, partitions: partitions.length })),
+      sorted.map(({ isStale, name, id, partitions }) => ({
+        isStale,
+        name,
+        id,
+        partitions: partitions.length,
+      })),
     )
   } else {
     for (const { name } of sorted) terminal.stdout.write(`${name}\n`)
@@ -176,7 +181,7 @@ async function describe(
       logEndOffset: partition.logEndOffset,
       replicaStates: partition.replicaStates,
     }))
-    printJson(terminal, { name: topic.name, id: topic.id, partitions })
+    printJson(terminal, { isStale: topic.isStale, name: topic.name, id: topic.id, partitions })
     return EXIT.done
   }
   const hasObservers = topic.partitions.some(({ observers }) => observers.length > 0)
@@ -205,7 +210,8 @@ async function describe(
     shown(partition.logEndOffset),
     ...(hasObservers ? [partition.observers.join(',') || '-'] : []),
   ])
-  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}\n${columns([header, ...rows])}\n`)
+  const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
+  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${columns([header, ...rows])}\n`)
   const lagging = lagRows(topic)
   if (lagging.length > 0) terminal.stdout.write(`\n${columns([LAG_HEADER, ...lagging])}\n`)
   for (const partition of topic.partitions) {

@@ -72,6 +72,7 @@ export const clusterMetadata = defineApi({
     clusterId: clusterIdSchema,
     /** The metadata offset that the broker has applied; an answer with a lower one is older. */
     metadataOffset: metadataOffsetSchema,
+    /** null while this broker has no contact with an active controller: its metadata is then stale. */
     controllerId: nullable(nodeIdSchema),
     brokers: list(
       struct({

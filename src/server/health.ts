@@ -1,4 +1,5 @@
 import type { ClusterId, NodeId } from '../model/ids.ts'
+import { STALE_METADATA_WARNING } from '../model/stale-metadata.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../net/transport.ts'
 
 /** The node that answers, so that a launcher can tell its own node from others at the same port. */
@@ -16,35 +17,42 @@ export interface HealthOptions {
   readonly metrics: (request: HttpRequest) => Promise<HttpResponse>
   /** Why the node serves records but takes none; null when it takes them. */
   readonly readOnlyReason: () => string | null
+  readonly isMetadataStale?: () => boolean
   /** About TLS and logins. */
   readonly warnings?: (() => readonly string[]) | undefined
 }
 
 /**
  * GET /healthz: the process answers. GET /readyz: a JSON object with the progress of each role; 503 while the node does not
- * serve. Both tell when the node is read-only. GET /metrics: for Prometheus.
+ * serve. Both report when the node is read-only or its metadata is stale. Neither changes the status: the node still serves
+ * reads, and a lost quorum would take all brokers out of service at once. GET /metrics: for Prometheus.
  */
 export function healthHandler(options: HealthOptions): HttpHandler {
   return (request) => {
     const { path } = request
     if (path === '/metrics') return options.metrics(request)
     const readOnly = options.readOnlyReason()
+    const isStale = options.isMetadataStale?.() === true
     if (path === '/healthz') {
-      const body = readOnly === null ? 'ok\n' : `ok\nread-only: ${readOnly}\n`
+      const stale = isStale ? `stale: ${STALE_METADATA_WARNING}\n` : ''
+      const body = `ok\n${stale}${readOnly === null ? '' : `read-only: ${readOnly}\n`}`
       return { status: 200, body, contentType: 'text/plain; charset=utf-8' }
     }
     if (path !== '/readyz') return null
     const warnings = options.warnings?.() ?? []
-    return readyAnswer(options.readiness(), {
-      readOnly,
-      ...options.identity(),
-      ...(warnings.length > 0 && { warnings }),
-    })
+    return readyAnswer(
+      { ...(isStale && { stale: STALE_METADATA_WARNING }), ...options.readiness() },
+      {
+        readOnly,
+        ...options.identity(),
+        ...(warnings.length > 0 && { warnings }),
+      },
+    )
   }
 }
 
 function readyAnswer(
-  readiness: Readiness,
+  readiness: Readiness & { readonly stale?: string },
   more: NodeIdentity & { readonly readOnly: string | null; readonly warnings?: readonly string[] },
 ): HttpResponse {
   return {

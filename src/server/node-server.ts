@@ -310,6 +310,7 @@ function listen(parts: {
       readiness: () => readiness(parts.roles),
       metrics: guardedMetrics(parts.roles.guard, config, () => metrics.answer()),
       warnings: parts.options.network?.warnings,
+      isMetadataStale: () => parts.roles.broker?.isMetadataStale ?? false,
       readOnlyReason: () => parts.directory.readOnlyReason,
     }),
     onChannel: parts.onChannel,

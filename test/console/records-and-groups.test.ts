@@ -73,6 +73,23 @@ describeInChromium('console: records and groups', (open) => {
     await shows(page, '"id": 9007199254740993')
   })
 
+  it('SEC-19: line breaks and bidi controls in a record and a group -> escapes in the dialog and the heading', async () => {
+    const odd = 'a\nb\u202e'
+    await client.admin.createTopic({ name: 'odd' })
+    onTestFinished(() => client.admin.deleteTopic('odd'))
+    await send([{ topic: 'odd', key: odd, value: odd, headers: [{ key: odd, value: odd }] }])
+    const page = await open(consoleUrl(cluster, '/topics/odd/records?record=0-0'))
+    const line = 'a\\u000ab\\u202e'
+    await eventually(() => page.locator('dialog :is(pre, dt, dd)').allTextContents()).toEqual([
+      line,
+      'a\nb\\u202e',
+      line,
+      line,
+    ])
+    await page.goto(consoleUrl(cluster, `/groups/${encodeURIComponent('a\u202eb')}`))
+    await eventually(() => page.locator('h1').textContent()).toBe('a\\u202eb')
+  })
+
   it('a phone in another time zone: starts and filters -> their records, or what to do', async () => {
     const view = (query: string): string => consoleUrl(cluster, `/topics/orders/records?${query}`)
     const page = await open(view('from=offset&offset=49&partition=1'), {

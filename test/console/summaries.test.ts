@@ -89,6 +89,9 @@ describe('summaries of the console', () => {
       'Broker 3 is down',
       '9 partitions under-replicated',
     ])
+    expect(concernsOf({ hasController: false, brokers: [], topics, stalledGroups: [] })).toMatchObject([
+      { title: 'No controller is active' },
+    ])
     const offline = (await admin.listTopics())[0]!.partitions.findIndex(({ leader }) => leader === null)
     expect(concerns[0]!.command).toBe(`vltava explain alone/${offline} --bootstrap ${cluster.server(1).url}`)
     const feed = new EventFeed(admin)

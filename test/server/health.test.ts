@@ -36,6 +36,13 @@ describe('health', () => {
   const readOnlyReason = (): string => 'its disk is 96 % full'
 
   it.each([
+    ['/healthz', /^200 ok\nstale: The metadata is stale.*Writes have stopped.*\nread-only: its disk/],
+    ['/readyz', /^200 \{"stale":"The metadata is stale.*Writes have stopped.*","ready":true/],
+  ])('%s with stale metadata -> says so, and stays 200', async (path, expected) => {
+    expect(await answers({ isMetadataStale: () => true, readOnlyReason }, path)).toMatch(expected)
+  })
+
+  it.each([
     ['/healthz', {}, '200 ok\n'],
     ['/readyz', {}, `200 ${READY_BODY}`],
     ['/readyz', { readiness }, `503 ${FENCED_BODY}`],

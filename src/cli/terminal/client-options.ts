@@ -4,6 +4,7 @@ import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { authOf, type LoginOptions, withLogin } from './login-options.ts'
+import { warnOfStaleMetadata } from './stale-warning.ts'
 import { type Terminal, UsageError } from './terminal.ts'
 import { type TlsOptions, tlsOf, withTls } from './tls-options.ts'
 
@@ -11,6 +12,8 @@ const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
 /** Shorter than the default of the client, because a person waits. */
 const BOOTSTRAP_TIMEOUT_MS = 4_000
 const CONNECT_TIMEOUT_MS = 3_000
+/** Enough for one broker that hangs, and for asking the others after it. */
+const STALE_CHECK_TIMEOUT_MS = 10_000
 /** The longest wait after Ctrl-C. */
 const INTERRUPTED_CLOSE_MS = 2_000
 
@@ -43,7 +46,7 @@ function bootstrapOf(options: BootstrapOptions, terminal: Terminal): string {
 
 /**
  * Runs a task with a client and closes the client in any case. An interrupt closes it early: waiting calls end, and producers get
- * a short grace for records in flight.
+ * a short grace for records in flight. If the metadata is stale, a warning is printed before the result or the error is returned.
  */
 export async function withClient<T>(
   options: BootstrapOptions,
@@ -65,7 +68,7 @@ export async function withClient<T>(
   interrupted.addEventListener('abort', interrupt, { once: true })
   try {
     interrupted.throwIfAborted()
-    return await task(client)
+    return await withStaleWarning(client, terminal, task)
   } catch (thrown) {
     // Errors of the cluster quote what clients sent. Only local errors, such as the end of a log, may have several lines.
     if (thrown instanceof VltavaError) thrown.message = printableLine(thrown.message)
@@ -73,5 +76,29 @@ export async function withClient<T>(
   } finally {
     interrupted.removeEventListener('abort', interrupt)
     await client.close()
+  }
+}
+
+/** The check runs beside the task, which may wait long for a controller, and which reports wrong arguments without a cluster. */
+async function withStaleWarning<T>(
+  client: Client,
+  terminal: Terminal,
+  task: (client: Client) => Promise<T>,
+): Promise<T> {
+  const checked = client.admin.describeCluster({ timeoutMs: STALE_CHECK_TIMEOUT_MS }).then(
+    ({ isStale, brokers, reachableBrokers = [] }) => {
+      const missing = brokers.map(({ brokerId }) => brokerId).filter((id) => !reachableBrokers.includes(id))
+      if (isStale) warnOfStaleMetadata(terminal, missing)
+    },
+    // The task meets the same problem, and reports it.
+    () => {},
+  )
+  try {
+    const result = await task(client)
+    await checked
+    return result
+  } catch (thrown) {
+    if (thrown instanceof VltavaError && !thrown.code.startsWith('INVALID_')) await checked
+    throw thrown
   }
 }

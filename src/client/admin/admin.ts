@@ -55,6 +55,7 @@ import {
 import { askController, changeOnce, whenVisible } from './controller-requests.ts'
 import { deleteRecordsOf } from './delete-records.ts'
 import { GroupAdmin } from './group-admin.ts'
+import { freshestMetadata, type MaybeStale, readFreshest, staleMark } from './metadata-freshness.ts'
 import { type Permissions, type PermissionsOptions, permissionsOf } from './permissions.ts'
 import { QuorumAdmin } from './quorum-admin.ts'
 import { QuotaAdmin } from './quota-admin.ts'
@@ -73,14 +74,16 @@ import { UserAdmin } from './user-admin.ts'
 /** The most bytes of metadata in one answer. */
 const METADATA_READ_BYTES = 1024 * 1024
 
-export interface ClusterDescription {
+export interface ClusterDescription extends MaybeStale {
   readonly clusterId: ClusterId
   /** null while there is no active controller. */
   readonly controllerId: NodeId | null
   readonly brokers: readonly BrokerView[]
+  /** Present only with `isStale`, when `fenced: false` says nothing: the unfenced brokers that answered this client. */
+  readonly reachableBrokers?: readonly NodeId[]
 }
 
-export interface TopicListing {
+export interface TopicListing extends MaybeStale {
   readonly name: string
   readonly id: TopicId
   readonly partitions: readonly PartitionView[]
@@ -96,7 +99,7 @@ export interface PartitionDescription extends PartitionView {
   readonly replicaStates: readonly ReplicaState[]
 }
 
-export interface TopicDescription {
+export interface TopicDescription extends MaybeStale {
   readonly name: string
   readonly id: TopicId
   /** The settings that were given for the topic. */
@@ -342,10 +345,10 @@ export class Admin {
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
     const { calls } = this.#context
     const { internal, timeoutMs } = resolveListTopics(options)
-    const { topics } = await calls.metadata(null, calls.deadlineMs(timeoutMs))
-    const listings = topics.flatMap(({ error, name, topicId, partitions }) =>
+    const metadata = await freshestMetadata(this.#context, null, calls.deadlineMs(timeoutMs))
+    const listings = metadata.topics.flatMap(({ error, name, topicId, partitions }) =>
       error === null && topicId !== null && (internal || name !== OFFSETS_TOPIC)
-        ? [{ name, id: topicId, partitions }]
+        ? [{ ...staleMark(metadata), name, id: topicId, partitions }]
         : [],
     )
     return listings.toSorted((a, b) => (a.name < b.name ? -1 : 1))
@@ -358,10 +361,15 @@ export class Admin {
   async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
     const { calls } = this.#context
     const deadlineMs = this.#deadlineMs(options, 'describeTopic')
-    let snapshot = await calls.topic(topicGiven(name, 'describeTopic'), deadlineMs)
+    const wanted = topicGiven(name, 'describeTopic')
+    const read = async (): Promise<TopicSnapshot & { readonly controllerId: NodeId | null }> => {
+      const found = await calls.topic(wanted, deadlineMs)
+      return { ...found, controllerId: found.view.controllerId }
+    }
+    let snapshot = await readFreshest(this.#context, read, deadlineMs)
     let offsets = await this.#endOffsets(snapshot)
     if ([...offsets.values()].some(isOutdated)) {
-      snapshot = await calls.topic(name, deadlineMs)
+      snapshot = await readFreshest(this.#context, read, deadlineMs)
       offsets = await this.#endOffsets(snapshot)
     }
     const { topic } = snapshot
@@ -384,7 +392,8 @@ export class Admin {
         logEndOffset: answer?.logEndOffset ?? null,
       }
     })
-    return { name: topic.name, id: topic.topicId, configs: Object.fromEntries(topic.configs), partitions }
+    const configs = Object.fromEntries(topic.configs)
+    return { ...staleMark(snapshot), name: topic.name, id: topic.topicId, configs, partitions }
   }
 
   /** Describes several topics, in the order of the names. */
@@ -406,10 +415,14 @@ export class Admin {
 
   /** The cluster and its brokers. */
   async describeCluster(options: TimeoutOptions = {}): Promise<ClusterDescription> {
-    const { calls } = this.#context
     const deadlineMs = this.#deadlineMs(options, 'describeCluster')
-    const { clusterId, controllerId, brokers } = await calls.metadata([], deadlineMs)
-    return { clusterId, controllerId, brokers }
+    const { clusterId, controllerId, brokers, reachableBrokers } = await freshestMetadata(
+      this.#context,
+      [],
+      deadlineMs,
+    )
+    const cluster = { clusterId, controllerId, brokers }
+    return controllerId === null ? { isStale: true, reachableBrokers, ...cluster } : cluster
   }
 
   /**

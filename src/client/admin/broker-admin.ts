@@ -16,6 +16,7 @@ import {
 } from './config-calls.ts'
 import { askController, changeOnce, whenVisible } from './controller-requests.ts'
 import { type DrainPlan, drainPlan } from './drain-plan.ts'
+import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { type ReassignmentStarted, startedOf } from './reassign-calls.ts'
 
 const MOVES_DEFAULT = 100
@@ -42,11 +43,13 @@ export interface Drained extends DrainPlan {
   readonly results: readonly ReassignmentStarted[]
 }
 
-export interface BrokerListing {
+export interface BrokerListing extends MaybeStale {
   readonly id: NodeId
   readonly url: string
   /** Whether the controller does not hear from it: then it leads no partition and is in no ISR. */
   readonly isFenced: boolean
+  /** Present only with `isStale`, when `isFenced: false` says nothing: whether it is unfenced and answered this client. */
+  readonly isReachable?: boolean
   readonly isController: boolean
   /** Its setting broker.rack; null without one. */
   readonly rack: string | null
@@ -70,10 +73,15 @@ export class BrokerAdmin {
   async list(options: TimeoutOptions = {}): Promise<readonly BrokerListing[]> {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'brokers.list'))
-    const { brokers, topics } = await calls.metadata(null, deadlineMs)
+    const { brokers, topics, controllerId, reachableBrokers } = await freshestMetadata(
+      this.#context,
+      null,
+      deadlineMs,
+    )
     const partitions = topics.flatMap((topic) => topic.partitions)
     return brokers
       .map(({ brokerId: id, url, fenced: isFenced, isController, rack, cordoned: isCordoned }) => ({
+        ...(controllerId === null && { isStale: true as const, isReachable: reachableBrokers.includes(id) }),
         ...{ id, url, isFenced, isController, rack, isCordoned },
         replicas: partitions.filter(({ replicas }) => replicas.includes(id)).length,
         leaders: partitions.filter(({ leader }) => leader === id).length,

@@ -19,8 +19,9 @@ import {
   type ResetGroupOptions,
   resolveReset,
 } from './group-reset.ts'
+import { freshestMetadata, type MaybeStale, staleMark } from './metadata-freshness.ts'
 
-export interface GroupListing {
+export interface GroupListing extends MaybeStale {
   readonly group: string
   /** `reconciling`: a partition is on its way to another member. */
   readonly kind: GroupKind
@@ -41,8 +42,8 @@ export class GroupAdmin {
   async list(options: TimeoutOptions = {}): Promise<readonly GroupListing[]> {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'groups.list'))
-    const { topics } = await calls.metadata([OFFSETS_TOPIC], deadlineMs)
-    const answers = (topics[0]?.partitions ?? []).map(({ partition }) =>
+    const metadata = await freshestMetadata(this.#context, [OFFSETS_TOPIC], deadlineMs)
+    const answers = (metadata.topics[0]?.partitions ?? []).map(({ partition }) =>
       calls.askLeader({
         topic: OFFSETS_TOPIC,
         partition,
@@ -53,7 +54,13 @@ export class GroupAdmin {
     )
     return (await Promise.all(answers))
       .flatMap(({ groups }) =>
-        groups.map(({ groupId, kind, state, members }) => ({ group: groupId, kind, state, members })),
+        groups.map(({ groupId, kind, state, members }) => ({
+          ...staleMark(metadata),
+          group: groupId,
+          kind,
+          state,
+          members,
+        })),
       )
       .toSorted((a, b) => (a.group < b.group ? -1 : 1))
   }
@@ -63,7 +70,7 @@ export class GroupAdmin {
     const coordinator = this.#coordinator(group, 'groups.describe')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
     const answer = await coordinator.ask(sending(describeGroup, { groupId: group }), deadlineMs)
-    const places = await this.#places(answer, deadlineMs)
+    const { places, ...staleness } = await this.#places(answer, deadlineMs)
     const lags: Lags[] = []
     for (let at = 0; at < places.length; at += PARTITIONS_PER_REQUEST_MAX) {
       const positions = places.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
@@ -72,7 +79,8 @@ export class GroupAdmin {
           .lags,
       )
     }
-    return descriptionOf({ group, coordinator: coordinator.brokerId!, answer, places, lags: lags.flat() })
+    const parts = { group, coordinator: coordinator.brokerId!, answer, places, lags: lags.flat() }
+    return { ...staleness, ...descriptionOf(parts) }
   }
 
   /**
@@ -126,17 +134,21 @@ export class GroupAdmin {
     throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
   }
 
-  async #places(answer: GroupAnswer, deadlineMs: number): Promise<readonly GroupPlace[]> {
+  async #places(
+    answer: GroupAnswer,
+    deadlineMs: number,
+  ): Promise<MaybeStale & { readonly places: readonly GroupPlace[] }> {
     const names = [...topicsOfGroup(answer).values()]
-    const { topics } = await this.#context.calls.metadata(
+    const metadata = await freshestMetadata(
+      this.#context,
       names.length > TOPICS_PER_REQUEST_MAX ? null : names,
       deadlineMs,
     )
-    const counts = new Map(topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
+    const counts = new Map(metadata.topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
     // The broker that told the metadata may be behind the coordinator.
     for (const { topicId, partition } of answer.positions)
       counts.set(topicId, Math.max(counts.get(topicId) ?? 0, partition + 1))
-    return placesOfGroup(answer, (topicId) => counts.get(topicId) ?? 0)
+    return { ...staleMark(metadata), places: placesOfGroup(answer, (topicId) => counts.get(topicId) ?? 0) }
   }
 
   /** The request has absolute offsets, so a repeated attempt does not move a position twice. */

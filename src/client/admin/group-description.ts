@@ -12,6 +12,7 @@ import { type NodeId, type Offset, type PartitionIndex, partitionKey } from '../
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeGroup } from '../../protocol/groups/group-admin.ts'
 import type { measureLag } from '../../protocol/groups/measure-lag.ts'
+import type { MaybeStale } from './metadata-freshness.ts'
 
 /** Twice the interval in which Kafka's clients commit by default. */
 const BEHIND_MS = 10_000
@@ -65,7 +66,7 @@ export interface GroupPartition {
   readonly reason: string | null
 }
 
-export interface GroupDescription {
+export interface GroupDescription extends MaybeStale {
   readonly group: string
   readonly kind: GroupKind
   readonly state: GroupState

@@ -1,0 +1,14 @@
+// The warning about stale metadata, so that commands, the console and the health routes agree.
+
+/** One broker cannot know whether the quorum is lost, or whether only it is cut off. */
+export const STALE_METADATA_CAUSE =
+  'No active controller can be reached: the controller quorum has no leader, or is cut off. Brokers, leaders and in-sync replicas are as last known.'
+
+export const STALE_METADATA_EFFECT =
+  'Writes have stopped on every partition whose leader is down. Where another in-sync replica is down, writes with acks=all (the default) and offset commits have stopped too. No leader is elected, and no topic, config, user or ACL can change.'
+
+export const STALE_METADATA_WARNING = `The metadata is stale. ${STALE_METADATA_CAUSE} ${STALE_METADATA_EFFECT}`
+
+/** Why a broker that has just started has no metadata at all. */
+export const WAITS_FOR_CONTROLLER =
+  'It finds no active controller, and takes no reads or writes until a majority of the controller quorum runs.'
