@@ -52,10 +52,13 @@ export class GroupAdmin {
           sending(listGroups, { partition })(connection, Math.min(timeoutMs, COORDINATOR_ATTEMPT_MS)),
       }),
     )
-    return (await Promise.all(answers))
+    const listed = await Promise.all(answers)
+    // An election may have ended while the call waited for a coordinator.
+    const mark = staleMark({ controllerId: metadata.controllerId ?? calls.view.controllerId })
+    return listed
       .flatMap(({ groups }) =>
         groups.map(({ groupId, kind, state, members }) => ({
-          ...staleMark(metadata),
+          ...mark,
           group: groupId,
           kind,
           state,
