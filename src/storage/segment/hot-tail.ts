@@ -1,23 +1,34 @@
-// Keeps the latest batches of each log in memory, as the buffers that arrived, so that followers and tailing consumers need no
-// file read. All logs of a data directory share one budget; the oldest part goes first, whichever log it belongs to.
+// Keeps the latest batches of each log in memory, so that followers and tailing consumers need no file read. All logs of a data
+// directory share one budget; the oldest part goes first, whichever log it belongs to. A large append stays in the buffer in which it
+// arrived. Small appends are copied into chunks, because the objects around a small batch take several times its size.
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 
 /** A view keeps its whole buffer in memory, so views of less than this share of their buffer are copied. */
 const SHARE_KEPT_MIN = 1 / 4
+/** Appends up to this size are copied into chunks. */
+const SMALL_APPEND_MAX_BYTES = 2 * 1024
+/** A read walks the batches of a chunk from its start, so chunks stay small. */
+const CHUNK_MAX_BYTES = 16 * 1024
+/** The memory of a part besides its bytes: the part, its view, its ArrayBuffer with the native records of that, and list entries. */
+export const PART_OVERHEAD_BYTES = 512
 
 const NO_BYTES = new Uint8Array(0)
 
-/** The batches of one append. */
+/** The batches of one large append, or of consecutive small ones. */
 interface TailPart {
   readonly tail: HotTail
   /** Empty once the part is dropped. */
   bytes: Uint8Array
+  /** Unused bytes of a chunk after `bytes`. Bytes that were used never change, since responses may still view them. */
+  spareBytes: number
   readonly baseOffset: Offset
   /** Exclusive. */
-  readonly endOffset: Offset
-  isDropped: boolean
+  endOffset: Offset
+  /** Its neighbours among the parts of all logs, in the order of their creation. */
+  older: TailPart | null
+  newer: TailPart | null
 }
 
 /** The whole batches that a read may return. */
@@ -33,56 +44,55 @@ export interface ReadRange {
 
 /** The memory that the hot tails of one data directory share. */
 export class TailBudget {
-  readonly #maxBytes: number
-  /** All parts in the order of their arrival; the ones before index `#oldest` are dropped. */
-  #parts: TailPart[] = []
-  #oldest = 0
+  readonly maxBytes: number
+  /** A linked list, so that a part that its log drops leaves nothing behind. */
+  #oldest: TailPart | null = null
+  #newest: TailPart | null = null
   #usedBytes = 0
   /** The number of parts that view each buffer. */
   readonly #views = new Map<ArrayBufferLike, number>()
 
   /** @param maxBytes 0 keeps nothing. */
   constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes
+    this.maxBytes = maxBytes
   }
 
-  /** The size of all buffers in memory, each counted once and as a whole. */
+  /** The size of all buffers in memory, each counted once and as a whole, and the overhead of each part. */
   get usedBytes(): number {
     return this.#usedBytes
   }
 
   add(part: TailPart): void {
-    this.#parts.push(part)
+    part.older = this.#newest
+    if (this.#newest === null) this.#oldest = part
+    else this.#newest.newer = part
+    this.#newest = part
     const { buffer } = part.bytes
     const views = this.#views.get(buffer) ?? 0
     this.#views.set(buffer, views + 1)
-    if (views === 0) this.#usedBytes += buffer.byteLength
-    while (this.#usedBytes > this.#maxBytes) this.#dropOldest()
+    this.#usedBytes += PART_OVERHEAD_BYTES + (views === 0 ? buffer.byteLength : 0)
+    while (this.#usedBytes > this.maxBytes) {
+      assert(this.#oldest !== null, 'the tail budget is used up by parts that are gone')
+      this.#oldest.tail.dropFirst(this.#oldest)
+    }
   }
 
   /** To be called when the hot tail of a log drops a part. */
   release(part: TailPart): void {
-    part.isDropped = true
+    const { older, newer } = part
+    if (older === null) this.#oldest = newer
+    else older.newer = newer
+    if (newer === null) this.#newest = older
+    else newer.older = older
     const { buffer } = part.bytes
-    // The lists keep dropped parts for a while, which must not keep their buffers.
+    // The list of its log keeps a dropped part for a while, which must not keep its buffer or other parts.
     part.bytes = NO_BYTES
+    part.older = null
+    part.newer = null
     const views = this.#views.get(buffer)!
-    if (views > 1) {
-      this.#views.set(buffer, views - 1)
-      return
-    }
-    this.#views.delete(buffer)
-    this.#usedBytes -= buffer.byteLength
-  }
-
-  #dropOldest(): void {
-    const part = this.#parts[this.#oldest++]
-    assert(part !== undefined, 'the tail budget is used up by parts that are gone')
-    if (!part.isDropped) part.tail.dropFirst(part)
-    // Compacts the list only when half of it is dropped, so each part moves once on average.
-    if (this.#oldest < 1024 || this.#oldest < this.#parts.length / 2) return
-    this.#parts = this.#parts.slice(this.#oldest)
-    this.#oldest = 0
+    if (views > 1) this.#views.set(buffer, views - 1)
+    else this.#views.delete(buffer)
+    this.#usedBytes -= PART_OVERHEAD_BYTES + (views === 1 ? buffer.byteLength : 0)
   }
 }
 
@@ -107,9 +117,23 @@ export class HotTail {
     // After a truncation inside a part, which dropped the whole part, the tail has a gap.
     const last = this.#parts.at(-1)
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)
-    // Not slice(): sockets give Buffers, whose slice is a view.
-    const kept = bytes.length < bytes.buffer.byteLength * SHARE_KEPT_MIN ? new Uint8Array(bytes) : bytes
-    const part: TailPart = { tail: this, bytes: kept, baseOffset, endOffset, isDropped: false }
+    const previous = this.#parts.at(-1)
+    if (previous !== undefined && bytes.length <= previous.spareBytes) {
+      extend(previous, bytes, endOffset)
+      return
+    }
+    const isSmall = bytes.length <= SMALL_APPEND_MAX_BYTES
+    const kept = isSmall ? copyToNewChunk(bytes, previous) : withoutLargeBuffer(bytes)
+    const spareBytes = isSmall ? kept.buffer.byteLength - kept.length : 0
+    const part: TailPart = {
+      tail: this,
+      bytes: kept,
+      spareBytes,
+      baseOffset,
+      endOffset,
+      older: null,
+      newer: null,
+    }
     this.#parts.push(part)
     this.#budget.add(part)
   }
@@ -146,10 +170,10 @@ export class HotTail {
     this.#first = 0
   }
 
-  /** Drops the parts below an offset, after compaction has removed records there. */
+  /** Drops the parts that begin below an offset, after compaction has removed records there. */
   dropBelow(offset: Offset): void {
     for (let part = this.#parts[this.#first]; part !== undefined; part = this.#parts[this.#first]) {
-      if (part.endOffset > offset) return
+      if (part.baseOffset >= offset) return
       this.dropFirst(part)
     }
   }
@@ -159,7 +183,8 @@ export class HotTail {
     assert(this.#parts[this.#first] === part, 'the hot tail drops its parts in order')
     this.#budget.release(part)
     this.#first++
-    if (this.#first < 64 || this.#first < this.#parts.length / 2) return
+    // Compacts the list when half of it is dropped, so each part moves once on average and an empty tail keeps nothing.
+    if (this.#first < this.#parts.length / 2) return
     this.#parts = this.#parts.slice(this.#first)
     this.#first = 0
   }
@@ -175,6 +200,28 @@ export class HotTail {
     }
     return low
   }
+}
+
+/** Chunks double in size while a log keeps getting small appends, so a log that gets few of them wastes little. */
+function copyToNewChunk(bytes: Uint8Array, previous: TailPart | undefined): Uint8Array {
+  const isAfterSmall = previous !== undefined && previous.bytes.length <= CHUNK_MAX_BYTES
+  const chunkBytes = isAfterSmall ? Math.min(2 * previous.bytes.length, CHUNK_MAX_BYTES) : 0
+  const chunk = new Uint8Array(Math.max(bytes.length, chunkBytes))
+  chunk.set(bytes)
+  return chunk.subarray(0, bytes.length)
+}
+
+function extend(chunk: TailPart, bytes: Uint8Array, endOffset: Offset): void {
+  const usedBytes = chunk.bytes.length
+  chunk.bytes = new Uint8Array(chunk.bytes.buffer, 0, usedBytes + bytes.length)
+  chunk.bytes.set(bytes, usedBytes)
+  chunk.spareBytes -= bytes.length
+  chunk.endOffset = endOffset
+}
+
+function withoutLargeBuffer(bytes: Uint8Array): Uint8Array {
+  // Not slice(): sockets give Buffers, whose slice is a view.
+  return bytes.length < bytes.buffer.byteLength * SHARE_KEPT_MIN ? new Uint8Array(bytes) : bytes
 }
 
 /** Whether a view reaches the end of its part, so that the next part continues it. */

@@ -448,7 +448,7 @@ describe('partition log: truncation', () => {
   it('batches that were cut off -> no longer in memory either', async () => {
     const { log, environment } = await openTestLog(new MemoryFileSystem())
     for (const text of ['a', 'b', 'c']) {
-      await log.appendAsLeader(batchOf({ text, paddingBytes: 1000 }).slice(), 0).written
+      await log.appendAsLeader(batchOf({ text, paddingBytes: 3000 }).slice(), 0).written
     }
     const before = environment.budget.usedBytes
     await log.truncateTo(1)
