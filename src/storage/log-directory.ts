@@ -51,6 +51,8 @@ export interface LogDirectorySettings {
   readonly tailCacheBytes: number
   /** `log.producer.state.bytes`: memory for the idempotent producers of all logs. Default 128 MiB. */
   readonly producerStateBytes: number
+  /** Memory for the indexes of all open segments. Default: no limit. */
+  readonly indexMaxBytes: number
   /** fsyncs that may run at once; 1 or more and below UV_THREADPOOL_SIZE. Default 3, which fits the default pool of 4. */
   readonly flushesMax: number
   /** Sealed segments that stay open, with their indexes in memory. 0 or more, default 128. */
@@ -63,6 +65,7 @@ export interface LogDirectorySettings {
 export const LOG_DIRECTORY_SETTINGS_DEFAULT: LogDirectorySettings = {
   tailCacheBytes: 64 * 1024 * 1024,
   producerStateBytes: 128 * 1024 * 1024,
+  indexMaxBytes: Number.POSITIVE_INFINITY,
   flushesMax: 3,
   openSegmentsMax: 128,
   openFilesMax: shareDescriptors(Number.POSITIVE_INFINITY).files,
@@ -168,7 +171,7 @@ export class LogDirectory {
         log,
         failure,
         removals,
-        cache: new SegmentCache(settings.openSegmentsMax, log),
+        cache: new SegmentCache(settings.openSegmentsMax, log, settings.indexMaxBytes),
         budget: new TailBudget(settings.tailCacheBytes),
         producerBudget: new ProducerBudget(settings.producerStateBytes),
       }
@@ -189,6 +192,13 @@ export class LogDirectory {
 
   get producerBudget(): ProducerBudget {
     return this.#environment.producerBudget
+  }
+
+  /** The memory that the logs share. */
+  get memory(): Readonly<
+    Record<'tailCache' | 'indexes', { readonly usedBytes: number; readonly maxBytes: number }>
+  > {
+    return { tailCache: this.#environment.budget, indexes: this.#environment.cache.indexes }
   }
 
   get clusterId(): ClusterId | null {

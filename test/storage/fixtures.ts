@@ -119,6 +119,7 @@ export interface TestLogOptions {
   readonly tailCacheBytes?: number
   readonly producerBudget?: ProducerBudget
   readonly openSegmentsMax?: number
+  readonly indexMaxBytes?: number
   /** Default 1,000. */
   readonly openFilesMax?: number
   readonly flushesMax?: number
@@ -159,7 +160,7 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
     cpu,
     log,
     failure,
-    cache: new SegmentCache(options.openSegmentsMax ?? 4, log),
+    cache: new SegmentCache(options.openSegmentsMax ?? 4, log, options.indexMaxBytes),
     budget: new TailBudget(options.tailCacheBytes ?? 1024 * 1024),
     producerBudget: options.producerBudget ?? new ProducerBudget(Number.POSITIVE_INFINITY),
   }

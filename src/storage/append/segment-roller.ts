@@ -44,6 +44,7 @@ export class SegmentRoller {
     return (
       sizeBytes + round.sizeBytes > segmentBytes ||
       this.isOlderThan(segmentMs) ||
+      active.isIndexFull ||
       round.endOffset - active.baseOffset > RELATIVE_OFFSET_MAX
     )
   }

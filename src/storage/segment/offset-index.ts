@@ -19,20 +19,22 @@ export interface OffsetPosition {
 /** Both fields are below 2^32, but an offset relative to its segment must stay below 2^31 (Kafka's int32). */
 export const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
 
+const FIRST_CAPACITY = 16
+
 export class OffsetIndex {
   readonly #baseOffset: Offset
   /** Pairs: relative offset, position. Doubled when full. */
   #entries: Uint32Array
   #count = 0
 
-  constructor(baseOffset: Offset) {
+  constructor(baseOffset: Offset, capacity: number = FIRST_CAPACITY) {
     this.#baseOffset = baseOffset
-    this.#entries = new Uint32Array(32)
+    this.#entries = new Uint32Array(2 * Math.max(capacity, FIRST_CAPACITY))
   }
 
   /** Reads the entries of a file up to the first impossible one: they ascend in both fields and lie inside the log file. */
   static fromBytes(bytes: Uint8Array, segment: { baseOffset: Offset; sizeBytes: number }): OffsetIndex {
-    const index = new OffsetIndex(segment.baseOffset)
+    const index = new OffsetIndex(segment.baseOffset, Math.floor(bytes.length / OFFSET_INDEX_ENTRY_BYTES))
     const view = viewOf(bytes)
     let relativeBefore = -1
     let positionBefore = -1
@@ -52,6 +54,10 @@ export class OffsetIndex {
 
   get count(): number {
     return this.#count
+  }
+
+  get memoryBytes(): number {
+    return this.#entries.byteLength
   }
 
   /** The last entry; the start of the segment without one. */
@@ -80,6 +86,16 @@ export class OffsetIndex {
   /** Drops the entries at or beyond the offset. */
   truncate(offset: Offset): void {
     this.#count = this.#countBelow(offset)
+  }
+
+  /** An index with the last entry and every second one before it. */
+  thinned(): OffsetIndex {
+    const index = new OffsetIndex(this.#baseOffset, Math.ceil(this.#count / 2))
+    for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) {
+      const { offset, position } = this.#at(i)
+      index.append(offset, position)
+    }
+    return index
   }
 
   /** The entries from an index on, in the format of the file. */

@@ -47,6 +47,7 @@ export class OpenSegment {
   #timeEntriesWritten = 0
   /** The checksum of the written time entries; null when it must be computed again. */
   #timeCrcWritten: number | null = 0
+  #isThinned = false
 
   constructor(options: OpenSegmentOptions) {
     this.files = options.files
@@ -70,6 +71,11 @@ export class OpenSegment {
 
   get timeIndex(): TimeIndex {
     return this.#timeIndex
+  }
+
+  /** The memory of both indexes. */
+  get indexBytes(): number {
+    return this.#offsetIndex.memoryBytes + this.#timeIndex.memoryBytes
   }
 
   /** The largest timestamp of a record; -1 without a record. */
@@ -114,6 +120,7 @@ export class OpenSegment {
    * @returns the last remaining entry. The caller notes the batches from there on again.
    */
   cutIndexes(offset: Offset): OffsetPosition {
+    assert(!this.#isThinned, 'a thinned time index does not know the largest time below each offset entry')
     this.#offsetIndex.truncate(offset)
     const last = this.#offsetIndex.last
     this.#timeIndex.truncate(last.offset)
@@ -122,6 +129,13 @@ export class OpenSegment {
     this.#offsetEntriesWritten = Math.min(this.#offsetEntriesWritten, this.#offsetIndex.count)
     this.#keepTimeEntries(Math.min(this.#timeEntriesWritten, this.#timeIndex.count))
     return last
+  }
+
+  /** Halves the indexes in memory. They still serve reads and searches, but must not be cut or written any more. */
+  thinIndexes(): void {
+    this.#isThinned = true
+    this.#offsetIndex = this.#offsetIndex.thinned()
+    this.#timeIndex = this.#timeIndex.thinned()
   }
 
   /** Drops an offset index that contradicts the log. Reads then scan from the start of the segment. */
@@ -144,6 +158,7 @@ export class OpenSegment {
 
   /** Adds the new entries to the index files. No sync is needed, because `loadIndexes` checks them. */
   async writeIndexes(): Promise<void> {
+    assert(!this.#isThinned, 'thinned indexes do not match their files')
     const offsetEntries = this.#offsetIndex.count
     await this.#write(
       this.files.offsetIndex,

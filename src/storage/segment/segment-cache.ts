@@ -1,4 +1,5 @@
 import type { Log } from '../../base/log.ts'
+import { IndexBudget } from './index-budget.ts'
 
 /** A segment as the cache sees it. */
 export interface Cached {
@@ -10,13 +11,18 @@ export interface Cached {
 
 /** Keeps the most recently used sealed segments of a data directory open. */
 export class SegmentCache {
+  readonly indexes: IndexBudget
   readonly #openMax: number
   readonly #log: Log
   /** The least recently used one first. */
   readonly #open = new Set<Cached>()
 
-  /** @param openMax segments that stay open without a read; each has its indexes in memory. */
-  constructor(openMax: number, log: Log) {
+  /**
+   * @param openMax segments that stay open without a read; each has its indexes in memory.
+   * @param indexMaxBytes for the indexes of all open segments, the active ones included.
+   */
+  constructor(openMax: number, log: Log, indexMaxBytes: number = Number.POSITIVE_INFINITY) {
+    this.indexes = new IndexBudget(indexMaxBytes)
     this.#openMax = openMax
     this.#log = log
   }

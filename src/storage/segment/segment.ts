@@ -113,10 +113,16 @@ export class Segment implements Cached, FileOwner {
     return this.#open
   }
 
+  /** Whether the indexes of the active segment take so much memory that it must be rolled. */
+  get isIndexFull(): boolean {
+    return this.#context.cache.indexes.isFull(this.writable)
+  }
+
   /** Ends the writing. The cache may close the file from now on when no read uses it. */
   seal(endOffset: Offset): void {
     this.endOffset = endOffset
     this.#isActive = false
+    if (this.#open !== null) this.#context.cache.indexes.addSealed(this.#open)
     this.#context.cache.used(this)
   }
 
@@ -152,6 +158,7 @@ export class Segment implements Cached, FileOwner {
     const open = this.#open
     this.#open = null
     this.#isActive = false
+    if (open !== null) this.#context.cache.indexes.remove(open)
     await open?.handle.close()
   }
 
@@ -184,6 +191,7 @@ export class Segment implements Cached, FileOwner {
       await fileSystem.syncDirectory(directory)
       this.#open = open
       this.#isActive = true
+      this.#context.cache.indexes.addActive(open)
       return open
     } catch (error) {
       await handle.close()
@@ -203,11 +211,13 @@ export class Segment implements Cached, FileOwner {
     const handle = await this.#context.fileSystem.open(this.files.log, 'read', this)
     try {
       const open = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
-      await open.loadIndexes(this.endOffset)
+      const { indexes } = this.#context.cache
+      await indexes.load(open, () => open.loadIndexes(this.endOffset))
       const unindexedBytes = open.sizeBytes - open.offsetIndex.last.position
       const gapMaxBytes = BATCH_ABSOLUTE_MAX_BYTES + this.#context.indexIntervalBytes
       if (!open.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes) await this.#rebuildIndexes(open)
       this.#open = open
+      indexes.addSealed(open)
       return open
     } catch (error) {
       await handle.close()

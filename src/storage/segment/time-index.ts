@@ -22,12 +22,20 @@ interface TimeIndexEntry {
   readonly offset: Offset
 }
 
+/** Arrays of up to 64 bytes need no buffer of their own, which suits the many idle partitions of a broker. */
+const FIRST_CAPACITY = 8
+
 export class TimeIndex {
   readonly #baseOffset: Offset
-  #entries: TimeIndexEntry[] = []
+  /** Both are doubled when full. An object for each entry would take five times the memory, on the heap. */
+  #timestampsMs: Float64Array
+  #relativeOffsets: Uint32Array
+  #count = 0
 
-  constructor(baseOffset: Offset) {
+  constructor(baseOffset: Offset, capacity: number = FIRST_CAPACITY) {
     this.#baseOffset = baseOffset
+    this.#timestampsMs = new Float64Array(Math.max(capacity, FIRST_CAPACITY))
+    this.#relativeOffsets = new Uint32Array(this.#timestampsMs.length)
   }
 
   /**
@@ -37,7 +45,7 @@ export class TimeIndex {
   static fromBytes(file: Uint8Array, segment: { baseOffset: Offset; endOffset: Offset }): TimeIndex | null {
     const bytes = checkedEntries(file)
     if (bytes === null) return null
-    const index = new TimeIndex(segment.baseOffset)
+    const index = new TimeIndex(segment.baseOffset, bytes.length / TIME_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)
     let before: TimeIndexEntry = { timestampMs: BEFORE_ALL_MS, offset: segment.baseOffset }
     for (let at = 0; at + TIME_INDEX_ENTRY_BYTES <= bytes.length; at += TIME_INDEX_ENTRY_BYTES) {
@@ -46,66 +54,96 @@ export class TimeIndex {
       if (!(timestampMs > before.timestampMs && Number.isSafeInteger(timestampMs))) break
       if (offset <= before.offset || offset > segment.endOffset) break
       before = { timestampMs, offset }
-      index.#entries.push(before)
+      index.#push(before)
     }
     return index
   }
 
   get count(): number {
-    return this.#entries.length
+    return this.#count
+  }
+
+  get memoryBytes(): number {
+    return this.#timestampsMs.length * TIME_INDEX_ENTRY_BYTES
   }
 
   get last(): TimeIndexEntry | undefined {
-    return this.#entries.at(-1)
+    return this.#count === 0 ? undefined : this.#at(this.#count - 1)
   }
 
   /** Adds the largest time below an offset, unless an earlier entry says the same. */
   append(entry: TimeIndexEntry): void {
-    const last = this.#entries.at(-1)
+    const { last } = this
     if (entry.timestampMs <= (last?.timestampMs ?? BEFORE_ALL_MS)) return
     if (entry.offset <= (last?.offset ?? this.#baseOffset)) return
-    this.#entries.push(entry)
+    this.#push(entry)
   }
 
   /** Adds or changes the last entry, so that it tells the largest time of the whole segment. The file must be written anew. */
   seal(entry: TimeIndexEntry): void {
-    const last = this.#entries.at(-1)
+    const { last } = this
     if (last !== undefined && last.timestampMs >= entry.timestampMs) {
-      this.#entries[this.#entries.length - 1] = { timestampMs: last.timestampMs, offset: entry.offset }
+      this.#relativeOffsets[this.#count - 1] = entry.offset - this.#baseOffset
     } else this.append(entry)
   }
 
   /** Where a search for a time begins: no record below this offset is that late. */
   searchStart(timestampMs: number): Offset {
     let low = 0
-    let high = this.#entries.length
+    let high = this.#count
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (this.#entries[middle]!.timestampMs < timestampMs) low = middle + 1
+      if (this.#timestampsMs[middle]! < timestampMs) low = middle + 1
       else high = middle
     }
-    return this.#entries[low - 1]?.offset ?? this.#baseOffset
+    return low === 0 ? this.#baseOffset : this.#at(low - 1).offset
   }
 
   /** Drops the entries that cover offsets at or beyond this one. */
   truncate(offset: Offset): void {
-    let kept = this.#entries.length
-    while (kept > 0 && this.#entries[kept - 1]!.offset > offset) kept--
-    this.#entries.length = kept
+    while (this.#count > 0 && this.#at(this.#count - 1).offset > offset) this.#count--
+  }
+
+  /** An index with the last entry and every second one before it. */
+  thinned(): TimeIndex {
+    const index = new TimeIndex(this.#baseOffset, Math.ceil(this.#count / 2))
+    for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) index.#push(this.#at(i))
+    return index
   }
 
   /** The entries from an index on, in the format of the file. */
   toBytes(fromEntry: number): Uint8Array {
-    const bytes = new Uint8Array((this.#entries.length - fromEntry) * TIME_INDEX_ENTRY_BYTES)
+    const bytes = new Uint8Array((this.#count - fromEntry) * TIME_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)
-    for (let i = fromEntry; i < this.#entries.length; i++) {
+    for (let i = fromEntry; i < this.#count; i++) {
       const at = (i - fromEntry) * TIME_INDEX_ENTRY_BYTES
-      const { timestampMs, offset } = this.#entries[i]!
+      const timestampMs = this.#timestampsMs[i]!
       view.setInt32(at, Math.floor(timestampMs / 2 ** 32))
       view.setUint32(at + 4, timestampMs >>> 0)
-      view.setUint32(at + 8, offset - this.#baseOffset)
+      view.setUint32(at + 8, this.#relativeOffsets[i]!)
     }
     return bytes
+  }
+
+  #at(entry: number): TimeIndexEntry {
+    return {
+      timestampMs: this.#timestampsMs[entry]!,
+      offset: this.#baseOffset + this.#relativeOffsets[entry]!,
+    }
+  }
+
+  #push({ timestampMs, offset }: TimeIndexEntry): void {
+    if (this.#count === this.#timestampsMs.length) {
+      const timestampsMs = new Float64Array(2 * this.#count)
+      const relativeOffsets = new Uint32Array(2 * this.#count)
+      timestampsMs.set(this.#timestampsMs)
+      relativeOffsets.set(this.#relativeOffsets)
+      this.#timestampsMs = timestampsMs
+      this.#relativeOffsets = relativeOffsets
+    }
+    this.#timestampsMs[this.#count] = timestampMs
+    this.#relativeOffsets[this.#count] = offset - this.#baseOffset
+    this.#count++
   }
 }
 

@@ -1,0 +1,85 @@
+// Limits the memory of the indexes of all open segments of a data directory. With small batches an index takes 20 bytes for every
+// 4 KiB of its segment: 5 MiB for a full one.
+//
+// Active segments get one half. Their indexes are the source of the index files and must stay complete, so a segment whose index is too
+// large is rolled early, as Kafka does at segment.index.bytes. Sealed segments get the other half, and their indexes are thinned out
+// in memory, which makes a read scan more of the file. Closing them instead would load a whole index again for every read.
+import type { OpenSegment } from './open-segment.ts'
+
+/** An active segment may always have this much, so that it grows to at least 4 MiB with the default index interval. */
+const ACTIVE_INDEX_MIN_BYTES = 32 * 1024
+/** Thinning stops here. */
+const SEALED_INDEX_MIN_BYTES = 1024
+/** Segments from this size on load their indexes one at a time, since a load needs memory for the complete files. */
+const LARGE_SEGMENT_BYTES = 64 * 1024 * 1024
+
+export class IndexBudget {
+  readonly maxBytes: number
+  readonly #active = new Set<OpenSegment>()
+  readonly #sealed = new Set<OpenSegment>()
+  /** The active segments with large indexes, and the size of those at the last look. */
+  readonly #large = new Map<OpenSegment, number>()
+  #largeBytes = 0
+  #lastLoad: Promise<unknown> = Promise.resolve()
+
+  constructor(maxBytes: number) {
+    this.maxBytes = maxBytes
+  }
+
+  get usedBytes(): number {
+    return indexBytesOf(this.#active) + indexBytesOf(this.#sealed)
+  }
+
+  addActive(segment: OpenSegment): void {
+    this.#active.add(segment)
+  }
+
+  /** The indexes of the segment must never be written again. */
+  addSealed(segment: OpenSegment): void {
+    this.remove(segment)
+    this.#sealed.add(segment)
+    while (indexBytesOf(this.#sealed) > this.maxBytes / 2) {
+      const largest = [...this.#sealed].reduce((a, b) => (b.indexBytes > a.indexBytes ? b : a))
+      if (largest.indexBytes <= SEALED_INDEX_MIN_BYTES) return
+      largest.thinIndexes()
+    }
+  }
+
+  remove(segment: OpenSegment): void {
+    this.#active.delete(segment)
+    this.#sealed.delete(segment)
+    this.#largeBytes -= this.#large.get(segment) ?? 0
+    this.#large.delete(segment)
+  }
+
+  /** Whether an active segment must be rolled: the large indexes exceed their half, and this one exceeds its share of it. */
+  isFull(segment: OpenSegment): boolean {
+    const { indexBytes } = segment
+    if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false
+    if (this.#large.get(segment) !== indexBytes) this.#measureActive()
+    const halfBytes = this.maxBytes / 2
+    return this.#largeBytes > halfBytes && indexBytes > halfBytes / this.#large.size
+  }
+
+  load(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
+    if (segment.sizeBytes < LARGE_SEGMENT_BYTES) return load()
+    const loaded = this.#lastLoad.then(load)
+    // The caller gets the error.
+    this.#lastLoad = loaded.catch(() => {})
+    return loaded
+  }
+
+  /** Indexes grow by doubling, so this runs a few times for each segment. */
+  #measureActive(): void {
+    this.#large.clear()
+    for (const segment of this.#active)
+      if (segment.indexBytes > ACTIVE_INDEX_MIN_BYTES) this.#large.set(segment, segment.indexBytes)
+    this.#largeBytes = indexBytesOf(this.#large.keys())
+  }
+}
+
+function indexBytesOf(segments: Iterable<OpenSegment>): number {
+  let bytes = 0
+  for (const segment of segments) bytes += segment.indexBytes
+  return bytes
+}
