@@ -1,4 +1,5 @@
 // The port of the Kafka listener: connections that carry frames, each behind its size as a big-endian int32.
+import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsInfo } from './tls.ts'
 import type { Listener, RequestBytes } from './transport.ts'
 
@@ -22,6 +23,8 @@ export interface FrameStream {
   /** Whether the other end reads more slowly than this one sends. */
   readonly isCongested: boolean
   readonly requestBytes: RequestBytes
+  /** Absent where sent bytes do not wait in this process. */
+  readonly sendQueue?: SendQueue
   /** The size of the frame that has arrived in part. */
   readonly unfinishedBytes?: number
   /** Starts to deliver; earlier bytes wait. */
@@ -38,6 +41,8 @@ export interface FrameStream {
   setAside?(isAside: boolean): void
   /** Closes after the bytes sent before, or after CLOSE_TIMEOUT_MS. */
   close(): void
+  /** Closes at once and drops the unsent bytes. Absent where there is no `sendQueue`. */
+  abort?(): void
 }
 
 export interface FrameListenOptions {

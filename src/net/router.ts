@@ -11,12 +11,14 @@ import { FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import type { SentCloseCodeName } from './close-codes.ts'
 import type { Connection, Dispatcher, Incoming, Outgoing } from './connection.ts'
 import type { Meter, MeteredCall } from './meter.ts'
+import { PendingResponse } from './pending-response.ts'
 
 /** A request as its handler gets it. The connection tells who the caller is, never the message. */
 export interface Call<A extends AnyApi> extends Incoming<RequestOf<A>> {
   readonly connection: Connection
   /** The version of the request: the older of the versions of both ends. */
   readonly apiVersion: number
+  readonly response: PendingResponse
 }
 
 /** null: no answer, which is allowed for one-way calls only. */
@@ -117,20 +119,25 @@ export class Router implements Dispatcher {
       this.#fail({ ...call, error: new VltavaError('SERVER_BUSY', detail) })
       return
     }
+    const { payload, apiVersion } = frame
+    const response = new PendingResponse(connection.served)
     let isParked = false
     try {
-      const answer = route.handler({ connection, body, payload: frame.payload, apiVersion: frame.apiVersion })
+      const answer = route.handler({ connection, body, payload, apiVersion, response })
       isParked = answer instanceof Promise
-      if (answer instanceof Promise) this.#park(call, answer)
+      if (answer instanceof Promise) this.#park(call, answer, response)
       else this.#respond(call, answer)
     } catch (error) {
       this.#fail({ ...call, error })
     } finally {
-      if (!isParked) connection.served.end()
+      if (!isParked) {
+        connection.served.end()
+        response.finish()
+      }
     }
   }
 
-  #park(call: RoutedCall, parked: Promise<Answer<AnyApi>>): void {
+  #park(call: RoutedCall, parked: Promise<Answer<AnyApi>>, response: PendingResponse): void {
     const { connection, frame } = call
     connection.served.hold(frame)
     parked.then(
@@ -142,11 +149,13 @@ export class Router implements Dispatcher {
         } catch (error) {
           this.#fail({ ...call, error })
         }
+        response.finish()
       },
       (error: unknown) => {
         connection.served.free(frame)
         connection.served.end()
         this.#fail({ ...call, error })
+        response.finish()
       },
     )
   }

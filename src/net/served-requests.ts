@@ -1,14 +1,28 @@
 import { REQUESTS_IN_FLIGHT_MAX } from '../model/limits.ts'
 import type { Frame } from '../protocol/wire/frame.ts'
+import { CLOSE_CODES } from './close-codes.ts'
+import type { ResponseOutput, SendQueue } from './pending-response.ts'
 import type { Channel } from './transport.ts'
 
 /** The requests of one connection that are being served. Their number is bounded, and the payloads of parked ones are counted. */
-export class ServedRequests {
+export class ServedRequests implements ResponseOutput {
   readonly #channel: Channel
   #requests = 0
 
   constructor(channel: Channel) {
     this.#channel = channel
+  }
+
+  get remoteAddress(): string {
+    return this.#channel.remoteAddress
+  }
+
+  get sendQueue(): SendQueue | null {
+    return this.#channel.sendQueue ?? null
+  }
+
+  disconnect(reason: string): void {
+    this.#channel.abort({ code: CLOSE_CODES.OUTPUT_OVERFLOW.code, reason })
   }
 
   /** Whether few places are left. */

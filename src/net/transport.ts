@@ -1,4 +1,5 @@
 // The transport port: message channels between two processes. test/contracts/transport-contract.ts checks every implementation.
+import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from './tls.ts'
 
 /** The WebSocket subprotocol that both sides name. A change that old nodes cannot read gets a new one. */
@@ -61,6 +62,8 @@ export interface Channel {
   readonly bufferedBytes: number
   /** Absent if the platform has no pings: in a browser, and within one process. */
   readonly pulse?: Pulse
+  /** Absent if the channel cannot tell when sent bytes have left the process. */
+  readonly sendQueue?: SendQueue
   /** Absent if the bytes of requests are not limited. */
   readonly requestBytes?: RequestBytes | undefined
   /**

@@ -53,6 +53,29 @@ describe('router', () => {
     accept()
   })
 
+  it.each([
+    ['answers', (): Answer<typeof fetch> => EMPTY],
+    [
+      'fails',
+      (): never => {
+        throw new VltavaError('TOPIC_AUTHORIZATION_FAILED')
+      },
+    ],
+  ])(
+    'a handler that %s, at once or later -> learns of the end of its response after that is sent',
+    async (_name, end) => {
+      const sentFrames: number[] = []
+      router.handle(fetch, ({ response }) => {
+        response.whenSent(() => sentFrames.push(channel.sent.length))
+        return sentFrames.length === 0 ? end() : Promise.resolve().then(end)
+      })
+      channel.deliver(FETCH)
+      channel.deliver(FETCH)
+      await settle(clock)
+      expect(sentFrames).toEqual([1, 2])
+    },
+  )
+
   it('a handler that answers at once -> the response goes out in the same turn, with its payload', () => {
     router.handle(fetch, (call) => {
       expect(call.connection).toBe(connection)

@@ -13,6 +13,7 @@ import {
 } from '../../model/limits.ts'
 import { ANONYMOUS, type Login } from '../../model/login.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
+import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { KafkaCaller } from '../serving/call.ts'
 import type { Dispatch } from './dispatch.ts'
@@ -30,6 +31,7 @@ export interface KafkaConnectionOptions {
 
 interface Begun {
   readonly frame: Uint8Array
+  readonly response: PendingResponse
   /** null while the handler works. */
   outcome: readonly Uint8Array[] | Refusal | null
 }
@@ -40,6 +42,7 @@ export class KafkaConnection implements KafkaCaller {
   readonly brokerAddress: KafkaAddress
   login: Login = ANONYMOUS
   readonly #stream: FrameStream
+  readonly #output: ResponseOutput
   readonly #options: KafkaConnectionOptions
   readonly #begun: Begun[] = []
   readonly #waiting: Uint8Array[] = []
@@ -62,6 +65,14 @@ export class KafkaConnection implements KafkaCaller {
     this.tls = stream.tls ?? null
     this.brokerAddress = options.brokerAddress
     this.#stream = stream
+    this.#output = {
+      remoteAddress: stream.remoteHost,
+      sendQueue: stream.sendQueue ?? null,
+      disconnect: () => {
+        this.#close(null)
+        stream.abort?.()
+      },
+    }
     this.#options = options
     this.#activeAtMs = options.clock.monotonicMs()
     this.#idleTimer = options.clock.setTimer(KAFKA_IDLE_MAX_MS, () => this.#checkIdle())
@@ -73,6 +84,10 @@ export class KafkaConnection implements KafkaCaller {
 
   get heldBytes(): number {
     return this.#unansweredBytes + (this.#stream.unfinishedBytes ?? 0)
+  }
+
+  get currentResponse(): PendingResponse | undefined {
+    return this.#begun[0]?.response
   }
 
   start(): void {
@@ -164,7 +179,7 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   #begin(frame: Uint8Array): void {
-    const begun: Begun = { frame, outcome: null }
+    const begun: Begun = { frame, response: new PendingResponse(this.#output), outcome: null }
     this.#begun.push(begun)
     const finish = (outcome: Begun['outcome']): void => {
       begun.outcome = outcome
@@ -192,6 +207,7 @@ export class KafkaConnection implements KafkaCaller {
       this.#activeAtMs = this.#options.clock.monotonicMs()
       if ('looksLike' in first.outcome) this.#close(first.outcome)
       else if (this.#isOpen && first.outcome.length > 0) this.#stream.send(first.outcome)
+      first.response.finish()
     }
   }
 

@@ -4,6 +4,7 @@
 import type { Rights } from '../../guard/rules/rights.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { Login } from '../../model/login.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../codec/api.ts'
 
@@ -19,6 +20,8 @@ export interface KafkaCaller {
   readonly isOpen: boolean
   /** Calls back at once if it is closed already. @returns a function that takes the callback back. */
   onClose(callback: () => void): () => void
+  /** The response to the request in progress. Not for produces, several of which can be in progress. */
+  readonly currentResponse?: PendingResponse | undefined
   /** Bytes of its requests in memory. */
   readonly heldBytes?: number
   /** Neither reads nor begins further requests. Meanwhile the caller must count `heldBytes`. @returns a function that ends this. */

@@ -6,6 +6,7 @@ import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
 import { FrameCutter } from './frame-cutter.ts'
 import { type Intake, IntakeReader } from './intake.ts'
+import { SocketSendQueue } from './socket-send-queue.ts'
 
 export interface FrameSocketOptions {
   readonly clock: Clock
@@ -21,6 +22,7 @@ export class FrameSocket implements FrameStream {
   readonly localHost: string
   readonly tls: TlsInfo | null
   readonly requestBytes: IntakeReader
+  readonly sendQueue: SocketSendQueue
   readonly admit: FrameStream['admit']
   readonly #socket: Socket
   readonly #clock: Clock
@@ -30,6 +32,7 @@ export class FrameSocket implements FrameStream {
   constructor(socket: Socket, { clock, intake, frameMaxBytes, admit, tls }: FrameSocketOptions) {
     this.tls = tls
     this.#socket = socket
+    this.sendQueue = new SocketSendQueue(socket)
     this.admit = admit
     this.#clock = clock
     this.#cutter = new FrameCutter(frameMaxBytes)
@@ -103,6 +106,10 @@ export class FrameSocket implements FrameStream {
     socket.end().resume()
     const timer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => socket.destroy())
     socket.once('close', () => timer.cancel())
+  }
+
+  abort(): void {
+    this.#socket.destroy()
   }
 
   #pause(cause: 'owner' | 'intake', isPaused: boolean): void {

@@ -10,6 +10,7 @@ import type { Channel, ChannelHandlers, CloseReason, Pulse, RequestBytes } from 
 import { FrameHeads } from './frame-heads.ts'
 import { type Intake, IntakeReader, SIGN_INTERVAL_MS } from './intake.ts'
 import { Keepalive } from './keepalive.ts'
+import { SocketSendQueue } from './socket-send-queue.ts'
 import { type Gathering, WsFrameWriter } from './ws-frame-writer.ts'
 
 /** The masking of sent frames. A server never masks. */
@@ -49,6 +50,7 @@ export class WsChannel implements Channel, Pulse {
   readonly remoteAddress: string
   readonly dialedUrl: string | null
   readonly tls: TlsInfo | null
+  readonly sendQueue: SocketSendQueue
   readonly #ws: WebSocket
   readonly #tcp: Socket
   readonly #socket: Socket
@@ -80,6 +82,7 @@ export class WsChannel implements Channel, Pulse {
     this.#socket = socket
     this.#tcp = options.tcp
     this.tls = options.tls ?? null
+    this.sendQueue = new SocketSendQueue(socket)
     this.#masking = masking
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null

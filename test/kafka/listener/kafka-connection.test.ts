@@ -87,6 +87,20 @@ describe('a Kafka connection', () => {
     expect(rig.heldBytes).toBe(0)
   })
 
+  it.each(['is answered', 'fails', 'is answered after a disconnect'])(
+    'a fetch %s -> its handler learns of the end of its response',
+    async (how) => {
+      const rig = new Rig([FETCH])
+      const response = rig.connection.currentResponse!
+      const sentCounts: number[] = []
+      response.whenSent(() => sentCounts.push(rig.sent.length))
+      if (how.endsWith('disconnect')) response.output.disconnect('too slow')
+      if (how === 'fails') rig.begun[0]!.reject(new Error('no'))
+      await rig.finish(0)
+      expect([sentCounts, rig.isClosed]).toEqual(how === 'is answered' ? [[1], false] : [[0], true])
+    },
+  )
+
   it('produces overlap and nothing else does -> answers leave in the order of the requests', async () => {
     const rig = new Rig([PRODUCE, PRODUCE, FETCH, PRODUCE])
     await rig.finish(1)

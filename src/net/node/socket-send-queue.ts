@@ -1,0 +1,55 @@
+import type { Socket } from 'node:net'
+import type { SendQueue } from '../pending-response.ts'
+
+const NO_BYTES = Buffer.alloc(0)
+
+/** The native handle of a socket. That of a TLS socket has the TCP handle as its parent. */
+interface StreamHandle {
+  readonly writeQueueSize?: number
+  readonly _parent?: StreamHandle
+}
+
+export class SocketSendQueue implements SendQueue {
+  readonly isEncrypted: boolean
+  readonly #socket: Socket
+  /** Created at the first use, since most sockets never need it. */
+  #callbacks: Set<() => void> | null = null
+
+  constructor(socket: Socket) {
+    this.#socket = socket
+    this.isEncrypted = 'encrypted' in socket
+  }
+
+  /**
+   * Node reports only the end of a write. Its own socket timeout reads `writeQueueSize` to tell a slow write from a stalled one, and
+   * so does this. Without that field a long write looks stalled until it ends.
+   */
+  get progress(): number {
+    const handle = (this.#socket as { readonly _handle?: StreamHandle | null })._handle
+    return (handle?.writeQueueSize ?? 0) + (handle?._parent?.writeQueueSize ?? 0)
+  }
+
+  whenSent(callback: () => void): void {
+    const socket = this.#socket
+    if (socket.destroyed || socket.writableLength === 0) {
+      callback()
+      return
+    }
+    const callbacks = this.#callbacks ?? this.#watchClose()
+    const callOnce = (): void => {
+      if (callbacks.delete(callOnce)) callback()
+    }
+    callbacks.add(callOnce)
+    // Writes complete in order, so an empty one marks the end of those before it. A socket that is ending takes none, and closes soon.
+    if (socket.writable) socket.write(NO_BYTES, callOnce)
+  }
+
+  #watchClose(): Set<() => void> {
+    const callbacks = new Set<() => void>()
+    this.#callbacks = callbacks
+    this.#socket.once('close', () => {
+      for (const callback of callbacks) callback()
+    })
+    return callbacks
+  }
+}
