@@ -48,6 +48,7 @@ import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
 import { RepairRead } from './fetch/repair-read.ts'
+import { ResponseBudget } from './fetch/response-budget.ts'
 import { LeaderDoubts } from './following/leader-doubts.ts'
 import { MovingThrottle } from './following/moving-throttle.ts'
 import { ReplicaFetchers } from './following/replica-fetchers.ts'
@@ -90,6 +91,7 @@ export class BrokerNode {
   readonly lagTrends: LagTrends
   /** Counted since the start of the node. */
   readonly counters = new BrokerCounters()
+  readonly responseBudget: ResponseBudget
   readonly groups: GroupCoordinator
   readonly flows: BrokerFlows
   readonly #options: BrokerNodeOptions
@@ -162,7 +164,9 @@ export class BrokerNode {
     const hosted = (): Iterable<Partition> => this.#registry.hosted
     this.#lagCheck = new LagCheck(environment.clock, hosted, () => this.#lookAround())
     this.#registry = this.#makeRegistry(proposer)
-    const reading = { environment, registry: this.#registry, counters: this.counters }
+    const budget = new ResponseBudget({ ...environment, maxBytes: settings.responsesMaxBytes })
+    this.responseBudget = budget
+    const reading = { environment, registry: this.#registry, counters: this.counters, budget }
     this.lagMeter = new LagMeter({ ...reading, connectPeer })
     this.#consumerFetch = new ConsumerFetch(reading)
     this.#followerFetch = new FollowerFetch({
@@ -270,9 +274,9 @@ export class BrokerNode {
     addGroupHandlers(router, this.groups, { settings: settings.groups, lagTrends: this.lagTrends })
     router.handle(produce, async ({ body, payload }) => ({ body: await flows.produce.handle(body, payload) }))
     router.handle(initProducerId, async () => ({ body: await flows.producerIds.handle() }))
-    router.handle(fetch, ({ body, connection }) => flows.fetch.handle(body, connection))
-    const pointRead = new PointRead({ environment, registry, counters })
-    router.handle(read, ({ body, connection }) => pointRead.handle(body, connection))
+    router.handle(fetch, ({ body, connection, response }) => flows.fetch.handle(body, connection, response))
+    const pointRead = new PointRead({ environment, registry, counters, budget: this.responseBudget })
+    router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
     router.handle(measureLag, async ({ body }) => ({ body: { lags: await this.lagMeter.measure(body) } }))
     router.handle(listOffsets, async ({ body }) => ({ body: await flows.listOffsets.handle(body) }))
     router.handle(describeReplicas, async ({ body }) => ({ body: await flows.describeReplicas.handle(body) }))
@@ -288,9 +292,11 @@ export class BrokerNode {
     })
     router.handle(describePermissions, permissionsHandler(flows.guard.authorizer))
     router.handle(describeConfigs, ({ body }) => ({ body: flows.describeConfigs(body) }))
-    router.handle(replicaFetch, ({ connection, body }) => this.#followerFetch.handle(body, connection))
-    const repairRead = new RepairRead(registry)
-    router.handle(replicaRead, ({ body }) => repairRead.handle(body))
+    router.handle(replicaFetch, (call) =>
+      this.#followerFetch.handle(call.body, call.connection, call.response),
+    )
+    const repairRead = new RepairRead(registry, this.responseBudget)
+    router.handle(replicaRead, (call) => repairRead.handle(call))
     router.handle(flushedNote, ({ connection, body }) => {
       this.#followerFetch.flushed(body, connection.identity!.nodeId)
       return null

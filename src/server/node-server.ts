@@ -358,7 +358,7 @@ function makeRoles(parts: {
   const broker = config.roles.broker
     ? new BrokerNode({
         environment,
-        settings: brokerSettingsOf(current),
+        settings: brokerSettingsOf(current, environment.process.memoryMaxBytes),
         current,
         guard,
         identity,

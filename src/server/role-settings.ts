@@ -9,15 +9,25 @@ const CONTROLLER_REQUEST_TIMEOUT_MS = 2_000
 /** Recent records take at most one eighth of the memory, unless the operator sets their size. */
 const TAIL_SHARE_OF_MEMORY = 8
 
+/** The indexes of segments take one thirty-second of the memory. */
+const INDEX_SHARE_OF_MEMORY = 32
+
+/** Fetch responses take at most one sixteenth of the memory, unless the operator sets their size. */
+const RESPONSES_SHARE_OF_MEMORY = 16
+
 /** Heartbeats that fit into one session, one after the other. */
 const HEARTBEATS_PER_SESSION = 4
 
-export function brokerSettingsOf(current: CurrentSettings): BrokerSettings {
+export function brokerSettingsOf(current: CurrentSettings, memoryMaxBytes: number): BrokerSettings {
+  const { responsesMaxBytes } = current.of('fetch')
+  const isDefault = current.get('queued.max.response.bytes').source === 'default'
+  const responsesShareBytes = Math.floor(memoryMaxBytes / RESPONSES_SHARE_OF_MEMORY)
   const heartbeatShareMs = Math.floor(current.value('broker.session.timeout.ms') / HEARTBEATS_PER_SESSION)
   // Added to the object, as a copy would freeze the live settings.
   return Object.assign(current.of('broker'), {
     controllerRequestTimeoutMs: CONTROLLER_REQUEST_TIMEOUT_MS,
     heartbeatTimeoutMs: Math.min(CONTROLLER_REQUEST_TIMEOUT_MS, Math.max(1, heartbeatShareMs)),
+    responsesMaxBytes: isDefault ? Math.min(responsesMaxBytes, responsesShareBytes) : responsesMaxBytes,
     autoCreatesTopics: current.get('auto.create.topics.enable').value === 'true',
     scrub: current.of('scrub'),
     cleaner: current.of('cleaner'),
@@ -47,6 +57,7 @@ export function storageSettingsOf(
       current.get('log.producer.state.bytes').source === 'default'
         ? Math.min(producerStateBytes, Math.floor(memoryMaxBytes / 32))
         : producerStateBytes,
+    indexMaxBytes: Math.floor(memoryMaxBytes / INDEX_SHARE_OF_MEMORY),
     disk: current.of('disk'),
     openFilesMax: shareDescriptors(descriptorsMax).files,
     flushesMax: Math.max(1, Math.floor((threadPoolSize * 3) / 4)),

@@ -2,6 +2,7 @@
 import { silentLog } from '../../src/base/log.ts'
 import { FollowerContacts } from '../../src/broker/cluster/follower-contacts.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../src/broker/common/broker-environment.ts'
+import { ResponseBudget } from '../../src/broker/fetch/response-budget.ts'
 import { Partition } from '../../src/broker/partition/partition.ts'
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
@@ -30,6 +31,7 @@ export interface HostedPartition {
   readonly clock: ManualClock
   readonly environment: BrokerEnvironment
   readonly contacts: FollowerContacts
+  readonly budget: ResponseBudget
   /** Knows this partition alone. */
   readonly registry: PartitionRegistry
   /** Metadata says something else of the partition from now on. */
@@ -91,6 +93,7 @@ export async function hostedPartition(
     clock,
     environment,
     contacts,
+    budget: new ResponseBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     registry: { require: () => partition, find: () => partition } as unknown as PartitionRegistry,
     followerReaches(offset) {
       partition.requireLeader().followerFetched({

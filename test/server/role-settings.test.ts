@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { CurrentSettings } from '../../src/metadata/settings/current-settings.ts'
 import { readConfig } from '../../src/server/config.ts'
 import type { ConfigSource } from '../../src/server/config-sources.ts'
-import { requestsMaxBytesOf, storageSettingsOf } from '../../src/server/role-settings.ts'
+import { brokerSettingsOf, requestsMaxBytesOf, storageSettingsOf } from '../../src/server/role-settings.ts'
 
 const MIB = 1024 * 1024
 
@@ -24,6 +24,17 @@ describe('memory for requests', () => {
     [Number.POSITIVE_INFINITY, 256],
   ])('a process that may use %i MiB -> %i MiB', (memoryMib, expected) => {
     expect(requestsMaxBytesOf(memoryMib * MIB) / MIB).toBe(expected)
+  })
+})
+
+describe('memory for fetch responses', () => {
+  it.each([
+    [256, {}, 16],
+    [Number.POSITIVE_INFINITY, {}, 256],
+    [256, { 'queued.max.response.bytes': 256 * MIB }, 256],
+  ])('a process that may use %i MiB, with %j -> %i MiB', (memoryMib, flags, expected) => {
+    const current = new CurrentSettings(readConfig({ flags, environment: {}, file: null }))
+    expect(brokerSettingsOf(current, memoryMib * MIB).responsesMaxBytes / MIB).toBe(expected)
   })
 })
 

@@ -28,6 +28,8 @@ export interface BrokerSettings extends SettingsOf<'broker'> {
    * heartbeat and not the session.
    */
   readonly heartbeatTimeoutMs: number
+  /** `queued.max.response.bytes`, or its default for the memory of this process. */
+  readonly responsesMaxBytes: number
   readonly autoCreatesTopics: boolean
   readonly scrub: LogScrubSettings
   readonly cleaner: CleanerSettings

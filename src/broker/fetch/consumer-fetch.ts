@@ -2,8 +2,10 @@ import type { GuardedPosition } from '../../guard/rules/native-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_PER_BROKER_MAX } from '../../model/limits.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { fetch } from '../../protocol/fetch.ts'
+import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
@@ -12,7 +14,6 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
 import {
   type FetchAnswer,
-  type FetchReader,
   NO_BOUNDS,
   type PartitionData,
   type PartitionReads,
@@ -23,6 +24,7 @@ import {
   refusalOf,
 } from './answer-fetch.ts'
 import { FetchSessions } from './fetch-sessions.ts'
+import type { FetchReader, ResponseBudget } from './response-budget.ts'
 
 type Request = RequestOf<typeof fetch>
 
@@ -36,6 +38,7 @@ export interface ConsumerFetchOptions {
   readonly environment: BrokerEnvironment
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
+  readonly budget: ResponseBudget
 }
 
 /** Serves consumers: committed records only, from the leader, or from a follower where the consumer says so. */
@@ -44,18 +47,24 @@ export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, 
   readonly #registry: PartitionRegistry
   readonly #counters: BrokerCounters
 
-  constructor({ environment, registry, counters }: ConsumerFetchOptions) {
+  constructor({ environment, registry, counters, budget }: ConsumerFetchOptions) {
     this.#registry = registry
     this.#counters = counters
     this.sessions = new FetchSessions({
       clock: environment.clock,
       reads: this,
+      budget,
+      servesFollowers: false,
       partitionsMax: FETCH_SESSION_PARTITIONS_PER_BROKER_MAX,
     })
   }
 
-  handle(request: Request, connection: FetchReader): FetchAnswer | Promise<FetchAnswer> {
-    return this.sessions.answer(request, connection)
+  handle(
+    request: Request,
+    connection: FetchReader,
+    response?: PendingResponse,
+  ): FetchAnswer | Promise<FetchAnswer> {
+    return this.sessions.answer(request, connection, response)
   }
 
   takePosition(partition: ConsumerPosition): ConsumerPosition {
@@ -74,6 +83,13 @@ export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, 
 
   hasRecords(position: ConsumerPosition): boolean {
     return position.fetchOffset < (this.roleOf(position)?.highWatermark ?? 0)
+  }
+
+  endsEarly(batches: readonly Uint8Array[], { highWatermark }: PartitionResponse): boolean {
+    const last = batches.at(-1)!
+    let at = 0
+    while (at + batchSizeOf(last, at) < last.length) at += batchSizeOf(last, at)
+    return nextOffsetOf(last, at) < highWatermark
   }
 
   answered(

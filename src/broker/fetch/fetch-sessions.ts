@@ -6,6 +6,7 @@ import {
   FETCH_SESSION_REQUESTS_MAX,
   FETCH_SESSIONS_PER_CONNECTION_MAX,
 } from '../../model/limits.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
 import { endsStatement } from '../../protocol/fetch-session.ts'
 import { FetchSession, type SessionPartition } from '../../replication/fetch-session.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
@@ -14,12 +15,13 @@ import {
   type FetchAnswer,
   type FetchContext,
   type FetchOptions,
-  type FetchReader,
   type FetchRequest,
   type PartitionReads,
   type PartitionResponse,
   type ReadPosition,
 } from './answer-fetch.ts'
+import { ReaderPriority } from './reader-priority.ts'
+import type { FetchReader, ResponseBudget } from './response-budget.ts'
 
 export interface FetchSessionsOptions<
   Request extends FetchRequest,
@@ -28,6 +30,8 @@ export interface FetchSessionsOptions<
 > {
   readonly clock: Clock
   readonly reads: PartitionReads<Request, Position, Reader>
+  readonly budget: ResponseBudget
+  readonly servesFollowers: boolean
   /** The limit for the partitions of all sessions together. */
   readonly partitionsMax: number
 }
@@ -43,6 +47,7 @@ export class FetchSessions<
 > {
   readonly #options: FetchSessionsOptions<Request, Position, Reader>
   readonly #byConnection = new Map<Reader, Map<number, ServedSession<Request, Position, Reader>>>()
+  readonly #sessionlessPriorities = new WeakMap<Reader, ReaderPriority>()
   /** Kept as a running sum: after a failover thousands of sessions begin at once, and each asks for room. */
   #partitions = 0
 
@@ -67,18 +72,26 @@ export class FetchSessions<
 
   /**
    * Answers a fetch in its session, or without one.
+   * @param response the memory of the records stays in the budget until it is sent; null: only until the answer
    * @throws VltavaError FETCH_SESSION_ID_NOT_FOUND, and what `ServedSession.answer` throws
    */
-  answer(request: Request, connection: Reader): FetchAnswer | Promise<FetchAnswer> {
+  answer(
+    request: Request,
+    connection: Reader,
+    response: PendingResponse | null = null,
+  ): FetchAnswer | Promise<FetchAnswer> {
     const session = request.session === null ? null : this.#resolve(request.session, request, connection)
-    if (session !== null) return session.answer(request)
-    const { clock, reads } = this.#options
+    if (session !== null) return session.answer(request, response)
+    const { clock, reads, budget, servesFollowers } = this.#options
+    const priority = this.#sessionlessPriorities.get(connection) ?? new ReaderPriority(servesFollowers)
+    this.#sessionlessPriorities.set(connection, priority)
     const positions = request.partitions.map((partition) => ({
       key: partitionKey(partition.topicId, partition.partition),
       position: reads.takePosition(partition, request, connection),
     }))
     const parkOn = positions.flatMap(({ position }) => reads.parkOn(position))
-    return new Fetch(request, new SessionlessFetch(positions, parkOn), { clock, reads, connection }).answer()
+    const options = { clock, reads, budget, priority, connection }
+    return new Fetch(request, new SessionlessFetch(positions, parkOn), options).answer(response)
   }
 
   /** Finds the session of a request; epoch 0 begins it anew. @returns null if there is no room for one */
@@ -97,12 +110,21 @@ export class FetchSessions<
     sessions?.delete(id)
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
     if (isFull || !connection.isOpen || !this.#hasRoomFor(partitions.length)) return null
-    const { clock, reads } = this.#options
+    const { clock, reads, budget, servesFollowers } = this.#options
+    const priority = new ReaderPriority(servesFollowers)
     const hasRoomFor = (more: number): boolean => this.#hasRoomFor(more)
     const onResized = (more: number): void => {
       this.#partitions += more
     }
-    const session = new ServedSession(id, { clock, reads, connection, hasRoomFor, onResized })
+    const session = new ServedSession(id, {
+      clock,
+      reads,
+      budget,
+      priority,
+      connection,
+      hasRoomFor,
+      onResized,
+    })
     this.#sessionsOf(connection).set(id, session)
     return session
   }
@@ -224,9 +246,9 @@ export class ServedSession<
    * Answers the next request. One that is parked is answered first, so that both ends agree on the order.
    * @throws VltavaError INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_ID_NOT_FOUND, INVALID_REQUEST; then the session is over.
    */
-  answer(request: Request): FetchAnswer | Promise<FetchAnswer> {
+  answer(request: Request, response: PendingResponse | null): FetchAnswer | Promise<FetchAnswer> {
     const lastAnswer = this.#lastAnswer
-    if (lastAnswer === null) return this.#holdNext(this.#serve(request))
+    if (lastAnswer === null) return this.#holdNext(this.#serve(request, response))
     if (this.#waiting >= FETCH_SESSION_REQUESTS_MAX) {
       this.end()
       const detail = `${FETCH_SESSION_REQUESTS_MAX} requests of the fetch session wait for their turn already.`
@@ -235,7 +257,7 @@ export class ServedSession<
     this.#waiting++
     const answer = lastAnswer.then(() => {
       this.#waiting--
-      return this.#serve(request)
+      return this.#serve(request, response)
     })
     this.#parked.wakeAll()
     return this.#holdNext(answer)
@@ -284,11 +306,11 @@ export class ServedSession<
     return answer
   }
 
-  #serve(request: Request): FetchAnswer | Promise<FetchAnswer> {
+  #serve(request: Request, response: PendingResponse | null): FetchAnswer | Promise<FetchAnswer> {
     this.#check(request)
     this.#take(request)
     this.#reportSize()
-    return new Fetch(request, this, this.#options).answer()
+    return new Fetch(request, this, this.#options).answer(response)
   }
 
   #reportSize(): void {

@@ -1,6 +1,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { wireErrorOf } from '../../protocol/error-schema.ts'
 import { type flushedNote, highWatermarkNote, type replicaFetch } from '../../protocol/replica-fetch.ts'
@@ -26,6 +27,7 @@ import {
   refusalOf,
 } from './answer-fetch.ts'
 import { FetchSessions } from './fetch-sessions.ts'
+import type { ResponseBudget } from './response-budget.ts'
 
 type Request = RequestOf<typeof replicaFetch> & { readonly minBytes: number }
 type PartitionRequest = Request['partitions'][number]
@@ -46,6 +48,7 @@ export interface FollowerFetchOptions {
   readonly environment: BrokerEnvironment
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
+  readonly budget: ResponseBudget
   readonly contacts: FollowerContacts
   /** Limits what this broker sends to replicas that a reassignment adds. */
   readonly throttle: MovingThrottle
@@ -60,15 +63,22 @@ export class FollowerFetch implements PartitionReads<Request, FollowerPosition, 
     this.#options = options
     const { clock } = options.environment
     // Peers are few and trusted, and each has one session.
-    this.sessions = new FetchSessions({ clock, reads: this, partitionsMax: Number.POSITIVE_INFINITY })
+    this.sessions = new FetchSessions({
+      clock,
+      reads: this,
+      budget: options.budget,
+      servesFollowers: true,
+      partitionsMax: Number.POSITIVE_INFINITY,
+    })
   }
 
   handle(
     request: RequestOf<typeof replicaFetch>,
     connection: Connection,
+    response?: PendingResponse,
   ): FetchAnswer | Promise<FetchAnswer> {
     this.#options.contacts.heard(connection.identity!.nodeId, request.diskFull)
-    return this.sessions.answer({ ...request, minBytes: 1 }, connection)
+    return this.sessions.answer({ ...request, minBytes: 1 }, connection, response)
   }
 
   flushed(note: RequestOf<typeof flushedNote>, replicaId: NodeId): void {

@@ -20,6 +20,8 @@ export interface ParkedReadOptions<Answer> {
   readonly parkOn: readonly ParkedFetches[]
   /** Called right before an answer is given. */
   readonly onAnswer?: (answer: Answer) => void
+  /** Called for the answer of every other attempt. */
+  readonly onDiscard?: (answer: Answer) => void
 }
 
 /**
@@ -29,7 +31,10 @@ export interface ParkedReadOptions<Answer> {
 export function readOrPark<Answer>(options: ParkedReadOptions<Answer>): Answer | Promise<Answer> {
   const answerOrPark = (attempt: ReadAttempt<Answer>): Answer | Promise<Answer> => {
     // Without a partition nothing could ever wake it.
-    if (!attempt.satisfied && options.parkOn.length > 0) return new ParkedRead(options).answer
+    if (!attempt.satisfied && options.parkOn.length > 0) {
+      options.onDiscard?.(attempt.answer)
+      return new ParkedRead(options).answer
+    }
     options.onAnswer?.(attempt.answer)
     return attempt.answer
   }
@@ -93,15 +98,16 @@ class ParkedRead<Answer> implements ParkedFetch {
 
   #looked(attempt: ReadAttempt<Answer>): void {
     this.#looking = false
-    if (this.#settled) return
-    if (attempt.satisfied || this.#due) {
+    if (!this.#settled && (attempt.satisfied || this.#due)) {
       this.#unpark()
       this.#options.onAnswer?.(attempt.answer)
       this.#resolve(attempt.answer)
-    } else if (this.#wokenMeanwhile) {
-      this.#wokenMeanwhile = false
-      this.wake()
+      return
     }
+    this.#options.onDiscard?.(attempt.answer)
+    if (!this.#wokenMeanwhile) return
+    this.#wokenMeanwhile = false
+    this.wake()
   }
 
   #fail(error: unknown): void {

@@ -3,6 +3,7 @@ import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
 import type { Connection } from '../../net/connection.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
@@ -12,7 +13,9 @@ import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
 import { bytesOf, recordsIn } from './answer-fetch.ts'
 import { type ConsumerFetchOptions, describeBounds } from './consumer-fetch.ts'
+import { readWithLease } from './leased-read.ts'
 import { readOrPark } from './parked-fetch.ts'
+import type { ReadPriority } from './response-budget.ts'
 
 type Request = RequestOf<typeof read>
 
@@ -43,8 +46,8 @@ export class PointRead {
     this.#options = options
   }
 
-  async handle(request: Request, connection: Connection): Promise<Answer> {
-    const { environment, registry, counters } = this.#options
+  async handle(request: Request, connection: Connection, response: PendingResponse): Promise<Answer> {
+    const { environment, registry, counters, budget } = this.#options
     const partition = registry.require(partitionKey(request.topicId, request.partition))
     const counted = counters.topic(request.topicId)
     counted.fetchRequests++
@@ -56,7 +59,18 @@ export class PointRead {
         parkOn: [partition.committedFetches],
         attempt: () => ({ satisfied: typeof readiness(partition, request) !== 'string', answer: null }),
       })
-      const answer = await this.#inTurn(connection, () => answerNow(partition, request))
+      const read = (): Promise<Answer> => answerNow(partition, request)
+      const leased = {
+        budget,
+        connection,
+        response,
+        priority: priorityOf(request),
+        maxBytes: request.maxBytes,
+      }
+      const answer = await this.#inTurn(
+        connection,
+        request.limit === 0 ? read : () => readWithLease(leased, read),
+      )
       counted.messagesOut += recordsIn(answer.payload)
       counted.bytesOut += bytesOf(answer.payload)
       return answer
@@ -75,6 +89,11 @@ export class PointRead {
     this.#lastTurn.set(connection, answer.then(ignore, ignore))
     return answer
   }
+}
+
+/** A read of the latest records, or of a client's own writes, has a user waiting for it. */
+function priorityOf({ from, after }: Request): ReadPriority {
+  return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
 }
 
 /**

@@ -1,23 +1,36 @@
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
+import type { Call } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { replicaRead } from '../../protocol/replica-read.ts'
 import type { ReadRange } from '../../storage/segment/hot-tail.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { bytesOf } from './answer-fetch.ts'
+import { readWithLease } from './leased-read.ts'
+import type { ResponseBudget } from './response-budget.ts'
+
+interface Answer {
+  readonly body: ResponseOf<typeof replicaRead>
+  readonly payload: readonly Uint8Array[]
+}
 
 /** Serves record batches to replicas that repair a damaged log. */
 export class RepairRead {
   readonly #registry: PartitionRegistry
+  readonly #budget: ResponseBudget
 
-  constructor(registry: PartitionRegistry) {
+  constructor(registry: PartitionRegistry, budget: ResponseBudget) {
     this.#registry = registry
+    this.#budget = budget
   }
 
-  async handle(
-    request: RequestOf<typeof replicaRead>,
-  ): Promise<{ readonly body: ResponseOf<typeof replicaRead>; readonly payload: readonly Uint8Array[] }> {
+  handle({ body, connection, response }: Call<typeof replicaRead>): Promise<Answer> {
+    const leased = { budget: this.#budget, connection, response, maxBytes: body.maxBytes }
+    return readWithLease({ ...leased, priority: 'follower' }, () => this.#read(body))
+  }
+
+  async #read(request: RequestOf<typeof replicaRead>): Promise<Answer> {
     const { topicId, partition, offset, maxBytes } = request
     try {
       const { log } = this.#registry.require(partitionKey(topicId, partition))

@@ -60,6 +60,7 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
   const { told } = await broker.fetch.handle(
     { maxWaitMs, minBytes, maxBytes, partitions: reads, session: null, forgotten: [] },
     connection,
+    connection.currentResponse,
   )
   let next = 0
   const responses = request.topics.map(({ topic, topicId, partitions }, t) => ({

@@ -376,6 +376,11 @@ export const NODE_SETTINGS = {
     { unit: 'bytes', fallback: 128 * MIB, min: 0, max: 64 * 1024 * MIB },
     'Memory for the idempotent producers of all partitions, about 40 bytes for each producer and partition. The default is 1/32 of what the process may use where that is less.',
   ),
+  'queued.max.response.bytes': atStart(
+    'fetch.responsesMaxBytes',
+    { unit: 'bytes', fallback: 256 * MIB, min: MIB, max: 64 * 1024 * MIB },
+    'Memory for the fetch responses of all consumers and followers, until they are sent. The default is a sixteenth of what the process may use where that is less.',
+  ),
   'log.disk.usage.warn.percent': live(
     'disk.warnPercent',
     { unit: 'percent', fallback: 85, min: 1, max: 100 },

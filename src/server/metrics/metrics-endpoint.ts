@@ -11,6 +11,7 @@ import { AUDIT_METRICS } from './audit-metrics.ts'
 import { BROKER_METRICS } from './broker-metrics.ts'
 import { CLUSTER_METRICS } from './cluster-metrics.ts'
 import { CONTROLLER_METRICS } from './controller-metrics.ts'
+import { FETCH_METRICS } from './fetch-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupSurvey, surveyGroups } from './group-survey.ts'
 import type { MeteredNode, MetricRow } from './metric-row.ts'
@@ -20,6 +21,7 @@ import { QUOTA_METRICS } from './quota-metrics.ts'
 export const METRIC_ROWS: readonly MetricRow[] = [
   ...BROKER_METRICS,
   ...CLUSTER_METRICS,
+  ...FETCH_METRICS,
   ...PARTITION_METRICS,
   ...GROUP_METRICS,
   ...AUDIT_METRICS,

@@ -12,7 +12,7 @@ import type { OpenSegment } from './open-segment.ts'
 import type { Segment } from './segment.ts'
 
 /** Costs hardly more than reading one header, and covers the distance between two index entries. */
-const READ_MIN_BYTES = 16 * 1024
+export const READ_MIN_BYTES = 16 * 1024
 
 interface SegmentReading {
   /** Lies in the segment and holds no known damage. */

@@ -2,6 +2,7 @@
 // wherever the connection breaks, the follower ends up with what the leader has.
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
+import { silentLog } from '../../../src/base/log.ts'
 import type { FetchRequest, PartitionReads } from '../../../src/broker/fetch/answer-fetch.ts'
 import {
   type PartitionData,
@@ -10,6 +11,7 @@ import {
   refusalOf,
 } from '../../../src/broker/fetch/answer-fetch.ts'
 import { FetchSessions, ServedSession } from '../../../src/broker/fetch/fetch-sessions.ts'
+import { ResponseBudget } from '../../../src/broker/fetch/response-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { FETCH_SESSION_REQUESTS_MAX, FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
@@ -53,7 +55,13 @@ type Request = FetchRequest & { readonly partitions: readonly Position[] }
 class Leader {
   readonly clock = new ManualClock()
   readonly partitions = Array.from({ length: PARTITIONS }, newLed)
-  readonly sessions = new FetchSessions({ clock: this.clock, reads: this.#reads(), partitionsMax: 1_000 })
+  readonly sessions = new FetchSessions({
+    clock: this.clock,
+    reads: this.#reads(),
+    budget: new ResponseBudget({ clock: this.clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
+    servesFollowers: true,
+    partitionsMax: 1_000,
+  })
   /** Reads that wait for the disk. */
   readonly cold: (() => void)[] = []
   isCold = false

@@ -51,8 +51,8 @@ async function following(
   hosted?: HostedPartition,
 ): Promise<Following> {
   const found = hosted ?? (await hostedPartition(2, options))
-  const { environment, registry, partition } = found
-  const flow = new ConsumerFetch({ environment, registry, counters: new BrokerCounters() })
+  const { environment, registry, partition, budget } = found
+  const flow = new ConsumerFetch({ environment, registry, budget, counters: new BrokerCounters() })
   let sessions = 0
   return {
     ...found,

@@ -1,0 +1,56 @@
+import { VltavaError } from '../../model/errors.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
+import {
+  type FetchReader,
+  MEMORY_WAIT_MIN_MS,
+  type ReadPriority,
+  type ResponseBudget,
+} from './response-budget.ts'
+import { type ResponseLease, retainedBytes } from './response-lease.ts'
+
+export interface LeasedReadOptions {
+  readonly budget: ResponseBudget
+  readonly connection: FetchReader
+  readonly response: PendingResponse
+  readonly priority: ReadPriority
+  /** The most that the read returns, unless its first batch is larger. */
+  readonly maxBytes: number
+}
+
+/**
+ * Runs a read of one partition within the response budget. Unlike a fetch it is never shortened: its caller may not ask for the rest.
+ * @throws VltavaError SERVER_BUSY when no memory comes free in time, and the errors of the read
+ */
+export async function readWithLease<Answer extends { readonly payload: readonly Uint8Array[] }>(
+  options: LeasedReadOptions,
+  read: () => Promise<Answer>,
+): Promise<Answer> {
+  const { budget, connection, priority, response } = options
+  const lease =
+    tryLease(options) ??
+    (await new Promise<ResponseLease | null>((resolve) => {
+      budget.wait(connection, { priority, timeoutMs: MEMORY_WAIT_MIN_MS }, () => resolve(tryLease(options)))
+    }))
+  if (lease === null)
+    throw new VltavaError(
+      'SERVER_BUSY',
+      'The memory for responses is in use. Try again, or raise queued.max.response.bytes of the broker.',
+    )
+  try {
+    const answer = await read()
+    // Counts whole buffers, since the source of the batches is not known here.
+    lease.hold(retainedBytes(answer.payload, 'file'))
+    lease.releaseWhenSent(response)
+    return answer
+  } catch (error) {
+    lease.release()
+    throw error
+  }
+}
+
+function tryLease({ budget, connection, priority, maxBytes }: LeasedReadOptions): ResponseLease | null {
+  const lease = budget.lease(connection, priority, maxBytes)
+  if (lease.maxBytes === 0 || !connection.isOpen) return null
+  lease.holdForRead(maxBytes)
+  return lease
+}

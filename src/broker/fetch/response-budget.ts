@@ -1,0 +1,271 @@
+// Limits the memory of all responses with records, over both protocols (queued.max.response.bytes). A response holds its bytes from
+// before its read until they have left the process. A fetch that waits for new records holds nothing.
+//
+// - Each priority has a reserve that the others cannot take, and freed memory goes to the highest priority first.
+// - A connection gets a share of the free memory that shrinks with the number of readers, so responses get smaller under pressure.
+// - While any memory is free, one batch of any size may be read. So each priority can exceed the limit by one batch.
+// - A follower whose earlier responses are sent never waits, which adds one batch for each follower.
+// - Consumers that hold much memory and do not read are disconnected once others need it (slow-readers.ts).
+import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
+import { LimitedLog } from '../../net/limited-log.ts'
+import { ResponseLease } from './response-lease.ts'
+import { UnsentResponses } from './slow-readers.ts'
+
+/** The connection of a reader, in any protocol. */
+export interface FetchReader {
+  readonly isOpen: boolean
+  onClose(callback: () => void): () => void
+}
+
+/** `tailing`: a consumer at the end of its partitions. `backlog`: any other consumer. */
+export type ReadPriority = 'follower' | 'tailing' | 'backlog'
+
+/** A request without memory waits at least this long, so that a client that asks for no wait does not spin on empty responses. */
+export const MEMORY_WAIT_MIN_MS = 500
+/** Smaller responses would cost more in round trips than they save. */
+const GRANT_MIN_BYTES = 64 * 1024
+/** For one priority of one connection. Two of them, each with a batch beyond it, must not overflow the connection's send queue. */
+const SHARE_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 2 - BATCH_ABSOLUTE_MAX_BYTES
+const CHECK_INTERVAL_MS = 1_000
+/** A client whose wait ended with an empty response keeps its place in the queue if it asks again within this time. */
+const PLACE_KEPT_MS = 5_000
+
+/** The readers of one priority. */
+interface Pool {
+  readonly priority: ReadPriority
+  readonly reservedBytes: number
+  usedBytes: number
+  readonly accounts: Map<FetchReader, Account>
+  /** The accounts with `heldBytes`. */
+  readonly holders: Set<Account>
+  /** The accounts that wait for memory of others, the longest waiting first. */
+  readonly queue: Set<Account>
+}
+
+/** One connection in one pool. */
+interface Account {
+  readonly reader: FetchReader
+  readonly pool: Pool
+  heldBytes: number
+  readonly unsent: UnsentResponses
+  /** Ends the wait of each request, in the order of arrival. */
+  readonly waiting: Set<() => void>
+  lastWaitEndMs: number
+}
+
+export interface ResponseBudgetOptions {
+  readonly clock: Clock
+  readonly log: Log
+  readonly maxBytes: number
+}
+
+export class ResponseBudget {
+  readonly maxBytes: number
+  readonly #clock: Clock
+  readonly #warnings: LimitedLog
+  /** The highest priority first. */
+  readonly #pools: readonly Pool[]
+  #waiting = 0
+  #waits = 0
+  #disconnects = 0
+  #isAdmitting = false
+  /** The readers that got less than they asked for since the last check. */
+  readonly #contenders = new Set<FetchReader>()
+  #checkTimer: Timer | null = null
+
+  constructor({ clock, log, maxBytes }: ResponseBudgetOptions) {
+    this.maxBytes = maxBytes
+    this.#clock = clock
+    this.#warnings = new LimitedLog({ clock, log })
+    this.#pools = [
+      newPool('follower', maxBytes / 4),
+      newPool('tailing', maxBytes / 4),
+      newPool('backlog', maxBytes / 8),
+    ]
+  }
+
+  get usedBytes(): number {
+    return this.#pools.reduce((sum, pool) => sum + pool.usedBytes, 0)
+  }
+
+  /** Requests that wait for memory now. */
+  get waiting(): number {
+    return this.#waiting
+  }
+
+  /** Requests that had to wait so far. */
+  get waits(): number {
+    return this.#waits
+  }
+
+  /** Slow readers that were disconnected so far. */
+  get disconnects(): number {
+    return this.#disconnects
+  }
+
+  /** The lease holds nothing yet. The caller must start its reads and call `hold` before it yields. */
+  lease(reader: FetchReader, priority: ReadPriority, wantedBytes: number): ResponseLease {
+    const account = this.#accountOf(reader, priority)
+    const { pool } = account
+    const maxBytes = this.#allowance(account)
+    const isContended = maxBytes < wantedBytes && pool.holders.size > Number(account.heldBytes > 0)
+    return new ResponseLease({
+      maxBytes,
+      freeBytes: this.#freeBytes(pool),
+      unsent: account.unsent,
+      onResize: (moreBytes) => {
+        if (isContended && moreBytes > 0) this.#noteContention(reader)
+        this.#resize(account, moreBytes)
+      },
+    })
+  }
+
+  /**
+   * To be called after a lease of 0 bytes. Calls back once: when a lease would get memory, the time is up, or the connection has
+   * closed. The callback must take its lease before it returns.
+   * @returns ends the wait early, with the callback
+   */
+  wait(
+    reader: FetchReader,
+    { priority, timeoutMs }: { readonly priority: ReadPriority; readonly timeoutMs: number },
+    callback: () => void,
+  ): () => void {
+    const account = this.#accountOf(reader, priority)
+    const end = (): void => {
+      if (!account.waiting.delete(end)) return
+      timer.cancel()
+      this.#waiting--
+      account.lastWaitEndMs = this.#clock.monotonicMs()
+      callback()
+    }
+    const timer = this.#clock.setTimer(reader.isOpen ? Math.max(timeoutMs, MEMORY_WAIT_MIN_MS) : 0, end)
+    this.#waiting++
+    this.#waits++
+    account.waiting.add(end)
+    if (reader.isOpen && this.#freeBytes(account.pool) <= 0) this.#enqueue(account)
+    return end
+  }
+
+  #accountOf(reader: FetchReader, priority: ReadPriority): Account {
+    const pool = this.#pools.find((one) => one.priority === priority)!
+    const known = pool.accounts.get(reader)
+    if (known !== undefined) return known
+    const unsent = new UnsentResponses(this.#clock)
+    const account: Account = { reader, pool, heldBytes: 0, unsent, waiting: new Set(), lastWaitEndMs: 0 }
+    pool.accounts.set(reader, account)
+    // Its leases stay until their reads have ended and the socket has dropped their bytes.
+    reader.onClose(() => {
+      this.#contenders.delete(reader)
+      pool.accounts.delete(reader)
+      pool.queue.delete(account)
+      for (const end of account.waiting) end()
+      if (this.#pools.some(({ accounts }) => accounts.size > 0)) return
+      this.#checkTimer?.cancel()
+      this.#checkTimer = null
+    })
+    return account
+  }
+
+  #freeBytes(pool: Pool): number {
+    let bytes = this.maxBytes
+    for (const other of this.#pools)
+      if (other !== pool) bytes -= Math.max(other.usedBytes, other.reservedBytes)
+    return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)
+  }
+
+  /** The bytes that the next response of the account may have; 0 if it must wait. */
+  #allowance(account: Account): number {
+    const { pool, heldBytes } = account
+    const freeBytes = this.#freeBytes(pool)
+    if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? GRANT_MIN_BYTES : 0
+    const others = pool.holders.size - Number(heldBytes > 0) + pool.queue.size
+    // One share stays free for the next reader.
+    const fairBytes = Math.floor((freeBytes + heldBytes) / (others + 2))
+    const shareBytes = Math.min(Math.max(fairBytes, GRANT_MIN_BYTES), SHARE_MAX_BYTES)
+    return heldBytes >= shareBytes
+      ? 0
+      : Math.min(Math.max(shareBytes - heldBytes, GRANT_MIN_BYTES), freeBytes)
+  }
+
+  #resize(account: Account, moreBytes: number): void {
+    const { pool } = account
+    account.heldBytes += moreBytes
+    pool.usedBytes += moreBytes
+    if (account.heldBytes > 0) pool.holders.add(account)
+    else pool.holders.delete(account)
+    if (account.waiting.size === 0) {
+      if (moreBytes > 0) pool.queue.delete(account)
+    } else if (moreBytes < 0) this.#enqueue(account)
+    if (moreBytes < 0 && this.#waiting > 0) this.#admit()
+  }
+
+  #enqueue(account: Account): void {
+    account.pool.queue.add(account)
+    this.#noteContention(account.reader)
+  }
+
+  /** Lets waiting requests read, one after the other, so that each sees the memory that those before it took. */
+  #admit(): void {
+    if (this.#isAdmitting) return
+    this.#isAdmitting = true
+    try {
+      for (const pool of this.#pools) this.#admitFrom(pool)
+    } finally {
+      this.#isAdmitting = false
+    }
+  }
+
+  #admitFrom(pool: Pool): void {
+    for (const account of pool.queue) {
+      if (pool.priority !== 'follower' && this.#freeBytes(pool) <= 0) return
+      const [end] = account.waiting
+      if (end === undefined) continue
+      pool.queue.delete(account)
+      // An account that has used up its own share joins the queue again when one of its responses is sent.
+      if (this.#allowance(account) === 0) continue
+      end()
+      if (account.waiting.size > 0) pool.queue.add(account)
+    }
+  }
+
+  #noteContention(reader: FetchReader): void {
+    if (!reader.isOpen) return
+    this.#contenders.add(reader)
+    // After a stall of this process the sockets get their turn first, or every reader would look stalled.
+    this.#checkTimer ??= setTimerAfterIo(this.#clock, CHECK_INTERVAL_MS, () => this.#check())
+  }
+
+  #check(): void {
+    this.#checkTimer = null
+    const nowMs = this.#clock.monotonicMs()
+    for (const pool of this.#pools) {
+      for (const account of pool.queue)
+        if (account.waiting.size === 0 && nowMs - account.lastWaitEndMs >= PLACE_KEPT_MS)
+          pool.queue.delete(account)
+      if (pool.priority !== 'follower') this.#disconnectSlowReaders(pool)
+    }
+    this.#contenders.clear()
+    for (const { queue } of this.#pools) for (const { reader } of queue) this.#noteContention(reader)
+  }
+
+  #disconnectSlowReaders(pool: Pool): void {
+    let unsentBytes = 0
+    for (const { unsent } of pool.holders) unsentBytes += unsent.bytes
+    // Otherwise readers wait for the disk or for their own responses, and no disconnect would help them.
+    if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
+    for (const { reader, unsent } of [...pool.holders]) {
+      if (this.#contenders.size === Number(this.#contenders.has(reader))) continue
+      const slowReader = unsent.disconnectIfSlow()
+      if (slowReader === null) continue
+      this.#disconnects++
+      this.#warnings.warn('slow-reader-disconnected', slowReader)
+    }
+  }
+}
+
+function newPool(priority: ReadPriority, reservedBytes: number): Pool {
+  return { priority, reservedBytes, usedBytes: 0, accounts: new Map(), holders: new Set(), queue: new Set() }
+}

@@ -1,0 +1,69 @@
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
+import type { UnsentResponses } from './slow-readers.ts'
+
+/** The memory of a view and of its entry in the queue of a socket. */
+const VIEW_OVERHEAD_BYTES = 256
+
+interface ResponseLeaseOptions {
+  readonly maxBytes: number
+  /** The free memory of its priority when it was granted. */
+  readonly freeBytes: number
+  readonly unsent: UnsentResponses
+  readonly onResize: (moreBytes: number) => void
+}
+
+/** The part of the response budget that one response holds. It ends with `release` or `releaseWhenSent`. */
+export class ResponseLease {
+  /** The memory that the response may take, unless its first batch is larger. 0: the reader must wait. */
+  readonly maxBytes: number
+  readonly #options: ResponseLeaseOptions
+  #heldBytes = 0
+
+  constructor(options: ResponseLeaseOptions) {
+    this.maxBytes = options.maxBytes
+    this.#options = options
+  }
+
+  /** Replaces the bytes held so far. */
+  hold(bytes: number): void {
+    const moreBytes = bytes - this.#heldBytes
+    this.#heldBytes = bytes
+    if (moreBytes !== 0) this.#options.onResize(moreBytes)
+  }
+
+  /**
+   * For reads of files that are in flight. Only the read finds the size of the first batch, so the lease holds enough for the
+   * largest one, or all free memory. Otherwise many small leases could each return a large batch at the same time.
+   */
+  holdForRead(bytes: number): void {
+    this.hold(Math.max(bytes, Math.min(BATCH_ABSOLUTE_MAX_BYTES, this.#options.freeBytes)))
+  }
+
+  release(): void {
+    this.hold(0)
+  }
+
+  /** @param response null for a caller without a connection */
+  releaseWhenSent(response: PendingResponse | null): void {
+    if (response === null || this.#heldBytes === 0) {
+      this.release()
+      return
+    }
+    const { unsent } = this.#options
+    if (response.output.sendQueue?.isEncrypted === true) this.hold(2 * this.#heldBytes)
+    unsent.add(this.#heldBytes, response.output)
+    response.whenSent(() => {
+      unsent.remove(this.#heldBytes)
+      this.release()
+    })
+  }
+}
+
+/** The memory that batches keep. A read of a file has a buffer of its own, all of which stays; the tail cache shares its buffers. */
+export function retainedBytes(batches: readonly Uint8Array[], source: 'file' | 'cache'): number {
+  let bytes = 0
+  for (const view of batches)
+    bytes += VIEW_OVERHEAD_BYTES + (source === 'file' ? view.buffer.byteLength : view.length)
+  return bytes
+}

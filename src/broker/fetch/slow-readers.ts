@@ -1,0 +1,66 @@
+// Decides when a consumer holds its responses for too long. The response budget asks only while other readers lack memory, so a
+// consumer on a slow link is left alone as long as it harms no other. A disconnected client connects again and repeats its fetch.
+import type { Clock } from '../../base/clock.ts'
+import type { LogFields } from '../../base/log.ts'
+import type { ResponseOutput } from '../../net/pending-response.ts'
+
+/** Without any progress. Several TCP retransmissions fit, and the others still get a turn well within their request timeout. */
+export const STALLED_MAX_MS = 5_000
+/** For one response, however steadily it moves: the default request timeout of clients. */
+export const RESPONSE_SEND_MAX_MS = 30_000
+
+/** The responses with records that wait to be sent on one connection. */
+export class UnsentResponses {
+  readonly #clock: Clock
+  #bytes = 0
+  /** null once it is disconnected. */
+  #output: ResponseOutput | null = null
+  /** When the oldest response became the next one to be sent. */
+  #sinceMs = 0
+  /** The progress of the send queue, and when a check first saw that value; null before the first check of the oldest response. */
+  #seen: { readonly progress: number; readonly atMs: number } | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  add(bytes: number, output: ResponseOutput): void {
+    if (this.#bytes === 0) {
+      this.#output = output
+      this.#restart()
+    }
+    this.#bytes += bytes
+  }
+
+  remove(bytes: number): void {
+    this.#bytes -= bytes
+    if (this.#bytes > 0) this.#restart()
+  }
+
+  /** @returns the fields for the log if it has disconnected the reader now */
+  disconnectIfSlow(): LogFields | null {
+    const output = this.#output
+    if (output === null || this.#bytes === 0) return null
+    const nowMs = this.#clock.monotonicMs()
+    const progress = output.sendQueue?.progress ?? 0
+    if (this.#seen?.progress !== progress) this.#seen = { progress, atMs: nowMs }
+    const unsentMs = Math.round(nowMs - this.#sinceMs)
+    if (nowMs - this.#seen.atMs < STALLED_MAX_MS && unsentMs < RESPONSE_SEND_MAX_MS) return null
+    const detail =
+      `The client has not read a fetch response within ${unsentMs} ms, and other readers need the memory. ` +
+      'Lower its fetch size, or raise queued.max.response.bytes.'
+    const fields = { remoteAddress: output.remoteAddress, unsentBytes: this.#bytes, detail }
+    this.#output = null
+    output.disconnect(detail)
+    return fields
+  }
+
+  #restart(): void {
+    this.#sinceMs = this.#clock.monotonicMs()
+    this.#seen = null
+  }
+}
