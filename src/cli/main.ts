@@ -1,7 +1,9 @@
 // The vltava command: runs the requested command, and turns its errors into exit codes: 0 done, 1 failed, 2 wrong usage, 130
 // interrupted.
+
 import { Command, CommanderError } from 'commander'
 import { VERSION } from '../base/version.ts'
+import { stackWithCauses } from '../base/error-causes.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMANDS } from './commands.ts'
 import { nameOf } from './terminal/command-entry.ts'
@@ -83,7 +85,7 @@ function exitCodeOf(thrown: unknown, terminal: Terminal): number {
   const error = toVltavaError(thrown)
   sayLines(terminal, `vltava: ${inOptionWords(error.message)}`)
   if (error.code === 'UNKNOWN_SERVER_ERROR' && thrown instanceof Error && !(thrown instanceof VltavaError)) {
-    sayLines(terminal, thrown.stack ?? '')
+    sayLines(terminal, stackWithCauses(thrown))
   }
   return error.code === 'INVALID_ARGUMENT' || error.code === 'INVALID_CONFIG' ? EXIT.usage : EXIT.failed
 }

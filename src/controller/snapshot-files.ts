@@ -1,8 +1,10 @@
 // The snapshot files of one controller: metadata/<offset>-<term>.checkpoint, as in Kafka. A snapshot is written under another name,
 // synced, and then renamed, so a file with the final name is complete (RAFT-28). The newest two are kept: when the newest is
 // damaged, the node starts from the one before it and the log behind that.
+
 import { concatBytes } from '../base/bytes.ts'
 import type { Cpu } from '../base/cpu.ts'
+import { messageWithCauses } from '../base/error-causes.ts'
 import type { Log } from '../base/log.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -71,7 +73,7 @@ export class SnapshotFiles {
         return { snapshot: voters === undefined ? snapshot : { ...snapshot, voters }, image }
       } catch (thrown) {
         if (!(thrown instanceof VltavaError)) throw thrown
-        log.error('metadata-snapshot-damaged', { path: this.#pathOf(id), reason: thrown.message })
+        log.error('metadata-snapshot-damaged', { path: this.#pathOf(id), reason: messageWithCauses(thrown) })
         await fileSystem.rename(this.#pathOf(id), `${this.#pathOf(id)}.damaged`)
         await fileSystem.syncDirectory(path)
       }

@@ -1,3 +1,4 @@
+import { messageWithCauses } from '../base/error-causes.ts'
 import { ERRORS, type ErrorName } from './error-codes.ts'
 import type { LeaderEpoch, Offset } from './ids.ts'
 
@@ -36,10 +37,19 @@ export class VltavaError extends Error {
     this.divergence = options.divergence ?? null
   }
 
-  /** Without it, `JSON.stringify` leaves out the message of an error. */
+  /** Without it, `JSON.stringify` leaves out the message and the cause of an error. */
   toJSON(): Readonly<Record<string, unknown>> {
     const { name, code, message, retriable, definite, divergence } = this
-    return { name, code, message, retriable, definite, ...(divergence === null ? {} : { divergence }) }
+    const cause = this.cause === undefined ? {} : { cause: messageWithCauses(this.cause) }
+    return {
+      name,
+      code,
+      message,
+      retriable,
+      definite,
+      ...(divergence === null ? {} : { divergence }),
+      ...cause,
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts'
 import { type Deferred, deferred } from '../base/async/deferred.ts'
 import type { Clock } from '../base/clock.ts'
+import { messageWithCauses } from '../base/error-causes.ts'
 import type { Log } from '../base/log.ts'
 import { ERRORS, errorNameOf } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -415,7 +416,10 @@ export class Connection {
 
   #closeForViolation(error: unknown): void {
     if (!(error instanceof VltavaError)) throw error
-    this.#log.warn('protocol-violation', { remoteAddress: this.remoteAddress, detail: error.message })
+    this.#log.warn('protocol-violation', {
+      remoteAddress: this.remoteAddress,
+      detail: messageWithCauses(error),
+    })
     this.close('PROTOCOL_VIOLATION', error.message)
   }
 

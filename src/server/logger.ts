@@ -1,5 +1,6 @@
 import { isatty } from 'node:tty'
 import { type Logger, pino } from 'pino'
+import { stackWithCauses } from '../base/error-causes.ts'
 import type { Log, LogFields } from '../base/log.ts'
 import { LogSink, openStderr } from '../platform/node/log-sink.ts'
 import { readableLine } from './readable-log.ts'
@@ -10,14 +11,14 @@ const STDERR = 2
 const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'event'])
 
 /**
- * Converts fields for pino. Errors become text, as pino would print them as {}. A name that the line has already gets "other" in
+ * Converts fields for pino. Errors become text with their causes, as pino would print them as {}. A name that the line has already gets "other" in
  * front: readers of JSON keep the last of two equal names, which would hide the first value.
  */
 function plain(fields: LogFields | undefined, taken: ReadonlySet<string>): Record<string, unknown> {
   const copy: Record<string, unknown> = {}
   for (const [name, value] of Object.entries(fields ?? {})) {
     const free = taken.has(name) ? `other${name.charAt(0).toUpperCase()}${name.slice(1)}` : name
-    copy[free] = value instanceof Error ? (value.stack ?? value.message) : value
+    copy[free] = value instanceof Error ? stackWithCauses(value) : value
   }
   return copy
 }

@@ -1,6 +1,8 @@
 // This room keeps the contact of a broker with the rest of the cluster: its registration and heartbeats (here), the active
 // controller (ControllerLink), the committed metadata (MetadataFollower) and the other brokers (PeerSurvey, FollowerContacts).
+
 import type { Sleeper } from '../../base/async/sleeper.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ReportedTail } from '../../metadata/decisions/decide-heartbeat.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -206,7 +208,7 @@ export class BrokerLifecycle {
         environment.process.fail(reason, error)
         return
       }
-      environment.log.warn('heartbeat-failed', { code: error.code, reason: error.message })
+      environment.log.warn('heartbeat-failed', { code: error.code, reason: messageWithCauses(error) })
     }
   }
 }

@@ -1,4 +1,5 @@
 import { Sleeper } from '../../base/async/sleeper.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -225,7 +226,7 @@ export class ControllerLink {
     } catch (thrown) {
       this.#environment.log.debug('controller-unreachable', {
         nodeId: voter.nodeId,
-        reason: toVltavaError(thrown).message,
+        reason: messageWithCauses(toVltavaError(thrown)),
       })
       return null
     }

@@ -1,3 +1,4 @@
+import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import { applyBatch } from '../../metadata/image-apply.ts'
@@ -82,7 +83,11 @@ export class MetadataFollower {
       return { kind: 'snapshot', image }
     } catch (thrown) {
       const error = toVltavaError(thrown)
-      environment.log.debug('metadata-fetch-failed', { fromOffset, code: error.code, reason: error.message })
+      environment.log.debug('metadata-fetch-failed', {
+        fromOffset,
+        code: error.code,
+        reason: messageWithCauses(error),
+      })
       return null
     }
   }

@@ -1,6 +1,8 @@
 // Hosts the partitions that metadata gives this broker: it opens their logs, gives each its role, and deletes the logs of those
 // that were deleted or moved away.
+
 import type { Timer } from '../../base/clock.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import { type ClusterImage, EMPTY_IMAGE, isEligible } from '../../metadata/cluster-image.ts'
 import type { ReportedTail } from '../../metadata/decisions/decide-heartbeat.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
@@ -398,7 +400,7 @@ export class PartitionRegistry {
         topic: topic.name,
         topicId,
         partition: after.partition,
-        reason: thrown.message,
+        reason: messageWithCauses(thrown),
       })
       return null
     }

@@ -1,6 +1,7 @@
 // The room of what all parts of a client share: connections, metadata, retries. Here: one connection to each broker.
 
 import { Sleeper } from '../../base/async/sleeper.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -151,7 +152,7 @@ export class Connections {
       const error = toVltavaError(thrown)
       this.#rest(link)
       if (!this.#sleeper.isStopped) {
-        log.debug('dial-failed', { url: link.url, failures: link.failures, detail: error.message })
+        log.debug('dial-failed', { url: link.url, failures: link.failures, detail: messageWithCauses(error) })
       }
       throw error
     }

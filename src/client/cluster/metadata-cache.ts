@@ -2,6 +2,7 @@
 // that brokers push, and tells its listeners. One request is in flight at a time.
 
 import type { Clock, Timer } from '../../base/clock.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
@@ -207,7 +208,8 @@ export class MetadataCache {
     this.#failures = failure === null ? 0 : this.#failures + 1
     this.#lastFailure = failure
     this.#refusedLogin = isLoginRefused(failure) ? failure : null
-    if (failure !== null) log.warn('metadata-refresh-failed', { code: failure.code, detail: failure.message })
+    if (failure !== null)
+      log.warn('metadata-refresh-failed', { code: failure.code, detail: messageWithCauses(failure) })
     // Pauses after an answer too: all clients may be waiting for news that the brokers do not have yet. A missing topic may
     // just have been created, so its pauses are shorter.
     const isTopicMissing = [...this.#users.keys()].some((name) => this.view.topic(name) === null)

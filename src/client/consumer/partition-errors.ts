@@ -1,5 +1,6 @@
 // Decides what a consumer does about the errors of its partitions: ask again after a pause, fail the partition, or reset
 // its position (REP-13, REP-33).
+import { messageWithCauses } from '../../base/error-causes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -172,7 +173,7 @@ export class PartitionErrors {
     if (nowMs - trouble.toldAtMs < problemAfterMs) return
     fetch.userTold(trouble, nowMs)
     const problem = { topic, partition, error, forMs: nowMs - trouble.sinceMs }
-    log.warn('partition-not-readable', { ...problem, error: error.message })
+    log.warn('partition-not-readable', { ...problem, error: messageWithCauses(error) })
     // Called apart from the loop, so that an error it throws surfaces as an uncaught one and does not end the fetching.
     if (onProblem !== null) queueMicrotask(() => onProblem(problem))
   }

@@ -1,6 +1,8 @@
 // Stores the processed positions of a member. One commit is in flight at a time, and each attempt carries the newest
 // positions, so a repeated one cannot take a position back (TXN-15).
+
 import type { Timer } from '../../base/clock.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
@@ -74,7 +76,7 @@ export class Committer {
     } catch (thrown) {
       context.environment.log.warn('last-commit-failed', {
         group: options.group,
-        detail: toVltavaError(thrown).message,
+        detail: messageWithCauses(toVltavaError(thrown)),
       })
     }
   }

@@ -4,6 +4,7 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { toBase64Url } from '../../base/bytes.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -162,7 +163,7 @@ export class Membership implements MemberListener {
     const { failures } = this.#trouble
     log.debug('heartbeat-failed', { group: this.groupId, failures, code: error.code })
     if (!error.retriable) {
-      log.warn('membership-lost', { group: this.groupId, code: error.code, detail: error.message })
+      log.warn('membership-lost', { group: this.groupId, code: error.code, detail: messageWithCauses(error) })
       this.#memberEpoch = 0
       this.#listener.onLost()
       if (!isFenced(error)) throw error

@@ -1,5 +1,6 @@
 // Decides what becomes of a batch: acknowledged, sent again, or given up. It updates the accumulator and tells the owners
 // of the records.
+import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
@@ -118,7 +119,7 @@ export class BatchOutcomes {
     this.#options.environment.log[level]('producer-sequence-broken', {
       topic: topic.name,
       partition,
-      detail: error.message,
+      detail: messageWithCauses(error),
     })
     if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#ids.discard()
     if (isDefinite) this.#retry(queue, error, 'retry')

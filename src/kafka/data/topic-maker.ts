@@ -1,3 +1,4 @@
+import { messageWithCauses } from '../../base/error-causes.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_TOPICS_IN_THE_MAKING_MAX } from '../../model/limits.ts'
@@ -39,7 +40,7 @@ export class TopicMaker {
       if (!(thrown instanceof VltavaError)) throw thrown
       if (!thrown.retriable && thrown.code !== 'TOPIC_ALREADY_EXISTS') {
         // Metadata has no field for the reason.
-        this.#warnings.warn('topic-not-made', { topic: name, reason: thrown.message })
+        this.#warnings.warn('topic-not-made', { topic: name, reason: messageWithCauses(thrown) })
         return kafkaErrorOf(thrown, 'admin').errorCode
       }
     }

@@ -1,0 +1,52 @@
+// An error as text, together with its causes. The outer message often says little: `fetch failed` hides a refused connection or an
+// untrusted certificate.
+
+/** Also ends a chain of causes that is a cycle. */
+const CAUSES_MAX = 8
+
+/** The message, followed by those causes that it does not quote already. */
+export function messageWithCauses(thrown: unknown): string {
+  let text = isErrorLike(thrown) ? thrown.message : plainText(thrown)
+  for (const cause of causesOf(thrown)) {
+    const message = isErrorLike(cause) ? cause.message : plainText(cause)
+    if (!text.includes(message)) text += ` (caused by ${summary(cause)})`
+  }
+  return text
+}
+
+/** The stack trace, followed by one line for each cause and its frames. */
+export function stackWithCauses(error: Error): string {
+  const causes = causesOf(error).map((cause) => {
+    const frames = isErrorLike(cause) ? (cause.stack?.match(/(?:\n {4}at .*)+$/)?.[0] ?? '') : ''
+    return `\nCaused by: ${summary(cause)}${frames}`
+  })
+  return (error.stack ?? error.message) + causes.join('')
+}
+
+/** Includes the members of an AggregateError, by which Node reports a host with several addresses. */
+function causesOf(thrown: unknown): readonly unknown[] {
+  const found = new Set<unknown>([thrown])
+  for (const one of found) {
+    if (!isErrorLike(one)) continue
+    const { cause, errors } = one as Partial<AggregateError>
+    for (const next of [cause, ...(Array.isArray(errors) ? errors : [])])
+      if (next !== undefined && next !== null && found.size <= CAUSES_MAX) found.add(next)
+  }
+  return [...found].slice(1)
+}
+
+function summary(cause: unknown): string {
+  if (!isErrorLike(cause)) return plainText(cause)
+  const { name = 'Error', message, code } = cause as Partial<Error> & { readonly code?: unknown }
+  return `${name}: ${message}${typeof code === 'string' && !message!.includes(code) ? ` [${code}]` : ''}`
+}
+
+/** By its shape, because an error of another realm is no instance of this one's Error. */
+function isErrorLike(value: unknown): value is Error {
+  return typeof value === 'object' && value !== null && typeof (value as Error).message === 'string'
+}
+
+/** The properties of an object stay out: those of an HTTP response can hold credentials. */
+function plainText(value: unknown): string {
+  return typeof value === 'object' && value !== null ? Object.prototype.toString.call(value) : String(value)
+}
