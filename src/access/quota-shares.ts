@@ -13,13 +13,15 @@ export interface QuotaShare {
  * The first entity that has a value of this name counts, in the eight steps of Kafka's DefaultQuotaCallback: the user before the
  * default user before none, and within each the client id before the default one before none.
  * @param client a user with a client id, or an address
+ * @param userNames the names under which quotas of that user may be stored
  */
 export function shareOf(
   quotas: ReadonlyMap<string, Quota>,
   name: QuotaName,
   client: QuotaEntity,
+  userNames: readonly (string | null)[] = [client.user],
 ): QuotaShare | null {
-  for (const entity of entitiesOf(client)) {
+  for (const entity of entitiesOf(client, userNames)) {
     const stored = quotaKey(entity)
     const value = quotas.get(stored)?.values[name]
     if (value === undefined) continue
@@ -30,9 +32,11 @@ export function shareOf(
   return null
 }
 
-function entitiesOf(client: QuotaEntity): readonly QuotaEntity[] {
+function entitiesOf(client: QuotaEntity, userNames: readonly (string | null)[]): readonly QuotaEntity[] {
   if (client.ip !== null) return [client, { ...client, ip: QUOTA_DEFAULT }]
-  return [client.user, QUOTA_DEFAULT, null].flatMap((user) =>
-    [client.clientId, QUOTA_DEFAULT, null].map((clientId) => ({ user, clientId, ip: null })),
+  return [userNames, [QUOTA_DEFAULT], [null]].flatMap((users) =>
+    [client.clientId, QUOTA_DEFAULT, null].flatMap((clientId) =>
+      users.map((user) => ({ user, clientId, ip: null })),
+    ),
   )
 }

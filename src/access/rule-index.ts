@@ -1,5 +1,7 @@
 // Finds the rules that apply to a request. Without a rule that allows, nothing is allowed, and a rule that denies wins.
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../model/acls.ts'
+import { CACHED_SUBJECTS_MAX } from '../model/limits.ts'
+import { PrincipalIndex } from '../model/principal-matching.ts'
 import { allowedBy, BITS, type Operation, openToPatterns } from './operations.ts'
 
 export interface Asker {
@@ -30,6 +32,10 @@ const UNNAMED = '\n'
 export class RuleIndex {
   readonly #rules = new Map<string, Acl[]>()
   readonly #sorted = new Map<string, Partial<Record<AclResource, NameRules>>>()
+  /** Built when the first client with a certificate asks. */
+  #principals: PrincipalIndex | null = null
+  /** The principals of the ACLs that mean a certificate. It saves parsing the subject for each request. */
+  readonly #spellings = new Map<string, readonly string[]>()
 
   constructor(acls: Iterable<Acl>) {
     for (const acl of acls) {
@@ -41,7 +47,8 @@ export class RuleIndex {
 
   allows({ principal, host }: Asker, operation: Operation, resource: AclResource, name: string): boolean {
     const verdict = { allowed: 0, denied: 0 }
-    this.#of(principal, resource)?.judge(name, host, verdict)
+    if (!principal.includes('=')) this.#of(principal, resource)?.judge(name, host, verdict)
+    else for (const one of this.#spellingsOf(principal)) this.#of(one, resource)?.judge(name, host, verdict)
     this.#of(ANY_PRINCIPAL, resource)?.judge(name, host, verdict)
     return (verdict.allowed & ~verdict.denied & BITS[operation]) !== 0
   }
@@ -53,7 +60,28 @@ export class RuleIndex {
       acl.permission === 'allow' &&
       (allowedBy(acl.operation) & BITS[operation]) !== 0 &&
       this.allows(asker, operation, resource, acl.pattern === 'prefixed' ? acl.name + UNNAMED : acl.name)
-    return [asker.principal, ANY_PRINCIPAL].some((principal) => this.#rules.get(principal)?.some(opens))
+    const principals = [...this.#spellingsOf(asker.principal), ANY_PRINCIPAL]
+    return principals.some((principal) => this.#rules.get(principal)?.some(opens))
+  }
+
+  /** Whether an ACL denies the operation, as opposed to none allowing it. */
+  denies({ principal, host }: Asker, operation: Operation, resource: AclResource, name: string): boolean {
+    const verdict = { allowed: 0, denied: 0 }
+    for (const one of [...this.#spellingsOf(principal), ANY_PRINCIPAL])
+      this.#of(one, resource)?.judge(name, host, verdict)
+    return (verdict.denied & BITS[operation]) !== 0
+  }
+
+  #spellingsOf(principal: string): readonly string[] {
+    if (!principal.includes('=')) return [principal]
+    let spellings = this.#spellings.get(principal)
+    if (spellings === undefined) {
+      this.#principals ??= new PrincipalIndex(this.#rules.keys())
+      spellings = this.#principals.namesOfClient(principal)
+      if (this.#spellings.size >= CACHED_SUBJECTS_MAX) this.#spellings.clear()
+      this.#spellings.set(principal, spellings)
+    }
+    return spellings
   }
 
   #of(principal: string, resource: AclResource): NameRules | null {

@@ -1,7 +1,8 @@
 // Chooses rules to list or to remove, as Kafka's AclBindingFilter does. A filter compares the text of rules: the operation `all`
-// finds only rules for `all`, and `User:*` only rules for `User:*`.
+// finds only rules for `all`, and `User:*` only rules for `User:*`. The subject of a certificate is found in any spelling.
 import { ACL_WILDCARD, type Acl, type AclPattern } from './acls.ts'
 import { canonicalIp } from './ip-address.ts'
+import { type PrincipalIndex, principalMatcher } from './principal-matching.ts'
 
 /** null finds any value. */
 export type AclQuery = { readonly [Field in Exclude<keyof Acl, 'pattern'>]: Acl[Field] | null } & {
@@ -9,15 +10,17 @@ export type AclQuery = { readonly [Field in Exclude<keyof Acl, 'pattern'>]: Acl[
   readonly pattern: AclPattern | 'match' | null
 }
 
-export function aclMatcher(query: AclQuery): (acl: Acl) => boolean {
+/** @param stored an index of the stored principals, for a caller with many filters */
+export function aclMatcher(query: AclQuery, stored?: PrincipalIndex): (acl: Acl) => boolean {
   const { resource, principal, host, operation, permission } = withCanonicalHost(query)
+  const isPrincipal = principal === null ? null : principalMatcher(principal, stored)
   return (acl) =>
-    (principal === null || principal === acl.principal) &&
     (resource === null || resource === acl.resource) &&
     (host === null || host === acl.host) &&
     (operation === null || operation === acl.operation) &&
     (permission === null || permission === acl.permission) &&
-    matchesName(query, acl)
+    matchesName(query, acl) &&
+    (isPrincipal === null || isPrincipal(acl.principal))
 }
 
 function matchesName({ name, pattern }: AclQuery, acl: Acl): boolean {
@@ -29,7 +32,7 @@ function matchesName({ name, pattern }: AclQuery, acl: Acl): boolean {
     : acl.name === name || acl.name === ACL_WILDCARD
 }
 
-/** Whether the filter names one rule, which a lookup finds without a search. */
+/** Whether the filter names one rule, which a lookup for each spelling of its principal finds without a search. */
 export function isExact(query: AclQuery): query is Acl {
   return query.pattern !== 'match' && !Object.values(query).includes(null)
 }

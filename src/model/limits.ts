@@ -54,6 +54,8 @@ export const HTTP_REQUEST_TIMEOUT_MS = 5_000
 export const TLS_HANDSHAKE_TIMEOUT_MS = 5_000
 /** Bytes of a file of certificates or keys. The bundle of all public authorities has about 220 KB. */
 export const PEM_FILE_MAX_BYTES = 1024 * 1024
+/** Bytes of the key set of an identity provider. A key with its certificate has about 2 KB. */
+export const JWKS_MAX_BYTES = 1024 * 1024
 /** Bytes of the header lines of an HTTP request, and their number. */
 export const HTTP_HEADER_MAX_BYTES = 16 * 1024
 export const HTTP_HEADERS_MAX = 100
@@ -109,6 +111,8 @@ export const ACCESS_PAGE_MAX = 1_000
 export const USER_NAME_MAX_CHARACTERS = 255
 /** Characters of a principal in a rule, and of a name in a quota. The subject of a certificate fits. */
 export const PRINCIPAL_MAX_CHARACTERS = 512
+/** Subjects of client certificates whose matching principals a node caches, about 200 bytes each. Others are parsed again. */
+export const CACHED_SUBJECTS_MAX = 10_000
 /** Characters of the longest spelling of an IPv6 address. */
 export const IP_ADDRESS_MAX_CHARACTERS = 45
 /** Rounds of PBKDF2 in a credential: Kafka's bounds, which its clients check too. */

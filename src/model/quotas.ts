@@ -3,6 +3,7 @@ import { decimal, list, nullable, oneOf, type Schema, struct, text } from '../sc
 import { canonicalIp } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from './limits.ts'
 import { nameProblem } from './plain-name.ts'
+import { principalMatcher } from './principal-matching.ts'
 
 /** The metadata stores the indexes, so names are only ever appended. */
 export const QUOTA_NAMES = [
@@ -83,8 +84,12 @@ export function withCanonicalIp(entity: QuotaEntity): QuotaEntity {
 
 /** Finds the entities that have the parts of the filter, whatever their others. */
 export function quotaMatcher(filter: QuotaEntity): (quota: Quota) => boolean {
-  const wanted = withCanonicalIp(filter)
-  return ({ entity }) => QUOTA_PARTS.every((part) => wanted[part] === null || wanted[part] === entity[part])
+  const { user, clientId, ip } = withCanonicalIp(filter)
+  const isUser = user === null ? null : principalMatcher(user)
+  return ({ entity }) =>
+    (clientId === null || clientId === entity.clientId) &&
+    (ip === null || ip === entity.ip) &&
+    (isUser === null || (entity.user !== null && isUser(entity.user)))
 }
 
 /** Why the change cannot be stored; null if it can. */

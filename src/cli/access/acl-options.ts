@@ -85,6 +85,8 @@ function principalOf(name: string): string {
     throw new UsageError(
       `${JSON.stringify(name)} looks like several principals; repeat the option for each, or write User: in front of a single one`,
     )
+  // These are the alternative names of a certificate without a subject, not types of principals.
+  if (/^(?:[a-z]+:\/\/|DNS:|email:|IP:|URI:)/.test(name)) return `User:${name}`
   return /^[a-z]+:/i.test(name) ? name.replace(/^user:/i, 'User:') : `User:${name}`
 }
 

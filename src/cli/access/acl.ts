@@ -2,6 +2,7 @@
 import type { Command } from 'commander'
 import type { AclFilter, Client } from '../../client/node.ts'
 import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'
+import { formatDistinguishedName, parseDistinguishedName } from '../../model/distinguished-name.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
@@ -67,8 +68,27 @@ async function add(options: Options, terminal: Terminal): Promise<number> {
     return admin.permissions()
   })
   print(rules, options, terminal)
+  for (const principal of new Set(rules.map((rule) => rule.principal))) {
+    const warning = subjectWarning(principal)
+    if (warning !== null) say(terminal, warning)
+  }
   if (!isAuthorizerOn) say(terminal, 'Rules have no effect yet: the broker runs without authorizer=on.')
   return EXIT.done
+}
+
+/** OpenSSL prints a subject in the opposite order by default. That order names another subject, so it cannot be corrected silently. */
+function subjectWarning(principal: string): string | null {
+  const [, label, text = ''] = /^User:(subject *[=:] *)?(.*)$/is.exec(principal) ?? []
+  if (!text.includes('=')) return null
+  const howToPrint = '"openssl x509 -noout -subject -nameopt RFC2253" prints the subject after "subject=".'
+  const name = parseDistinguishedName(text, 'openssl')
+  if (name === null) return `${principal} is no valid subject, so it matches no certificate. ${howToPrint}`
+  const isReversed =
+    ['C', 'DC', 'ST', 'L', 'O', 'OU'].includes(name[0]![0]!.type) &&
+    name.slice(1).some((rdn) => rdn.some(({ type }) => type === 'CN'))
+  if (!isReversed && label === undefined) return null
+  const meant = formatDistinguishedName(isReversed ? name.toReversed() : name)
+  return `${principal} may not match your certificate; did you mean User:${meant}? ${howToPrint}`
 }
 
 async function list(options: Options, terminal: Terminal): Promise<number> {

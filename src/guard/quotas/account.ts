@@ -1,5 +1,6 @@
 import type { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { type QuotaShare, shareOf } from '../../access/quota-shares.ts'
+import type { QuotaUsers } from '../../access/quota-users.ts'
 import type { Clock } from '../../base/clock.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'
@@ -20,6 +21,7 @@ export interface AccountOptions {
   readonly clock: Clock
   readonly metadata: KnownMetadata
   readonly budgets: QuotaBudgets
+  readonly users: QuotaUsers
 }
 
 type Shares = Readonly<Record<Usage, QuotaShare | null>>
@@ -87,11 +89,12 @@ export class Account {
     // Kafka's protocol allows ids of 32 KiB. No quota can name one of this length.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
-    const time = shareOf(quotas, 'request_percentage', client)
+    const names = this.#options.users.namesOf(client.user, quotas)
+    const time = shareOf(quotas, 'request_percentage', client, names)
     this.#quotas = quotas
     this.#found = {
-      produce: shareOf(quotas, 'producer_byte_rate', client),
-      fetch: shareOf(quotas, 'consumer_byte_rate', client),
+      produce: shareOf(quotas, 'producer_byte_rate', client, names),
+      fetch: shareOf(quotas, 'consumer_byte_rate', client, names),
       request: time === null ? null : { ...time, value: time.value * PERCENT_MICROSECONDS },
     }
     return this.#found

@@ -1,6 +1,7 @@
 // This room enforces quotas. A request is served while its budgets have anything left, whatever its size, and its answer tells
 // the debt as a throttle time. The next request waits at the node until that debt is paid (KIP-219).
 import { QuotaBudgets } from '../../access/quota-budgets.ts'
+import { QuotaUsers } from '../../access/quota-users.ts'
 import { LimitedLog } from '../../net/limited-log.ts'
 import { Account } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
@@ -11,7 +12,7 @@ export const VITAL_WAIT_MS = 100
 /** A fetch in debt waits at least so long, or a reader that asks for no wait would spin. */
 export const FETCH_WAIT_MIN_MS = 50
 
-export interface QuotaKeeperOptions extends Omit<ConnectionLimitsOptions, 'budgets'> {
+export interface QuotaKeeperOptions extends Omit<ConnectionLimitsOptions, 'budgets' | 'users'> {
   /** The memory of all requests that wait. It is apart from that of served requests, which other clients need. */
   readonly heldMaxBytes: number
 }
@@ -25,7 +26,7 @@ export class QuotaKeeper {
 
   constructor(options: QuotaKeeperOptions) {
     this.heldMaxBytes = options.heldMaxBytes
-    this.#options = { ...options, budgets: new QuotaBudgets() }
+    this.#options = { ...options, budgets: new QuotaBudgets(), users: new QuotaUsers() }
     this.#warnings = new LimitedLog(options)
     this.connections = new ConnectionLimits(this.#options)
     this.room = new WaitingRoom(options.clock)

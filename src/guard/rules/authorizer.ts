@@ -3,7 +3,9 @@ import { RuleIndex } from '../../access/rule-index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { RuleSettings } from '../../metadata/settings/rule-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { CACHED_SUBJECTS_MAX } from '../../model/limits.ts'
 import { type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
+import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { AuditLog } from '../common/audit-log.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
 import { remoteIpOf } from '../common/remote-ip.ts'
@@ -20,12 +22,16 @@ export class Authorizer implements RuleSource {
   readonly superUsers: ReadonlySet<string>
   readonly audit: AuditLog
   readonly #metadata: KnownMetadata
+  readonly #superUserIndex: PrincipalIndex
+  /** Whether the subject of a certificate is a super user. It saves parsing the subject for each request. */
+  readonly #superSubjects = new Map<string, boolean>()
   readonly #hosts = new WeakMap<Caller, string>()
   #indexed: { readonly acls: ClusterImage['acls']; readonly index: RuleIndex } | null = null
 
   constructor(options: RuleSettings & { readonly metadata: KnownMetadata; readonly audit: AuditLog }) {
     this.isOn = options.isOn
     this.superUsers = options.superUsers
+    this.#superUserIndex = new PrincipalIndex(options.superUsers)
     this.audit = options.audit
     this.#metadata = options.metadata
   }
@@ -54,7 +60,18 @@ export class Authorizer implements RuleSource {
   }
 
   #isRuled(principal: string): boolean {
-    return this.isOn && principal !== OPERATOR_PRINCIPAL && !this.superUsers.has(principal)
+    return this.isOn && principal !== OPERATOR_PRINCIPAL && !this.#isSuperUser(principal)
+  }
+
+  #isSuperUser(principal: string): boolean {
+    if (!principal.includes('=')) return this.superUsers.has(principal)
+    let isSuperUser = this.#superSubjects.get(principal)
+    if (isSuperUser === undefined) {
+      isSuperUser = this.#superUserIndex.namesOfClient(principal).some((name) => this.superUsers.has(name))
+      if (this.#superSubjects.size >= CACHED_SUBJECTS_MAX) this.#superSubjects.clear()
+      this.#superSubjects.set(principal, isSuperUser)
+    }
+    return isSuperUser
   }
 
   #hostOf(caller: Caller): string {

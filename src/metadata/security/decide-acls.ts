@@ -2,6 +2,7 @@ import { type AclQuery, aclMatcher, isExact, withCanonicalHost } from '../../mod
 import { type Acl, aclKey, aclProblem } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
+import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { Decision } from '../decisions/decision.ts'
 import { type AccessChanged, type AccessContext, checkRoom, decisionOf } from './access-decision.ts'
 import { checkRulesLeaveAdministrator } from './lock-out.ts'
@@ -55,8 +56,13 @@ export function decideDeleteAcls(
 
 /** Each rule that a filter finds, with the position of the first such filter. */
 function foundBy(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[]): ReadonlyMap<Acl, number> {
+  // Each stored subject is parsed once, however many filters there are.
+  const namesSubject = filters.some(({ principal }) => principal?.includes('='))
+  const principals = new PrincipalIndex(
+    namesSubject ? [...acls.values()].map(({ principal }) => principal) : [],
+  )
   const searches = filters.flatMap((filter, at) =>
-    isExact(filter) ? [] : [{ at, finds: aclMatcher(filter) }],
+    isExact(filter) ? [] : [{ at, finds: aclMatcher(filter, principals) }],
   )
   const searchesMax = Math.floor(ACL_COMPARISONS_MAX / acls.size)
   if (searches.length > searchesMax) {
@@ -72,8 +78,11 @@ function foundBy(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[]): 
     if (search !== undefined) found.set(acl, search.at)
   }
   for (const [at, filter] of filters.entries()) {
-    const acl = isExact(filter) ? acls.get(aclKey(withCanonicalHost(filter))) : undefined
-    if (acl !== undefined) found.set(acl, Math.min(at, found.get(acl) ?? at))
+    if (!isExact(filter)) continue
+    for (const principal of principals.spellingsOf(filter.principal)) {
+      const acl = acls.get(aclKey(withCanonicalHost({ ...filter, principal })))
+      if (acl !== undefined) found.set(acl, Math.min(at, found.get(acl) ?? at))
+    }
   }
   return found
 }

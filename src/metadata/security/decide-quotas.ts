@@ -4,11 +4,14 @@ import {
   listedQuotaValues,
   QUOTA_NAMES,
   type QuotaChange,
+  type QuotaEntity,
   quotaChangeProblem,
   quotaKey,
+  quotaMatcher,
   quotaValuesOf,
   withCanonicalIp,
 } from '../../model/quotas.ts'
+import type { ClusterImage } from '../cluster-image.ts'
 import type { Decision, DecisionContext } from '../decisions/decision.ts'
 import { type AccessChanged, checkRoom, decisionOf } from './access-decision.ts'
 
@@ -20,7 +23,7 @@ export function decideAlterQuotas(
   const problem = quotaChangeProblem(change)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
   const { quotas } = context.image
-  const entity = withCanonicalIp(change.entity)
+  const entity = storedEntity(context.image, withCanonicalIp(change.entity))
   const before = quotas.get(quotaKey(entity))?.values
   const values = listedQuotaValues({ ...before, ...quotaValuesOf(change.values) }).filter(
     ({ name }) => !change.removed.includes(name),
@@ -29,4 +32,14 @@ export function decideAlterQuotas(
   if (QUOTA_NAMES.every((name) => before?.[name] === after[name])) return decisionOf(context, [])
   if (before === undefined) checkRoom('entities with quotas', quotas.size + 1, QUOTAS_MAX)
   return decisionOf(context, change.validateOnly ? [] : [{ type: 'quota-changed', entity, values }])
+}
+
+/** A change to a certificate's quota applies to the stored entity, however that spells the subject. Stored users keep their own. */
+function storedEntity({ quotas, users }: ClusterImage, wanted: QuotaEntity): QuotaEntity {
+  if (!wanted.user?.includes('=') || users.has(wanted.user) || quotas.has(quotaKey(wanted))) return wanted
+  const matches = quotaMatcher(wanted)
+  const stored = [...quotas.values()].find(
+    (quota) => quota.entity.clientId === wanted.clientId && matches(quota) && !users.has(quota.entity.user!),
+  )
+  return stored?.entity ?? wanted
 }

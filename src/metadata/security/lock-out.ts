@@ -2,6 +2,7 @@
 // it may log in with a certificate or a JWT.
 import { ACL_WILDCARD, type Acl, ANY_PRINCIPAL, aclKey } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { AccessContext } from './access-decision.ts'
 
 const REMEDY = 'First allow another principal to alter the cluster, or name one in super.users.'
@@ -48,10 +49,10 @@ function administratorsBy(acls: readonly Acl[]): readonly string[] {
       .filter(({ permission }) => permission === 'deny')
       .map(({ principal, host }) => `${host} ${principal}`),
   )
+  const principals = new PrincipalIndex(binding.map(({ principal }) => principal))
   const isDenied = ({ principal, host }: Acl): boolean =>
-    [host, ACL_WILDCARD].some(
-      (deniedHost) =>
-        denied.has(`${deniedHost} ${principal}`) || denied.has(`${deniedHost} ${ANY_PRINCIPAL}`),
+    [...principals.spellingsOf(principal), ANY_PRINCIPAL].some(
+      (name) => denied.has(`${host} ${name}`) || denied.has(`${ACL_WILDCARD} ${name}`),
     )
   return binding
     .filter((acl) => acl.permission === 'allow' && !isDenied(acl))

@@ -73,6 +73,19 @@ it.each(['ca', 'tls-cert', 'tls-key'])(
   },
 )
 
+it.each([
+  ['O=Shop,CN=billing', 'did you mean User:CN=billing,O=Shop?'],
+  ['subject=CN=billing,O=Shop', 'did you mean User:CN=billing,O=Shop?'],
+  ['CN=#0c05', 'is no valid subject'],
+  ['cn=billing,o=Shop', null],
+  ['spiffe://example.org/billing', null],
+])('acl add for the certificate %s -> stored as typed, with the warning %s', async (name, warning) => {
+  const text = await done(`acl add --deny-principal ${name} --topic news --operation all`)
+  expect(text).toContain(`User:${name}`)
+  expect(text.includes(warning ?? 'openssl')).toBe(warning !== null)
+  await done(`acl remove --principal ${name} --yes`)
+})
+
 describe('vltava user', () => {
   it('create, update by the user itself, delete -> only the present password logs in', async () => {
     const stdin = Readable.from([Buffer.from('first\r\n')])

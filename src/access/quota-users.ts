@@ -1,0 +1,17 @@
+import { PrincipalIndex } from '../model/principal-matching.ts'
+import type { Quota } from '../model/quotas.ts'
+
+/** Finds the names under which quotas are stored for a user. All connections of a node share one index. */
+export class QuotaUsers {
+  #indexed: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
+
+  /** @returns the user's own name first, then other spellings of the subject of its certificate */
+  namesOf(user: string, quotas: ReadonlyMap<string, Quota>): readonly string[] {
+    if (!user.includes('=')) return [user]
+    if (this.#indexed?.quotas !== quotas) {
+      const users = [...quotas.values()].flatMap(({ entity }) => entity.user ?? [])
+      this.#indexed = { quotas, index: new PrincipalIndex(users) }
+    }
+    return this.#indexed.index.namesOfClient(user)
+  }
+}

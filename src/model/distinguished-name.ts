@@ -1,0 +1,168 @@
+// Reads the subject of a certificate as tools print it (RFC 4514, RFC 1779, OpenSSL, Java), and writes it in one spelling.
+// Only the spelling is normalized. The order of the RDNs, and the case and inner spaces of values, tell subjects apart, as in Kafka.
+
+export interface Attribute {
+  /** OpenSSL's short name, which Node reports. For a type that ATTRIBUTE_TYPES lacks: the OID or the name as written. */
+  readonly type: string
+  readonly value: string
+}
+
+/** The RDNs, most specific first. Each has one attribute or several. */
+export type DistinguishedName = readonly (readonly Attribute[])[]
+
+/** The OID, OpenSSL's short name, and the names that other tools use. */
+const ATTRIBUTE_TYPES: readonly (readonly [oid: string, name: string, ...aliases: string[]])[] = [
+  ['2.5.4.3', 'CN', 'commonName'],
+  ['2.5.4.4', 'SN', 'surname'],
+  ['2.5.4.5', 'serialNumber'],
+  ['2.5.4.6', 'C', 'countryName'],
+  ['2.5.4.7', 'L', 'localityName'],
+  ['2.5.4.8', 'ST', 'S', 'stateOrProvinceName'],
+  ['2.5.4.9', 'street', 'streetAddress'],
+  ['2.5.4.10', 'O', 'organizationName'],
+  ['2.5.4.11', 'OU', 'organizationalUnitName'],
+  ['2.5.4.12', 'title', 'T'],
+  ['2.5.4.13', 'description'],
+  ['2.5.4.15', 'businessCategory'],
+  ['2.5.4.16', 'postalAddress'],
+  ['2.5.4.17', 'postalCode'],
+  ['2.5.4.18', 'postOfficeBox', 'POBox'],
+  ['2.5.4.19', 'physicalDeliveryOfficeName'],
+  ['2.5.4.20', 'telephoneNumber', 'Phone'],
+  ['2.5.4.41', 'name'],
+  ['2.5.4.42', 'GN', 'G', 'givenName'],
+  ['2.5.4.43', 'initials', 'I'],
+  ['2.5.4.44', 'generationQualifier', 'generation'],
+  ['2.5.4.45', 'x500UniqueIdentifier'],
+  ['2.5.4.46', 'dnQualifier', 'DNQ'],
+  ['2.5.4.51', 'houseIdentifier'],
+  ['2.5.4.54', 'dmdName'],
+  ['2.5.4.65', 'pseudonym'],
+  ['2.5.4.72', 'role'],
+  ['2.5.4.97', 'organizationIdentifier'],
+  ['2.5.4.98', 'c3', 'countryCode3c'],
+  ['2.5.4.99', 'n3', 'countryCode3n'],
+  ['2.5.4.100', 'dnsName'],
+  ['1.2.840.113549.1.9.1', 'emailAddress', 'E', 'email'],
+  ['1.2.840.113549.1.9.2', 'unstructuredName'],
+  ['1.2.840.113549.1.9.8', 'unstructuredAddress'],
+  ['0.9.2342.19200300.100.1.1', 'UID', 'userId'],
+  ['0.9.2342.19200300.100.1.3', 'mail', 'rfc822Mailbox'],
+  ['0.9.2342.19200300.100.1.25', 'DC', 'domainComponent'],
+  ['0.9.2342.19200300.100.1.44', 'uid', 'uniqueIdentifier'],
+  ['1.3.6.1.4.1.311.60.2.1.1', 'jurisdictionL', 'jurisdictionLocalityName'],
+  ['1.3.6.1.4.1.311.60.2.1.2', 'jurisdictionST', 'jurisdictionStateOrProvinceName'],
+  ['1.3.6.1.4.1.311.60.2.1.3', 'jurisdictionC', 'jurisdictionCountryName'],
+]
+
+/** By the lower-case spelling. The first row wins, so `uid` is the user id of LDAP and Java. */
+const TYPES_BY_SPELLING: ReadonlyMap<string, string> = new Map(
+  ATTRIBUTE_TYPES.toReversed().flatMap((row) => row.map((text) => [text.toLowerCase(), row[1]] as const)),
+)
+
+const TYPE = String.raw`(?:[a-z][\w-]*|(?:oid\.)?\d+(?:\.\d+)+)`
+/**
+ * One attribute and the separator after it. A separator that no further attribute follows belongs to the value, so that
+ * `O=Shop, Inc.` means what its author meant.
+ */
+const ATTRIBUTE = String.raw`(${TYPE}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\])*?))(?:$|([,;+]) *(?=${TYPE} *=))`
+
+/** Bytes of a character for each string type of ASN.1, by its tag. UTF8String (0x0c) has no fixed width. */
+const CHARACTER_BYTES: Readonly<Record<number, number>> = { 18: 1, 19: 1, 20: 1, 22: 1, 26: 1, 28: 4, 30: 2 }
+const UTF8_STRING_TAG = 0x0c
+
+/**
+ * @param uid OpenSSL prints uniqueIdentifier as `uid` and the user id as `UID`. All other tools mean the user id by both.
+ * @returns null if the text is no distinguished name
+ */
+export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): DistinguishedName | null {
+  const source = text.startsWith('/') ? fromSlashForm(text) : text
+  const attribute = new RegExp(ATTRIBUTE, 'isy')
+  const rdns: Attribute[][] = [[]]
+  do {
+    const [, name, quoted, bare, separator] = attribute.exec(source) ?? []
+    if (name === undefined) return null
+    const value = quoted === undefined ? bareValue(bare!) : unescaped(quoted)
+    if (value === null) return null
+    rdns.at(-1)!.push({ type: name === 'uid' && uid === 'openssl' ? name : attributeType(name), value })
+    if (separator === ',' || separator === ';') rdns.push([])
+  } while (attribute.lastIndex < source.length)
+  return rdns
+}
+
+/** The spelling of Node, and so of the principals of certificates: `CN=billing,O=Shop\, Inc.`. */
+export function formatDistinguishedName(name: DistinguishedName): string {
+  return name.map((rdn) => rdn.map(formatAttribute).join('+')).join(',')
+}
+
+/** Equal for equal names only. The attributes of one RDN are a set, and tools print them in different orders. */
+export function distinguishedNameKey(name: DistinguishedName): string {
+  return name.map((rdn) => rdn.map(formatAttribute).sort().join('+')).join(',')
+}
+
+function formatAttribute({ type, value }: Attribute): string {
+  const escaped = value
+    .replace(/[,+"\\<>;]|^ |^#(?!$)| $/g, '\\$&')
+    .replace(/[^ -~\u0080-\uffff]/g, hexEscape)
+  return `${type}=${escaped}`
+}
+
+function hexEscape(control: string): string {
+  return `\\${control.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`
+}
+
+/** `/O=Shop/CN=billing`, the form of `openssl req -subj`, has the opposite order, and commas are plain text in it. */
+function fromSlashForm(text: string): string {
+  const rdns = text.slice(1).split(new RegExp(String.raw`(?<!\\)/(?=${TYPE}=)`, 'i'))
+  const escapeSeparator = (found: string): string => (found.length === 1 ? `\\${found}` : found)
+  return rdns
+    .map((rdn) => rdn.replace(/\\x([\da-f]{2})/gi, '\\$1').replace(/\\.|[,;"]/g, escapeSeparator))
+    .reverse()
+    .join(',')
+}
+
+function attributeType(name: string): string {
+  const bare = name.replace(/^oid\./i, '')
+  return TYPES_BY_SPELLING.get(bare.toLowerCase()) ?? bare
+}
+
+function bareValue(text: string): string | null {
+  let end = text.length
+  while (text[end - 1] === ' ') end--
+  let backslashes = 0
+  while (text[end - 1 - backslashes] === '\\') backslashes++
+  // After an odd number of backslashes, the first of the trailing spaces is escaped and stays.
+  const trimmed = text.slice(0, end + (backslashes % 2))
+  return /^#(?:[\da-f]{2})+$/i.test(trimmed) ? derString(trimmed.slice(1)) : unescaped(trimmed)
+}
+
+/** `\,` is a comma, and `\C5\99` are bytes of UTF-8. */
+function unescaped(text: string): string | null {
+  try {
+    return text.replace(/(?:\\[\da-f]{2})+|\\(.)/gis, (bytes, character?: string) =>
+      character === undefined ? decodeURIComponent(bytes.replaceAll('\\', '%')) : character,
+    )
+  } catch {
+    return null
+  }
+}
+
+/** Java, and so Kafka, prints the values of most types as the hex digits of their DER encoding. */
+function derString(hex: string): string | null {
+  const [tag, size = 0, ...rest] = hex.match(/../g)!.map((pair) => Number.parseInt(pair, 16))
+  const sizeBytes = size < 0x80 ? 0 : size - 0x80
+  const content = rest.slice(sizeBytes)
+  if (hex.length < 4 || content.length !== (sizeBytes === 0 ? size : bigEndian(rest.slice(0, sizeBytes))))
+    return null
+  if (tag === UTF8_STRING_TAG) return unescaped(hex.slice(4 + 2 * sizeBytes).replace(/../g, '\\$&'))
+  const width = CHARACTER_BYTES[tag!]
+  if (width === undefined || content.length % width !== 0) return null
+  const codePoints = Array.from({ length: content.length / width }, (_, i) =>
+    bigEndian(content.slice(i * width, (i + 1) * width)),
+  )
+  return codePoints.some((code) => code > 0x10ffff) ? null : String.fromCodePoint(...codePoints)
+}
+
+function bigEndian(bytes: readonly number[]): number {
+  return bytes.reduce((sum, byte) => sum * 256 + byte, 0)
+}

@@ -1,0 +1,33 @@
+// The name by which a verified client certificate is known. With `User:` in front it is the principal, so it must not change
+// between releases.
+import type { X509Certificate } from 'node:crypto'
+import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
+import { nameProblem } from '../../model/plain-name.ts'
+
+/**
+ * Node's label for each usable type of subject alternative name, in the order of preference, and the prefix of the name.
+ * The prefix keeps a host called `admin` apart from the user `admin`.
+ */
+const ALTERNATIVE_NAMES = [
+  ['URI:', 'URI:'],
+  ['DNS:', 'DNS:'],
+  ['email:', 'email:'],
+  ['IP Address:', 'IP:'],
+] as const
+
+/** The subject, or else an alternative name, as service meshes issue them. null if it has neither. */
+export function certificateName({ subject, subjectAltName }: X509Certificate): string | null {
+  // Node escapes the values as RFC 2253 says, but gives one RDN on each line, and in the opposite order.
+  if (subject) return subject.split('\n').reverse().join(',').replaceAll(' + ', '+')
+  // Node writes a name with a comma or another special character as a JSON string, and escapes the comma in it.
+  const entries = subjectAltName?.split(', ') ?? []
+  for (const [label, prefix] of ALTERNATIVE_NAMES) {
+    const written = entries.find((entry) => entry.startsWith(label))?.slice(label.length)
+    if (!written) continue
+    const value = written.startsWith('"') ? (JSON.parse(written) as string) : written
+    const name = label === 'URI:' && /^[a-z]+:\/\//.test(value) ? value : prefix + value
+    // A name that no ACL can hold could not be denied.
+    return nameProblem('', `User:${name}`, PRINCIPAL_MAX_CHARACTERS) === null ? name : null
+  }
+  return null
+}
