@@ -15,17 +15,25 @@ export function usePermissions(): Permissions {
   return useContext(PermissionsContext)!
 }
 
+/** `delete` on the cluster allows deleting a topic but not its records, so the page tells the two apart. */
+export type Allowed = AclOperation | 'delete-topic'
+
+const EVERYTHING: readonly Allowed[] = [...ACL_OPERATIONS, 'delete-topic']
+
 /** null until the cluster has told them. */
-export function useOperations(resource: 'topic' | 'group', name: string): readonly AclOperation[] | null {
+export function useOperations(resource: 'topic' | 'group', name: string): readonly Allowed[] | null {
   const { admin } = useClient()
   const { isEnforced } = usePermissions()
-  const load = useCallback(async () => {
+  const load = useCallback(async (): Promise<readonly Allowed[] | null> => {
     if (!isEnforced) return null
     const kind = `${resource}s` as const
-    return (await admin.permissions({ [kind]: [name], ...SOON }))[kind].get(name) ?? []
+    const permissions = await admin.permissions({ [kind]: [name], ...SOON })
+    const operations = permissions[kind].get(name) ?? []
+    const isDeletable = operations.includes('delete') || permissions.deletableThroughCluster?.includes(name)
+    return resource === 'topic' && isDeletable ? [...operations, 'delete-topic'] : operations
   }, [admin, isEnforced, resource, name])
   const { value } = usePoll(load, PERMISSIONS_PAUSE_MS)
-  return isEnforced ? value : ACL_OPERATIONS
+  return isEnforced ? value : EVERYTHING
 }
 
 export function useMay(resource: 'topic' | 'group', name: string): (operation: AclOperation) => boolean {

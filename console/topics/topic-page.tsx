@@ -22,7 +22,7 @@ const TABS = [
 const ACTIONS = [
   { label: 'Add partitions', needs: 'alter', Dialog: AddPartitions },
   { label: 'Empty', needs: 'delete', Dialog: EmptyTopic },
-  { label: 'Delete', needs: 'delete', Dialog: DeleteTopic },
+  { label: 'Delete', needs: 'delete-topic', Dialog: DeleteTopic },
 ] as const
 
 export function TopicPage({
@@ -50,7 +50,7 @@ export function TopicPage({
     <button
       key={one.label}
       type="button"
-      class={one.needs === 'delete' ? 'danger' : ''}
+      class={one.needs.startsWith('delete') ? 'danger' : ''}
       onClick={() => setAction(one)}
     >
       {one.label}

@@ -240,6 +240,21 @@ describeInChromium('console: overview, topics and login', (open) => {
     expect(await width()).toBe(360)
   })
 
+  it('delete on the cluster -> the page offers to delete a topic, but not to empty it', async () => {
+    const { cluster, admin } = await start({ settings: { login: 'required', authorizer: 'on' } })
+    await admin.users.create({ name: 'ana', password: 'a long password' })
+    await admin.createTopic({ name: 'orders' })
+    await admin.acls.add([
+      { principal: 'User:ana', operation: 'delete', resource: 'cluster' },
+      { principal: 'User:ana', operation: 'describe', resource: 'topic', name: 'orders' },
+    ])
+    const page = await open(consoleUrl(cluster, '/topics/orders/partitions'))
+    await page.getByLabel('User').fill('ana')
+    await submit(page, 'Password', 'a long password')
+    await button(page, 'Delete').waitFor()
+    expect(await button(page, 'Empty').count()).toBe(0)
+  })
+
   it('a locked cluster -> a login for the tab alone, only the allowed offers, and the form again when the login ends', async () => {
     const { cluster, admin } = await start({ settings: { login: 'required', authorizer: 'on' } })
     const auth = { user: 'ana', password: 'a long password' }

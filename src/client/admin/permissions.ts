@@ -30,6 +30,8 @@ export interface Permissions {
   readonly mayCreateTopics: boolean
   readonly topics: ReadonlyMap<string, readonly AclOperation[]>
   readonly groups: ReadonlyMap<string, readonly AclOperation[]>
+  /** The topics that it may delete only through `delete` on the cluster, which does not allow `deleteRecords`. Absent if none. */
+  readonly deletableThroughCluster?: readonly string[]
 }
 
 export async function permissionsOf(calls: ClusterCalls, options: PermissionsOptions): Promise<Permissions> {
@@ -39,7 +41,7 @@ export async function permissionsOf(calls: ClusterCalls, options: PermissionsOpt
     topics: checkedNames('topics', topics).map(checkExistingTopicName),
     groups: checkedNames('groups', groups).map(checkGroupId),
   }
-  const answer = await calls.ask(async (connection, timeoutMs) => {
+  const { deletableThroughCluster, ...answer } = await calls.ask(async (connection, timeoutMs) => {
     if (connection.knows(describePermissions))
       return (await connection.request(describePermissions, names, { timeoutMs })).body
     // An older broker has no rules.
@@ -51,10 +53,12 @@ export async function permissionsOf(calls: ClusterCalls, options: PermissionsOpt
       mayCreateTopics: true,
       topics: names.topics.map(() => [...OPERATIONS_OF.topic]),
       groups: names.groups.map(() => [...OPERATIONS_OF.group]),
+      deletableThroughCluster: [],
     }
   }, deadlineMs)
   return {
     ...answer,
+    ...(deletableThroughCluster.length > 0 && { deletableThroughCluster }),
     topics: new Map(names.topics.map((name, i) => [name, answer.topics[i] ?? []])),
     groups: new Map(names.groups.map((name, i) => [name, answer.groups[i] ?? []])),
   }

@@ -42,6 +42,9 @@ export function permissionsHandler(authorizer: Authorizer): Handler<typeof descr
         mayCreateTopics: rights.may('create', 'cluster') || rights.maySome('create', 'topic'),
         topics: body.topics.map((name) => rights.operationsOn('topic', name)),
         groups: body.groups.map((name) => rights.operationsOn('group', name)),
+        deletableThroughCluster: body.topics.filter(
+          (name) => rights.mayDeleteTopic(name) && !rights.may('delete', 'topic', name),
+        ),
       },
     }
   }

@@ -50,6 +50,11 @@ export interface GuardedPosition {
   readonly refusal?: () => WireError | null
 }
 
+/** A survey of lags. Its totals and verdicts cannot be filtered afterwards, so the handler measures only what the caller may see. */
+export interface GuardedSurvey {
+  readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
+}
+
 /** Clients need these settings to write, so `describe` shows them. */
 const PUBLIC_SETTINGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
 
@@ -123,7 +128,7 @@ const TOPICS: readonly Row[] = [
     return { body: { ...served, topics, hidesTopics } }
   }),
   whole(createTopic, (rights, { name }) => rights.refusal('create', 'topic', name)),
-  whole(deleteTopic, (rights, { name }) => rights.refusal('delete', 'topic', name)),
+  whole(deleteTopic, (rights, { name }) => rights.topicDeletionRefusal(name)),
   whole(createPartitions, (rights, { topic }) => rights.refusal('alter', 'topic', topic)),
   whole(describeConfigs, (rights, { resource, name }) =>
     resource === 'topic'
@@ -209,7 +214,9 @@ const SURVEYS: readonly Row[] = [
     body: { logs: (await serve()).body.logs.filter(({ topic }) => rights.may('describe', 'topic', topic)) },
   })),
   row(surveyLags, async ({ rights, serve }) => {
-    const { body } = await serve()
+    const survey: GuardedSurvey = { mayDescribe: (resource, name) => rights.may('describe', resource, name) }
+    const { body } = await serve(survey)
+    // An ACL may have been removed during the measurement.
     const groups = body.groups
       .filter(({ groupId }) => rights.may('describe', 'group', groupId))
       .map((group) => ({

@@ -47,12 +47,21 @@ export class Rights {
     if (!this.#isInScope(operation, resource, name)) return false
     const asker = { principal: this.#request.caller.login.principal, host: this.#request.host }
     if (this.#source.rulesFor(asker.principal)?.allows(asker, operation, resource, name) ?? true) return true
-    // As in Kafka, these two on the cluster count for every topic.
-    return (
-      resource === 'topic' &&
-      (operation === 'create' || operation === 'delete') &&
-      this.may(operation, 'cluster')
-    )
+    return resource === 'topic' && operation === 'create' && this.#mayThroughCluster('create', name)
+  }
+
+  /** Deleting the records of a topic needs `delete` on that topic. Only for the topic as a whole does the cluster count too. */
+  mayDeleteTopic(name: string): boolean {
+    return this.may('delete', 'topic', name) || this.#mayThroughCluster('delete', name)
+  }
+
+  topicDeletionRefusal(name: string): WireError | null {
+    return this.mayDeleteTopic(name) ? null : this.refusal('delete', 'topic', name)
+  }
+
+  topicDeletionRefusalById(topicId: TopicId): WireError | null {
+    const name = this.#source.image.topics.get(topicId)?.name
+    return name !== undefined && this.mayDeleteTopic(name) ? null : this.refusalById('delete', topicId)
   }
 
   operationsOn(resource: AclResource, name?: string): readonly Operation[] {
@@ -114,6 +123,13 @@ export class Rights {
     if (scopes?.every(({ name }) => !this.#isInScope(operation, resource, name))) return false
     const asker = { principal, host: this.#request.host }
     return this.#source.rulesFor(principal)?.allowsSome(asker, operation, resource) ?? true
+  }
+
+  /** As in Kafka, these two on the cluster count for every topic. Unlike there, an ACL that denies them on the topic still wins. */
+  #mayThroughCluster(operation: 'create' | 'delete', topic: string): boolean {
+    const asker = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    const isDenied = this.#source.rulesFor(asker.principal)?.denies(asker, operation, 'topic', topic) ?? false
+    return !isDenied && this.may(operation, 'cluster')
   }
 
   #isInScope(operation: Operation, resource: AclResource, name: string): boolean {

@@ -39,7 +39,7 @@ const TOPICS: readonly Row[] = [
     const [topics, refused] = parted(
       [...request.topics, ...request.topicNames.map((name) => ({ name, topicId: NO_UUID }))],
       ({ name, topicId }) =>
-        name === null ? rights.refusalById('delete', topicId) : rights.refusal('delete', 'topic', name),
+        name === null ? rights.topicDeletionRefusalById(topicId) : rights.topicDeletionRefusal(name),
       (entry, error) => ({ ...entry, ...error }),
     )
     const { responses = [] } = await serve({ topics, topicNames: [] })

@@ -5,7 +5,7 @@ import {
   PRINCIPAL_MAX_CHARACTERS,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { boolean, list, oneOf, struct, text } from '../../schema/schema.ts'
+import { boolean, list, oneOf, struct, text, withFallback } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 
 const operationsSchema = list(oneOf(ACL_OPERATIONS), ACL_OPERATIONS.length)
@@ -39,6 +39,8 @@ export const describePermissions = defineApi({
     topics: list(operationsSchema, PERMISSION_NAMES_MAX),
     /** In the order of the request. */
     groups: list(operationsSchema, PERMISSION_NAMES_MAX),
+    /** The topics of the request that it may delete only through `delete` on the cluster, which does not cover their records. */
+    deletableThroughCluster: withFallback(list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX), []),
   }),
   errors: ['BROKER_FENCED'],
 })

@@ -12,12 +12,16 @@ export interface GroupSurvey {
   readonly isTruncated: boolean
 }
 
-export async function surveyGroups(broker: BrokerNode | null): Promise<GroupSurvey> {
+/** @param views by default all groups, with all their topics. */
+export async function surveyGroups(
+  broker: BrokerNode | null,
+  views?: Iterable<GroupView>,
+): Promise<GroupSurvey> {
   if (broker === null) return { groups: [], isTruncated: false }
   const { nodeId, environment } = broker.flows
   const partitionsCount = (topicId: TopicId): number =>
     broker.image.topics.get(topicId)?.partitions.length ?? 0
-  const { chosen, isTruncated } = chooseGroups(broker.groups.views(), partitionsCount)
+  const { chosen, isTruncated } = chooseGroups(views ?? broker.groups.views(), partitionsCount)
   const nowMs = environment.clock.wallMs()
   const placesOfAll = chosen.map((view) => placesOfGroup(view, partitionsCount))
   const lags = await broker.lagMeter.measure({ relay: true, positions: placesOfAll.flat(), skipsAges: false })

@@ -4,6 +4,8 @@ import type { Clock } from '../../base/clock.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
+import type { GroupView } from '../../groups/group-view.ts'
+import type { GuardedSurvey } from '../../guard/rules/native-table.ts'
 import { type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
 import { minIsrsOf } from '../../metadata/eligible-replicas.ts'
 import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
@@ -20,6 +22,7 @@ import {
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { surveyGroups } from './group-survey.ts'
 import { countOf, isUnderReplicated, ledPartitions } from './hosted-partitions.ts'
+import { visibleGroups } from './visible-groups.ts'
 
 export interface SurveyedNode {
   readonly software: string
@@ -42,8 +45,11 @@ export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: Surveyed
   router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logsOf(node.broker, body.topic) } }))
   // Requests that overlap share one measurement.
   let lags: Promise<Lags> | null = null
-  router.handle(surveyLags, async () => {
-    lags ??= lagsOf(node).finally(() => {
+  router.handle(surveyLags, async ({ body }) => {
+    const { mayDescribe }: GuardedSurvey = body
+    if (mayDescribe !== undefined)
+      return { body: await lagsOf(node, visibleGroups(node.broker.groups.views(), mayDescribe)) }
+    lags ??= lagsOf(node, node.broker.groups.views()).finally(() => {
       lags = null
     })
     return { body: await lags }
@@ -131,8 +137,8 @@ async function logsOf(broker: BrokerNode, wanted: string | null): Promise<readon
   return [...rows.values()]
 }
 
-async function lagsOf({ broker }: SurveyedNode): Promise<Lags> {
-  const survey = await surveyGroups(broker)
+async function lagsOf({ broker }: SurveyedNode, views: Iterable<GroupView>): Promise<Lags> {
+  const survey = await surveyGroups(broker, views)
   const groups = survey.groups.map((description): Lags['groups'][number] => {
     const { group: groupId, kind, state, members, verdict } = description
     return {
