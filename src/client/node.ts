@@ -1,6 +1,6 @@
 // The entry for Node.
 
-import { checkCredentials } from '../net/node/tls-credentials.ts'
+import { parseCredentials } from '../net/node/tls-credentials.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import { withCredentials } from '../net/tls-transport.ts'
 import { createNodeClock } from '../platform/node/node-clock.ts'
@@ -25,7 +25,11 @@ export function createClient(options: CreateClientOptions): Client {
   const { bootstrap, log, settings, tls } = resolveEntryOptions(options)
   const clock = createNodeClock()
   const names = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.key' }
-  checkCredentials(tls.credentials, { names, code: 'INVALID_ARGUMENT', nowMs: clock.wallMs() })
+  const credentials = parseCredentials(tls.credentials, {
+    names,
+    code: 'INVALID_ARGUMENT',
+    nowMs: clock.wallMs(),
+  })
   const transport = new WsTransport(clock)
   const environment = {
     clock,
@@ -33,7 +37,7 @@ export function createClient(options: CreateClientOptions): Client {
     log,
     cpu: createNodeCpu(),
     hashing: createNodeHashing(),
-    transport: tls.isRequired === true ? withCredentials(transport, () => tls.credentials) : transport,
+    transport: tls.isRequired === true ? withCredentials(transport, () => credentials) : transport,
   }
   return new Client({ bootstrap, environment, settings, requiresTls: tls.isRequired })
 }

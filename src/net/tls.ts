@@ -3,11 +3,16 @@ import { VltavaError } from '../model/errors.ts'
 
 /** The facts of an accepted connection with TLS. */
 export interface TlsInfo {
-  /** The subject of the verified client certificate in the form of RFC 2253, as in Kafka: `CN=billing,O=Shop`. null: none. */
+  /**
+   * The subject of the verified client certificate in the form of RFC 2253, `CN=billing,O=Shop`, or its alternative name if the
+   * subject is empty. null without a certificate, and for one that has neither.
+   */
   readonly subject: string | null
-  /** The end of that certificate, in milliseconds since 1970. */
+  /** The end of that certificate, in milliseconds since 1970. null without a certificate. */
   readonly expiresAtMs: number | null
 }
+
+export type PemPart = 'ca' | 'cert' | 'key'
 
 /** Texts in PEM. Users parse them again only when they get another object. */
 export interface TlsCredentials {
@@ -16,6 +21,8 @@ export interface TlsCredentials {
   /** The certificate of this end, followed by its intermediates. */
   readonly cert?: string | undefined
   readonly key?: string | undefined
+  /** For dialing: the name that the server's certificate must have, in place of the dialed host. */
+  readonly servername?: string | undefined
 }
 
 export interface ListenerTls {

@@ -15,6 +15,7 @@ export interface TlsOptions {
   readonly ca?: string
   readonly tlsCert?: string
   readonly tlsKey?: string
+  readonly tlsServername?: string
 }
 
 export function withTls(command: Command): Command {
@@ -22,6 +23,7 @@ export function withTls(command: Command): Command {
     .option('--ca <file>', 'use TLS and trust this authority (PEM); VLTAVA_CA')
     .option('--tls-cert <file>', 'a client certificate (PEM); VLTAVA_TLS_CERT')
     .option('--tls-key <file>', 'its private key; VLTAVA_TLS_KEY')
+    .option('--tls-servername <name>', "the name in the brokers' certificates; VLTAVA_TLS_SERVERNAME")
 }
 
 export function localCaFileOf(dataDir: string): string {
@@ -39,6 +41,8 @@ export async function tlsOf(
     cert: options.tlsCert ?? variable(terminal, 'VLTAVA_TLS_CERT') ?? null,
     key: options.tlsKey ?? variable(terminal, 'VLTAVA_TLS_KEY') ?? null,
   }
+  const servername = options.tlsServername ?? variable(terminal, 'VLTAVA_TLS_SERVERNAME')
+  if (servername !== undefined) return { ...(await readClientTls(paths)), servername }
   return Object.values(paths).every((path) => path === null) ? undefined : await readClientTls(paths)
 }
 
@@ -50,10 +54,8 @@ export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promi
     code: 'INVALID_ARGUMENT',
   }
   // Commands without TLS start faster without the code of the server.
-  const { checkTlsFiles, readTlsFiles } = await import('../../server/security/tls-files.ts')
-  const content = await readTlsFiles(files)
-  checkTlsFiles(files, content, wallMs())
-  return content
+  const { parseTlsFiles, readTlsFiles } = await import('../../server/security/tls-files.ts')
+  return parseTlsFiles(files, await readTlsFiles(files), wallMs())
 }
 
 /** The authority of a local cluster if all addresses are its own: a file in the working directory must not vouch for other hosts. */

@@ -3,14 +3,16 @@ import { VltavaError } from '../../model/errors.ts'
 import type { TlsCredentials } from '../../net/tls.ts'
 import type { Option } from './options.ts'
 
-/** The content of PEM files. For Node only. */
+/** The options of Node's `tls.connect` that the client takes. For Node only. */
 export interface ClientTls {
-  /** The authorities that sign the brokers. Default: those of Node. */
-  readonly ca?: string | Uint8Array | undefined
-  /** A client certificate, followed by its intermediates. */
+  /** PEM: the CAs to trust, root or intermediate. Default: those of Node. */
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
+  /** PEM: a client certificate and its intermediates. */
   readonly cert?: string | Uint8Array | undefined
-  /** Its private key, without a passphrase. */
+  /** PEM: its private key, without a passphrase. */
   readonly key?: string | Uint8Array | undefined
+  /** The name that the certificate of every broker must have, also sent as SNI. Default: the dialed host. */
+  readonly servername?: string | undefined
 }
 
 export const TLS_OPTION: Option<boolean | ClientTls | undefined> = {
@@ -33,22 +35,40 @@ export function resolveTls(given: boolean | ClientTls | undefined): ResolvedTls 
   if (given === undefined || typeof given === 'boolean') return { isRequired: given, credentials: {} }
   const credentials: Record<string, string> = {}
   for (const [name, value] of Object.entries(given)) {
-    if (!['ca', 'cert', 'key'].includes(name))
-      throw invalid(`there is no option "tls.${name}"; there are ca, cert, key`)
+    if (!['ca', 'cert', 'key', 'servername'].includes(name))
+      throw invalid(`there is no option "tls.${name}"; there are ca, cert, key, servername`)
     if (value === undefined) continue
-    const text: unknown = value instanceof Uint8Array ? new TextDecoder().decode(value) : value
-    if (typeof text !== 'string' || !text.includes('-----BEGIN'))
-      throw invalid(`option "tls.${name}" must be the content of a PEM file, as readFileSync(path) gives it`)
-    credentials[name] = text
+    credentials[name] = name === 'servername' ? checkedServername(value) : pemText(name, value)
   }
   return { isRequired: true, credentials }
+}
+
+function checkedServername(value: unknown): string {
+  if (typeof value === 'string' && /^(?:[\w.-]{0,253}|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i.test(value))
+    return value
+  throw invalid(
+    'option "tls.servername" must be a host name without a scheme or port, such as broker.example.com',
+  )
+}
+
+/** Joins a list into one text. Each entry must hold PEM, or a path among them would be skipped like a comment. */
+function pemText(name: string, value: unknown): string {
+  const isList = Array.isArray(value) && value.length > 0
+  const texts = (isList ? value : [value]).map((entry: unknown, i) => {
+    const text = ArrayBuffer.isView(entry) ? new TextDecoder().decode(entry as Uint8Array) : entry
+    // In UTF-16, a zero byte follows each character.
+    if (typeof text === 'string' && /[-\u2010-\u2015\u2212]BEGIN/.test(text.replaceAll('\0', ''))) return text
+    const option = isList ? `tls.${name}[${i}]` : `tls.${name}`
+    throw invalid(`option "${option}" must be the content of a PEM file, as readFileSync(path) gives it`)
+  })
+  return texts.join('\n')
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the option has more than a browser can use */
 export function expectNoCredentials({ credentials }: ResolvedTls): void {
   if (Object.keys(credentials).length === 0) return
   throw invalid(
-    'only Node takes tls.ca, tls.cert and tls.key; give tls: true, and install the certificates in the browser (Bun: NODE_EXTRA_CA_CERTS)',
+    'only Node takes tls.ca, tls.cert, tls.key and tls.servername; give tls: true, and install the certificates in the browser (Bun: NODE_EXTRA_CA_CERTS)',
   )
 }
 

@@ -32,6 +32,14 @@ export function grantOfCertificate(tls: TlsInfo | null, nowMs: number): Grant | 
   }
 }
 
+/** Why the verified certificate of a client gives no grant; null if the client sent none. */
+export function certificateRefusal(tls: TlsInfo | null): string | null {
+  if (tls?.subject) return 'The certificate of the client has expired.'
+  return (tls?.expiresAtMs ?? null) === null
+    ? null
+    : 'The certificate of the client has no subject, and no URI, DNS name, email or IP address as an alternative name. Issue it with one of these.'
+}
+
 export function isRevoked({ restsOn }: Grant, image: ClusterImage | null): boolean {
   if (restsOn === null) return false
   const stored = image?.users.get(restsOn.user)?.credentials ?? []

@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { Attempt, Authenticator } from './authenticator.ts'
-import { type Exchange, type Grant, grantOfCertificate } from './grant.ts'
+import { certificateRefusal, type Exchange, type Grant, grantOfCertificate } from './grant.ts'
 import type { Lifetime } from './lifetimes.ts'
 
 export interface LoginSessionOptions {
@@ -57,9 +57,9 @@ export class LoginSession {
   enterWithoutExchange(): void {
     const { connection, protocol } = this.#options
     const grant = grantOfCertificate(connection.tls, this.#authenticator.clock.wallMs())
+    const refusal = certificateRefusal(connection.tls)
     if (grant !== null) this.#adopt(grant)
-    else if (connection.tls?.subject)
-      throw this.refuse('certificate', 'The certificate of the client has expired.')
+    else if (refusal !== null) throw this.refuse('certificate', refusal)
     else if (this.#authenticator.mode === 'required')
       throw this.refuse('none', `This cluster needs a login. ${REMEDIES[protocol]}`)
   }

@@ -46,7 +46,8 @@ export class NativeLogins implements Doorkeeper {
   }
 
   greet(connection: Connection, logsIn: boolean): void {
-    if (!logsIn && !this.needsLogin && !connection.tls?.subject) return
+    const hasCertificate = (connection.tls?.expiresAtMs ?? connection.tls?.subject ?? null) !== null
+    if (!logsIn && !this.needsLogin && !hasCertificate) return
     const session = new LoginSession(this.#authenticator, {
       protocol: 'native',
       remoteAddress: remoteIpOf(connection),

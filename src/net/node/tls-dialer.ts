@@ -13,12 +13,14 @@ export class TlsDialer {
     if (this.#parsed === null || this.#parsed.from !== credentials)
       this.#parsed = { from: credentials, context: createSecureContext(contextOptionsOf(credentials ?? {})) }
     const tcp = connectTcp({ host, port, noDelay: true })
+    // Node checks the certificate against this name. As there, an empty `servername` only turns SNI off.
+    const name = credentials?.servername || host
     const socket = connect({
       socket: tcp,
-      host,
+      host: name,
       secureContext: this.#parsed.context,
       // RFC 6066 allows no address as the name of a server.
-      ...(isIP(host) === 0 ? { servername: host } : {}),
+      ...(isIP(name) === 0 && credentials?.servername !== '' ? { servername: name } : {}),
       // NODE_TLS_REJECT_UNAUTHORIZED=0 reaches only clients that have no option for TLS, as in release 0.1.0.
       ...(credentials === undefined ? {} : { rejectUnauthorized: true }),
     })

@@ -1,13 +1,13 @@
 // Stands between the accepted sockets of a listener and its protocol. The first byte tells TLS from plain, so one port serves both
 // while a cluster moves to TLS (ADR 33).
-import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { createServer, type Server, type TLSSocket } from 'node:tls'
+import { createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls'
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../model/limits.ts'
 import type { LimitedLog } from '../limited-log.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
+import { certificateName } from './certificate-name.ts'
 import { contextOptionsOf } from './tls-credentials.ts'
 import { acceptProblem, clientCertificateProblem, NO_CLIENT_CERTIFICATE } from './tls-problems.ts'
 
@@ -50,11 +50,11 @@ export class TlsGate {
     this.#options = options
     this.#credentials = credentials()
     this.#server = createServer({
-      ...contextOptionsOf(this.#credentials),
       requestCert: clientAuth !== 'none',
       // #secured judges every certificate. Node's own refusal gives no reason, so it serves only protocols that cannot give one.
       rejectUnauthorized: clientAuth === 'required' && options.refusalText === undefined,
     })
+    this.#useCredentials()
     this.#server.on('secureConnection', (socket) => this.#secured(socket))
     this.#server.on('tlsClientError', (error, socket) => this.#failed(error, socket))
   }
@@ -100,11 +100,24 @@ export class TlsGate {
       return
     }
     const credentials = this.#options.tls.credentials()
-    if (credentials !== this.#credentials) this.#server.setSecureContext(contextOptionsOf(credentials))
-    this.#credentials = credentials
+    if (credentials !== this.#credentials) {
+      this.#credentials = credentials
+      this.#useCredentials()
+    }
     // The TLSSocket inherits this. A caller that leaves within the handshake would otherwise keep its place until the deadline.
     tcp.allowHalfOpen = false
     this.#server.emit('connection', tcp)
+  }
+
+  #useCredentials(): void {
+    const options = contextOptionsOf(this.#credentials)
+    this.#server.setSecureContext(options)
+    if (options.allowPartialTrustChain !== true) return
+    // A tls.Server of Node 20 to 24 drops this option, so it is set on the context that the server has just made. Without these
+    // inner fields, clients of an intermediate CA would be refused, and none would be let in by mistake.
+    const { _sharedCreds } = this.#server as { _sharedCreds?: SecureContext }
+    const context = _sharedCreds?.context as { setAllowPartialTrustChain?(): void } | undefined
+    context?.setAllowPartialTrustChain?.()
   }
 
   #secured(socket: TLSSocket): void {
@@ -115,7 +128,10 @@ export class TlsGate {
       if (this.#options.tls.clientAuth === 'required') this.#refuse(socket, NO_CLIENT_CERTIFICATE)
       else this.#pass(socket, { subject: null, expiresAtMs: null })
     } else if (socket.authorized) {
-      this.#pass(socket, { subject: subjectOf(certificate), expiresAtMs: Date.parse(certificate.validTo) })
+      this.#pass(socket, {
+        subject: certificateName(certificate),
+        expiresAtMs: Date.parse(certificate.validTo),
+      })
     } else {
       this.#refuse(socket, clientCertificateProblem(String(socket.authorizationError)))
     }
@@ -157,10 +173,4 @@ export class TlsGate {
 
 function addressesOf({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`
-}
-
-/** Node escapes the values as RFC 2253 says, but gives one part on each line, and in the opposite order. */
-function subjectOf({ subject }: X509Certificate): string | null {
-  // It is undefined for a certificate that has only alternative names.
-  return subject ? subject.split('\n').reverse().join(',').replaceAll(' + ', '+') : null
 }

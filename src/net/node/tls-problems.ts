@@ -6,6 +6,11 @@ const UNKNOWN_AUTHORITY =
 export const NO_CLIENT_CERTIFICATE =
   'the node requires a client certificate; give one with its key (tls.cert, --tls-cert, or the key store of a Kafka client).'
 
+/** Whether trusting another CA could make the certificate valid. */
+export function isUntrustedCertificate(code: string): boolean {
+  return UNKNOWN_AUTHORITY.test(code) || code === 'DEPTH_ZERO_SELF_SIGNED_CERT'
+}
+
 /** @param trust where the end that checks names its authorities */
 function certificateProblem(code: string, trust: string): string | null {
   if (UNKNOWN_AUTHORITY.test(code))
@@ -53,7 +58,8 @@ export function dialProblem(error: DialError, isPeer: boolean): string | null {
   if (problem !== null) return `its certificate ${problem}`
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
     const names = error.cert?.subjectaltname?.slice(0, NAMES_SHOWN_CHARACTERS) ?? 'no alternative name'
-    return `its certificate is for ${names}, not for ${error.host}; dial a host that it names, or issue it for this one.`
+    const option = isPeer ? '' : ' name one in tls.servername (--tls-servername),'
+    return `its certificate is for ${names}, not for ${error.host}; dial a host that it names,${option} or issue it for this one.`
   }
   // The code is EPROTO if a write was waiting, so only the message tells these apart.
   if (/wrong version number|packet length too long/.test(message)) {

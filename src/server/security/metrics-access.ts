@@ -4,7 +4,7 @@ import { assert } from '../../base/assert.ts'
 import { remoteIpOf } from '../../guard/common/remote-ip.ts'
 import type { Guard } from '../../guard/guard.ts'
 import type { Attempt, Authenticator } from '../../guard/login/authenticator.ts'
-import { grantOfCertificate } from '../../guard/login/grant.ts'
+import { certificateRefusal, grantOfCertificate } from '../../guard/login/grant.ts'
 import type { StartSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
@@ -54,7 +54,7 @@ async function loginOf(
     user: null,
   }
   try {
-    if (sasl === null) throw loginRefused(NEEDS_LOGIN)
+    if (sasl === null) throw loginRefused(certificateRefusal(tls) ?? NEEDS_LOGIN)
     const step = await authenticator.begin(attempt, sasl.message)
     assert('grant' in step, 'PLAIN and OAUTHBEARER have one step')
     return step.grant.login

@@ -8,7 +8,7 @@ import type { ListenerTls, TlsCredentials } from '../../net/tls.ts'
 import { onlyTls, withCredentials } from '../../net/tls-transport.ts'
 import type { Transport } from '../../net/transport.ts'
 import { TLS_FILE_SETTINGS, type TlsConfig } from './tls-config.ts'
-import { checkTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
+import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
 
 export const RELOAD_INTERVAL_MS = 1_000
 /** The node warns in this last part of the life of its certificate. Tools that renew do so in the last third. */
@@ -22,6 +22,8 @@ export interface NodeTlsOptions {
 }
 
 interface Loaded {
+  /** The text of the files. */
+  readonly source: TlsCredentials
   readonly credentials: TlsCredentials
   readonly forDialling: TlsCredentials
   readonly certificate: CertificateFacts
@@ -98,7 +100,7 @@ export class NodeTls {
     const isSettled = isSame(read, this.#lastRead)
     this.#lastRead = read
     if (!isSettled) return
-    if (!isSame(read, this.#loaded.credentials)) {
+    if (!isSame(read, this.#loaded.source)) {
       this.#loaded = load(read, this.#options)
       const { serialNumber, validTo } = this.#loaded.certificate
       this.#options.log.info('tls-reloaded', { serialNumber, validTo })
@@ -122,8 +124,8 @@ function isSame(a: TlsCredentials, b: TlsCredentials): boolean {
   return a.cert === b.cert && a.key === b.key && a.ca === b.ca
 }
 
-function load(credentials: TlsCredentials, options: NodeTlsOptions): Loaded {
-  checkTlsFiles(filesOf(options), credentials, options.clock.wallMs())
+function load(source: TlsCredentials, options: NodeTlsOptions): Loaded {
+  const credentials = parseTlsFiles(filesOf(options), source, options.clock.wallMs())
   const certificate = factsOf(credentials.cert!)
   const { suitsClients } = certificate
   if (!suitsClients && options.hasPeers && options.config.clientAuth === 'required') {
@@ -133,5 +135,10 @@ function load(credentials: TlsCredentials, options: NodeTlsOptions): Loaded {
     )
   }
   // Others would refuse a certificate that is only for servers. The cluster secret proves the node anyway.
-  return { credentials, certificate, forDialling: suitsClients ? credentials : { ca: credentials.ca } }
+  return {
+    source,
+    credentials,
+    certificate,
+    forDialling: suitsClients ? credentials : { ca: credentials.ca },
+  }
 }

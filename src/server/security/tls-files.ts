@@ -1,15 +1,13 @@
 import { readFile, stat } from 'node:fs/promises'
-import { decodeText } from '../../base/text-encoding.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PEM_FILE_MAX_BYTES } from '../../model/limits.ts'
-import { type CredentialsCheck, checkCredentials } from '../../net/node/tls-credentials.ts'
-import type { TlsCredentials } from '../../net/tls.ts'
-
-type Part = keyof TlsCredentials
+import { type CredentialsCheck, parseCredentials } from '../../net/node/tls-credentials.ts'
+import type { PemPart, TlsCredentials } from '../../net/tls.ts'
+import { TLS_FILE_SETTINGS } from './tls-config.ts'
 
 /** The PEM files of a node or a command. */
 export interface TlsFiles extends Omit<CredentialsCheck, 'nowMs'> {
-  readonly paths: Readonly<Record<Part, string | null>>
+  readonly paths: Readonly<Record<PemPart, string | null>>
 }
 
 /** @throws VltavaError that names the setting and the file */
@@ -17,17 +15,24 @@ export async function readTlsFiles(files: TlsFiles): Promise<TlsCredentials> {
   return { cert: await read(files, 'cert'), key: await read(files, 'key'), ca: await read(files, 'ca') }
 }
 
-/** @throws VltavaError that names the setting and the file */
-export function checkTlsFiles(files: TlsFiles, content: TlsCredentials, nowMs: number): void {
+/** As `parseCredentials`. @throws VltavaError that names the setting and the file */
+export function parseTlsFiles(files: TlsFiles, content: TlsCredentials, nowMs: number): TlsCredentials {
   const names = { cert: nameOf(files, 'cert'), key: nameOf(files, 'key'), ca: nameOf(files, 'ca') }
-  checkCredentials(content, { names, code: files.code, nowMs })
+  return parseCredentials(content, { names, code: files.code, nowMs })
 }
 
-function nameOf({ names, paths }: TlsFiles, part: Part): string {
+/** Reads ssl.ca.location alone. @throws VltavaError INVALID_CONFIG */
+export async function loadCaFile(path: string, nowMs: number): Promise<TlsCredentials> {
+  const paths = { ca: path, cert: null, key: null }
+  const files: TlsFiles = { paths, names: TLS_FILE_SETTINGS, code: 'INVALID_CONFIG' }
+  return parseTlsFiles(files, await readTlsFiles(files), nowMs)
+}
+
+function nameOf({ names, paths }: TlsFiles, part: PemPart): string {
   return paths[part] === null ? names[part] : `${names[part]} (${paths[part]})`
 }
 
-async function read(files: TlsFiles, part: Part): Promise<string | undefined> {
+async function read(files: TlsFiles, part: PemPart): Promise<string | undefined> {
   const path = files.paths[part]
   if (path === null) return undefined
   // Messages name the path, and must not show a key.
@@ -36,7 +41,8 @@ async function read(files: TlsFiles, part: Part): Promise<string | undefined> {
   let problem = `is no file of at most ${PEM_FILE_MAX_BYTES} bytes; name a PEM file`
   try {
     const found = await stat(path)
-    if (found.isFile() && found.size <= PEM_FILE_MAX_BYTES) return decodeText(await readFile(path))
+    // The parser also finds the blocks in UTF-16, and in a file that was joined from both encodings.
+    if (found.isFile() && found.size <= PEM_FILE_MAX_BYTES) return await readFile(path, 'utf8')
   } catch (error) {
     problem = `cannot be read (${(error as NodeJS.ErrnoException).code}); check the path and the rights of this user`
   }

@@ -9,7 +9,7 @@ import { type Client, type CreateClientOptions, createClient } from '../../../sr
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { operatorToken } from '../../../src/server/security/operator-token.ts'
 import { Nodes } from '../../kafka/nodes.ts'
-import { writeCertificates } from '../../support/certificates.ts'
+import { testAuthority, writeCertificates } from '../../support/certificates.ts'
 
 const password = 'a long: password'
 const directory = mkdtempSync(join(tmpdir(), 'vltava-logins-'))
@@ -75,6 +75,17 @@ describe('logins over TLS', () => {
       principal: 'User:guest',
     })
     await expect(adminOf({}).permissions()).rejects.toThrow('needs a login')
+  })
+
+  it('pasted PEM, a list of CAs and a servername -> the client connects, and that name is the one checked', async () => {
+    const both = (BILLING.key + BILLING.cert).replaceAll('\n', '\\n')
+    const tls = { ca: [testAuthority('Other').ca, Buffer.from(` ${ca}`)], cert: both, key: both }
+    expect((await adminOf({ tls: { ...tls, servername: 'localhost' } }).permissions()).principal).toBe(
+      'User:CN=billing',
+    )
+    await expect(adminOf({ tls: { ...tls, servername: 'other.test' } }).permissions()).rejects.toThrow(
+      'not for other.test',
+    )
   })
 
   it('SEC-32: Kafka -> the same, with PLAIN', async () => {

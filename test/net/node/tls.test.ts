@@ -144,6 +144,19 @@ describe('the certificate of a node', () => {
     expect(accepted[0]!.channel.dialedUrl).toBe(`wss://localhost:${listener.port}`)
   })
 
+  it.each([
+    ['broker.test', null],
+    ['10.1.2.3', null],
+    ['other.test', /not for other.test/],
+    ['', /not for 127.0.0.1.*tls.servername/],
+  ])('servername "%s" -> checked in place of the dialed host', async (servername, problem) => {
+    own = issue({ hosts: ['broker.test', '10.1.2.3'] })
+    await listenNative()
+    if (problem !== null) return await expectRefusal(dial({ ca, servername }), problem)
+    await dial({ ca, servername })
+    expect(accepted).toHaveLength(1)
+  })
+
   it('replaced -> new connections get the new one, open ones go on', async () => {
     await listenNative()
     const before = await dial()
@@ -198,6 +211,41 @@ describe.each(['requested', 'required'] as const)('a client certificate that is 
     await listenKafka({ clientAuth })
     await answerTo(open(client), FRAME)
     expect(streams[0]!.tls).toEqual(tls)
+  })
+})
+
+describe('an intermediate CA as the trust anchor', () => {
+  const root = testCertificate({ name: 'Root', use: 'authority' }, null)
+  const middle = testCertificate({ name: 'Middle', use: 'authority' }, root)
+  const sibling = testCertificate({ name: 'Sibling', use: 'authority' }, root)
+  const expired = testCertificate({ name: 'Old', use: 'authority', untilMs: Date.now() - DAY_MS }, root)
+  const signedBy = (issuer: typeof root): TlsCredentials => {
+    const { cert, key } = testCertificate({}, issuer)
+    return { ca: middle.cert + expired.cert, cert: cert + issuer.cert + root.cert, key }
+  }
+
+  it('both ends of both listeners -> trusted, also after a reload', async () => {
+    own = signedBy(middle)
+    await listenNative({ clientAuth: 'required' })
+    await dial(signedBy(middle))
+    own = signedBy(middle)
+    await dial(signedBy(middle))
+    expect(accepted.map(({ channel }) => channel.tls?.subject)).toEqual(['CN=node', 'CN=node'])
+    await listener.close()
+    await listenKafka({ clientAuth: 'required' })
+    await answerTo(open({ ...signedBy(middle), ca: root.cert }), FRAME)
+    expect(streams[0]!.tls?.subject).toBe('CN=node')
+  })
+
+  it.each([
+    ['another CA of the same root', sibling, /unknown authority/],
+    ['an anchor that has expired', expired, /has expired/],
+  ])('SEC-06: %s -> refused at either end', async (_, issuer, problem) => {
+    own = signedBy(middle)
+    await listenNative({ clientAuth: 'required' })
+    await expectRefusal(dial(signedBy(issuer)), problem)
+    own = signedBy(issuer)
+    await expectRefusal(dial(signedBy(middle)), problem)
   })
 })
 

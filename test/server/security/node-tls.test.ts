@@ -116,6 +116,20 @@ describe('the TLS files of a node', () => {
     expect((await open({ 'ssl.key.location': join(directory, 'node.pem') })).warnings).toEqual([])
   })
 
+  it('pasted files -> listeners get clean PEM, and an unchanged file is not loaded again', async () => {
+    const second = testAuthority('Second').ca
+    put('ca.pem', authority.ca.trim() + second.replaceAll('\n', '\\n'))
+    put('node.pem', authority.ca + own.cert.replace(/^/gm, '  '))
+    const tls = await open()
+    await settle(tls)
+    expect(tls.listener.credentials()).toEqual({
+      ca: authority.ca + second,
+      cert: own.cert + authority.ca,
+      key: own.key,
+    })
+    expect(log.events).toEqual([])
+  })
+
   it('replaced one after the other -> the timer takes them without an error, also for dials', async () => {
     const tls = await open()
     const connect = vi.fn<Transport['connect']>()
