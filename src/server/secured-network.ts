@@ -6,6 +6,7 @@ import type { Environment } from './node-environment.ts'
 import { Exposure } from './security/exposure.ts'
 import { NodeTls } from './security/node-tls.ts'
 import { tlsConfigOf } from './security/tls-config.ts'
+import { loadCaFile } from './security/tls-files.ts'
 
 export interface SecuredNetwork {
   readonly environment: Environment
@@ -26,6 +27,9 @@ export async function secureNetwork(
 ): Promise<SecuredNetwork | null> {
   const { clock, log, frameListeners } = environment
   const tlsConfig = tlsConfigOf(config)
+  const caFile = config.texts['ssl.ca.location']
+  // Without TLS it is only for the identity provider. A wrong file must stop the start, not the first login.
+  if (tlsConfig === null && caFile !== null) await loadCaFile(caFile, clock.wallMs())
   if (frameListeners === undefined) {
     if (tlsConfig === null) return null
     throw new VltavaError(

@@ -129,7 +129,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['ws', ['src/net/node/']],
   ['pino', ['src/server/']],
   ['prom-client', ['src/server/metrics/']],
-  ['jose', ['src/server/security/jwt-check.ts']],
+  ['jose', ['src/server/security/jwt-check.ts', 'src/server/security/provider-keys.ts']],
   ['yaml', ['src/server/']],
   ['re2js', ['src/kafka/groups/topic-patterns.ts']],
   ['commander', ['src/cli/']],

@@ -10,7 +10,7 @@ export const TLS_SETTINGS = {
     'A PEM file with the private key, without a passphrase. It may be the file of the certificate.',
   ),
   'ssl.ca.location': file(
-    "A PEM file with the authorities that sign other nodes and clients (Kafka's ssl.truststore.location). Without it, nodes trust the authorities of Node.",
+    "A PEM file with the root or intermediate CAs that sign other nodes and clients (Kafka's ssl.truststore.location). Without it, nodes trust the CAs of Node. The identity provider may have a certificate of either.",
   ),
   'ssl.client.auth': {
     type: 'text',

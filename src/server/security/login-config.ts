@@ -39,6 +39,7 @@ export function loginConfigOf({ texts, named }: StartSettings): LoginConfig {
   if (!mechanisms.includes('OAUTHBEARER')) throw invalid(KEYS, 'needs OAUTHBEARER in sasl.enabled.mechanisms')
   const provider = {
     keysUrl: checkedKeysUrl(texts[KEYS]!),
+    caFile: texts['ssl.ca.location'],
     issuer: texts[ISSUER]!,
     audiences: itemsOf(texts[AUDIENCE]),
     userClaim: texts['sasl.oauthbearer.sub.claim.name']!,

@@ -22,7 +22,9 @@ export function tlsConfigOf({ texts }: StartSettings): TlsConfig | null {
   const clientAuth = texts['ssl.client.auth'] as TlsConfig['clientAuth']
   const dialled = texts['security.inter.broker.protocol']
   if (cert === null) {
-    if (key === null && ca === null && clientAuth === 'none' && dialled !== 'ssl') return null
+    // A node without TLS of its own still needs the CA of its identity provider.
+    const isCaUnused = ca !== null && !texts['sasl.oauthbearer.jwks.endpoint.url']?.startsWith('https:')
+    if (key === null && !isCaUnused && clientAuth === 'none' && dialled !== 'ssl') return null
     throw invalid(
       'ssl.certificate.location: is missing, but other settings ask for TLS; name the certificate of this node.',
     )

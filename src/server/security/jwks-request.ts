@@ -1,0 +1,51 @@
+// Reads the key set of an identity provider from its URL. No redirect is followed (SEC-27).
+import { readFile } from 'node:fs/promises'
+import { decodeText } from '../../base/text-encoding.ts'
+import { JWKS_MAX_BYTES } from '../../model/limits.ts'
+import { httpGet } from '../../net/node/http-get.ts'
+import { isUntrustedCertificate } from '../../net/node/tls-problems.ts'
+import { loadCaFile } from './tls-files.ts'
+
+export interface JwksRequest {
+  readonly url: URL
+  /** The setting ssl.ca.location. */
+  readonly caFile: string | null
+  readonly headers: Headers
+  readonly signal: AbortSignal
+  readonly nowMs: number
+}
+
+/** @throws an error that is meant for the log: it can name paths and hosts */
+export async function requestJwks(request: JwksRequest): Promise<unknown> {
+  const { url } = request
+  const bytes = url.protocol === 'file:' ? await readFile(url) : await download(request)
+  try {
+    return JSON.parse(decodeText(bytes))
+  } catch {
+    // A SyntaxError quotes the text, which may be a private key.
+    throw new Error('The key set is not JSON.')
+  }
+}
+
+/**
+ * The provider may have a certificate of Node's CAs or of ssl.ca.location. A list of CAs replaces those of Node, and Node 20 cannot
+ * list the ones that NODE_EXTRA_CA_CERTS or the system adds, so the two are tried in turn.
+ */
+async function download({ caFile, nowMs, ...rest }: JwksRequest): Promise<Uint8Array> {
+  const request = { ...rest, maxBytes: JWKS_MAX_BYTES }
+  try {
+    return await httpGet({ ...request, trust: null })
+  } catch (cause) {
+    const { code = '' } = (cause as { readonly cause?: NodeJS.ErrnoException }).cause ?? {}
+    if (!isUntrustedCertificate(code)) throw cause
+    if (caFile === null)
+      throw new Error('The certificate of the provider is not trusted; put its CA into ssl.ca.location.', {
+        cause,
+      })
+  }
+  // The file is read for each request, so a new CA counts without a restart.
+  const trust = await loadCaFile(caFile, nowMs)
+  return await httpGet({ ...request, trust }).catch((cause: unknown) => {
+    throw new Error('The request failed with the CAs of Node and with those of ssl.ca.location.', { cause })
+  })
+}

@@ -1,0 +1,134 @@
+// The public keys of an identity provider. A failed request keeps the last good keys, as in Kafka, so that an outage of the provider
+// stops no login. The first successful request replaces them all, so a withdrawn key stops working.
+import type { JWTVerifyGetKey } from 'jose'
+import { loginRefused } from '../../access/sasl-messages.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { LimitedLog } from '../../net/limited-log.ts'
+import { requestJwks } from './jwks-request.ts'
+
+export type Jose = typeof import('jose')
+
+export interface KeysSource {
+  readonly keysUrl: URL
+  /** CAs for the provider's certificate besides those of Node. */
+  readonly caFile: string | null
+}
+
+interface Ports {
+  readonly clock: Clock
+  readonly log: Log
+}
+
+/** A request fits into the time of a login. */
+const REQUEST_TIMEOUT_MS = 3_000
+/** Logins with an unknown `kid`, and logins during an outage, cause at most one request in this time. */
+const COOLDOWN_MS = 1_000
+/** A withdrawn key works at most this long while the provider responds. */
+export const KEYS_MAX_AGE_MS = 300_000
+/** For this long after a failure, a login with a known key waits only OUTAGE_WAIT_MS for the next request, which may hang too. */
+const OUTAGE_MS = 60_000
+export const OUTAGE_WAIT_MS = 500
+
+type Lookup = Parameters<JWTVerifyGetKey>
+type Key = Awaited<ReturnType<JWTVerifyGetKey>>
+
+export class ProviderKeys {
+  readonly #jose: Jose
+  readonly #ports: Ports
+  readonly #url: URL
+  readonly #warnings: LimitedLog
+  /** Requests and validates the key set, and knows its age. */
+  readonly #remote: ReturnType<Jose['createRemoteJWKSet']>
+  #lastGood: JWTVerifyGetKey | null = null
+  #request: { readonly done: Promise<void>; readonly briefly: Promise<void> } | null = null
+  /** null if the last request succeeded. */
+  #failedAtMs: number | null = null
+
+  constructor(jose: Jose, { keysUrl: url, caFile }: KeysSource, ports: Ports) {
+    this.#jose = jose
+    this.#ports = ports
+    this.#url = url
+    this.#warnings = new LimitedLog(ports)
+    this.#remote = jose.createRemoteJWKSet(url, {
+      timeoutDuration: REQUEST_TIMEOUT_MS,
+      cooldownDuration: COOLDOWN_MS,
+      cacheMaxAge: KEYS_MAX_AGE_MS,
+      [jose.customFetch]: async (_, { headers, signal }) =>
+        Response.json(await requestJwks({ url, caFile, headers, signal, nowMs: ports.clock.wallMs() })),
+    })
+  }
+
+  /** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
+  async find(...lookup: Lookup): Promise<Key> {
+    if (this.#lastGood === null) await this.#refresh('done')
+    else if (!this.#remote.fresh && !this.#failedWithin(COOLDOWN_MS))
+      await this.#refresh(this.#failedWithin(OUTAGE_MS) ? 'briefly' : 'done')
+    let key = await this.#lookUp(lookup)
+    if (key === null && !this.#remote.coolingDown && !this.#failedWithin(COOLDOWN_MS)) {
+      await this.#refresh('done')
+      key = await this.#lookUp(lookup)
+    }
+    if (key !== null) return key
+    // The key may be a new one that the node could not load, so the client should try again.
+    if (this.#failedAtMs !== null) throw unavailable()
+    throw loginRefused('The token is signed with a key that the identity provider does not list.')
+  }
+
+  async #lookUp(lookup: Lookup): Promise<Key | null> {
+    const { errors } = this.#jose
+    if (this.#lastGood === null) throw unavailable()
+    try {
+      return await this.#lastGood(...lookup)
+    } catch (error) {
+      if (error instanceof errors.JWKSNoMatchingKey) return null
+      if (error instanceof errors.JWKSMultipleMatchingKeys)
+        throw loginRefused('The identity provider has several keys, so the token must name one in kid.')
+      this.#warn(error, false)
+      throw unavailable()
+    }
+  }
+
+  /** Logins that overlap share one request. Never rejects. */
+  #refresh(until: 'done' | 'briefly'): Promise<void> {
+    if (this.#request === null) {
+      const done = this.#load().finally(() => {
+        this.#request = null
+      })
+      this.#request = { done, briefly: settledWithin(this.#ports.clock, [done], OUTAGE_WAIT_MS) }
+    }
+    return this.#request[until]
+  }
+
+  async #load(): Promise<void> {
+    try {
+      await this.#remote.reload()
+      this.#lastGood = this.#jose.createLocalJWKSet(this.#remote.jwks()!)
+      if (this.#failedAtMs !== null) this.#ports.log.info('jwks-available', { url: this.#url.href })
+      this.#failedAtMs = null
+    } catch (error) {
+      this.#failedAtMs = this.#ports.clock.wallMs()
+      this.#warn(error, this.#lastGood !== null)
+    }
+  }
+
+  /** Uses the wall clock, like jose for the age of the keys. A clock that is set back ends the period. */
+  #failedWithin(periodMs: number): boolean {
+    const elapsedMs = this.#failedAtMs === null ? -1 : this.#ports.clock.wallMs() - this.#failedAtMs
+    return elapsedMs >= 0 && elapsedMs < periodMs
+  }
+
+  /** The cause names paths and hosts, so only the log gets it (SEC-37). */
+  #warn(error: unknown, usesLastGoodKeys: boolean): void {
+    this.#warnings.warn('jwks-unavailable', { url: this.#url.href, usesLastGoodKeys, error })
+  }
+}
+
+function unavailable(): VltavaError {
+  return new VltavaError(
+    'LOGIN_UNAVAILABLE',
+    'The node cannot load the keys of the identity provider; its log has the cause.',
+  )
+}
