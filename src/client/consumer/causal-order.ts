@@ -191,6 +191,7 @@ export class CausalOrder {
 
 /** A backlog or a slow handler is no reason to give up: the record exists, and its partition is on the way to it. */
 function isApproaching(target: PartitionState, { mark, seenOffset }: Hold): boolean {
+  if (target.isThrottled) return true
   if (target.isPaused || mark.offset > (target.fetch.highWatermark ?? 0)) return false
   return (
     target.batches.length > 0 ||

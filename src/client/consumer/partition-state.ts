@@ -146,6 +146,8 @@ export class PartitionState {
   /** Why the partition is not read any more; null while it is. */
   failure: { readonly error: VltavaError; readonly isTold: boolean } | null = null
   isPaused = false
+  /** Paused only until the handlers of `run` have caught up, so causal order keeps waiting for its records. */
+  isThrottled = false
   /** CausalOrder sets it; a seek ends it. */
   hold: Hold | null = null
 

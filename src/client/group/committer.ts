@@ -191,9 +191,10 @@ export class Committer {
 
   #refused(held: HeldPartition, error: VltavaError): void {
     const { log } = this.#parts.context.environment
+    const { groupId: group } = this.#membership
     const isGivenAway = isFenced(error) || error.code === 'STALE_MEMBER_EPOCH'
     if (held.refusal === null)
-      log.warn('commit-refused', { ...nameOf(held), code: error.code, detail: error.message })
+      log.warn('commit-refused', { group, ...nameOf(held), code: error.code, detail: error.message })
     held.refusal = isGivenAway ? givenAway(held) : error
     if (isGivenAway) this.#membership.heartbeatNow()
   }

@@ -166,7 +166,8 @@ export class ConsumerLife {
       this.#watchStalls()
       const { stalled } = this.health()
       if (stalled === null) return
-      log.warn('consumer-stalled', { group: options.group, reason: stalled.reason, detail: stalled.detail })
+      const { reason, detail, record } = stalled
+      log.warn('consumer-stalled', { group: options.group, ...record, reason, detail })
       options.onStalled?.(stalled)
     })
   }

@@ -88,8 +88,9 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
 
   /**
    * Calls the handler for each record, and resolves when the consumer has closed.
-   * @throws VltavaError as the loop does; HANDLER_FAILED after the last attempt at a record, with the handler's error as its
-   *   `cause`; the error of a dead letter. After these two the position stays at the record, and the consumer stays open.
+   * @throws VltavaError as the loop does; UNKNOWN_TOPIC_OR_PARTITION at the start if the dead-letter topic does not exist;
+   *   HANDLER_FAILED after the last attempt at a record, with the handler's error as its `cause`; the error of a dead letter.
+   *   After the last two the position stays at the oldest unfinished record, which the message names. The consumer stays open.
    */
   async run(handler: RecordHandler, options: RunOptions = {}): Promise<void> {
     if (typeof handler !== 'function')
@@ -183,6 +184,9 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
 
   /**
    * Continues a held partition at this offset, which the next commit stores. Revives a failed partition.
+   *
+   * With `concurrency` above 1, unfinished records before the last one that a handler has received are still handled, and
+   * the commit waits for them. To skip such a record, pass the record itself as `partition`, with an offset after it.
    * @throws VltavaError INVALID_ARGUMENT, CLOSED, UNKNOWN_TOPIC_OR_PARTITION when the consumer does not hold the partition
    */
   seek(
@@ -197,7 +201,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       const detail = `seek: the consumer does not hold ${describePartition(partition)}. Seek in onAssigned, or look at assignment().`
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
     }
-    holdings.seek(held, place)
+    holdings.seek(held, place, 'offset' in partition && isNatural(partition.offset) ? partition.offset : null)
   }
 
   /**
@@ -245,6 +249,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
 
   #read<T>(take: () => Work<T> | null): AsyncIterableIterator<T> {
     this.#life.beginReading()
+    this.#life.parts.holdings.isConcurrent = false
     const loop = new UserLoop(this.#life.parts, take, () => {
       this.#loop = null
       this.#life.endReading()

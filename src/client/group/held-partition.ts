@@ -34,6 +34,8 @@ export interface Work<T = unknown> {
 /** The place and time of a work's first record. It holds no record, so finished work frees its memory. */
 export interface WorkMark extends EpochPosition {
   readonly timestampMs: number
+  /** The order in which the consumer took its work, over all partitions. */
+  readonly sequence: number
   /** `dropped`: its end does not move the position any more. The record is read again, unless a seek passed it. */
   status: 'open' | 'finished' | 'dropped'
   /** When the user got it, in monotonic milliseconds; null while it waits for its turn. */
@@ -58,8 +60,14 @@ export class HeldPartition implements AssignedPartition {
   committed: EpochPosition | null
   /** The highest offset that the coordinator may have. A commit below it must say that it goes back. */
   highestSent: Offset
-  /** Whether its work has run as far ahead as it may. */
+  /** Whether `run` takes no more of its records for now. */
   isThrottled = false
+  /** The highest offset that the user has received, whatever seeks followed. */
+  highestStarted: Offset = -1
+  /** The record whose failure ended `run`, until the next record is taken; otherwise -1. */
+  failedOffset: Offset = -1
+  /** A seek forward that takes effect when the reader reaches `fromOffset`, because the records before it must not be skipped. */
+  deferredSeek: { readonly fromOffset: Offset; readonly place: EpochPosition } | null = null
   /** Whether `onRevoked` was called for it. */
   isRevoked = false
   /** The coordinator's reason to refuse the newest commit; null when it took it. */
@@ -81,6 +89,15 @@ export class HeldPartition implements AssignedPartition {
     return this.#marks[0] ?? null
   }
 
+  get newest(): WorkMark | null {
+    return this.#marks.at(-1) ?? null
+  }
+
+  /** -1 if no work from the oldest unfinished one on has started. */
+  get lastStartedOffset(): Offset {
+    return this.#marks.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
+  }
+
   /** Works from the oldest unfinished one on, finished ones included: a crash repeats them all. */
   get aheadCount(): number {
     return this.#marks.length
@@ -97,12 +114,16 @@ export class HeldPartition implements AssignedPartition {
   }
 
   /** Call it in the turn in which the reader moved the position, or a commit could pass the record. */
-  begin<T>(value: T, first: EpochPosition & { readonly timestampMs: number }): Work<T> {
+  begin<T>(value: T, first: EpochPosition & { readonly timestampMs: number }, sequence: number): Work<T> {
     const { offset, leaderEpoch, timestampMs } = first
+    // `autoOffsetReset` moves the reader back when the log has lost records. Their marks would let a commit pass the new ones.
+    this.forgetFrom(offset)
+    this.failedOffset = -1
     const mark: WorkMark = {
       offset,
       leaderEpoch,
       timestampMs,
+      sequence,
       status: 'open',
       startedAtMs: null,
       abort: null,
@@ -115,12 +136,21 @@ export class HeldPartition implements AssignedPartition {
   finish(mark: WorkMark): void {
     if (mark.status !== 'open') return
     mark.status = 'finished'
-    while (this.#marks[0]?.status === 'finished') this.#marks.shift()
+    this.#advance()
   }
 
-  /** Forgets all unfinished work. The caller moves the reader in the same turn. */
-  forgetWork(): void {
-    for (const mark of this.#marks.splice(0)) mark.status = 'dropped'
+  /** Lets the position pass this record, whether or not its handler finishes. */
+  skip(offset: Offset): void {
+    const mark = this.#marks.find((one) => one.offset === offset)
+    if (mark === undefined) return
+    mark.status = 'finished'
+    this.#advance()
+  }
+
+  /** Forgets the work at and after the offset. The caller moves the reader in the same turn. */
+  forgetFrom(offset: Offset): void {
+    const marks = this.#marks
+    while (marks.length > 0 && marks[marks.length - 1]!.offset >= offset) marks.pop()!.status = 'dropped'
     this.newestTimestampMs = null
   }
 
@@ -162,7 +192,11 @@ export class HeldPartition implements AssignedPartition {
 
   end(): void {
     this.phase = 'gone'
-    this.forgetWork()
+    this.forgetFrom(0)
+  }
+
+  #advance(): void {
+    while (this.#marks[0]?.status === 'finished') this.#marks.shift()
   }
 
   #dropUnstarted(fromIndex: number): void {

@@ -1,10 +1,11 @@
 // Hands out the records of the held partitions as work, and knows which partitions may give any.
 import type { Timer } from '../../base/clock.ts'
 import type { EpochPosition } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerParts } from './consumer-parts.ts'
-import type { HeldPartition, TopicPartition, Work } from './held-partition.ts'
+import { type HeldPartition, keyOf, type TopicPartition, type Work } from './held-partition.ts'
 import { TopicFeeds } from './topic-feeds.ts'
 
 /**
@@ -17,6 +18,11 @@ export class Holdings {
   readonly feeds: TopicFeeds
   /** The work that the user has, the oldest first. It may outlast its partition. */
   readonly inHand = new Set<Work>()
+  /** Whether the newest loop or `run` has several records of a partition in progress. Its handlers may outlast it. */
+  isConcurrent = false
+  /** Changes when a seek or a handover has dropped work. */
+  revision = 0
+  #sequence = 0
   readonly #parts: ConsumerParts
   readonly #onProgress: () => void
   #pausesAll = false
@@ -41,20 +47,36 @@ export class Holdings {
 
   /** @throws VltavaError of a partition */
   takeRecord(): Work<ConsumerRecord> | null {
-    const record = this.feeds.nextRecord()
-    return record === null ? null : this.feeds.find(record)!.begin(record, record)
+    for (let record = this.feeds.nextRecord(); record !== null; record = this.feeds.nextRecord()) {
+      const held = this.feeds.find(record)!
+      const seek = held.deferredSeek
+      if (seek !== null && record.offset >= seek.fromOffset) {
+        held.deferredSeek = null
+        if (record.offset < seek.place.offset) {
+          this.#move(held, seek.place, record.offset)
+          continue
+        }
+      }
+      return held.begin(record, record, this.#sequence++)
+    }
+    return null
   }
 
   /** @throws VltavaError of a partition */
   takeBatch(): Work<ConsumerBatch> | null {
     const batch = this.feeds.nextBatch()
-    return batch === null ? null : this.feeds.find(batch)!.begin(batch, ConsumerBatch.startOf(batch))
+    if (batch === null) return null
+    const held = this.feeds.find(batch)!
+    // A batch is handed out whole, so it cannot leave out the records that an earlier `run` wanted to skip.
+    held.deferredSeek = null
+    return held.begin(batch, ConsumerBatch.startOf(batch), this.#sequence++)
   }
 
   /** The user gets the work now. */
   start(work: Work, nowMs: number): void {
     const { context, changes } = this.#parts
     work.mark.startedAtMs = nowMs
+    work.held.highestStarted = Math.max(work.held.highestStarted, work.mark.offset)
     this.inHand.add(work)
     if (this.#slice !== null) return
     const timer = context.environment.clock.afterPendingIo(() => {
@@ -80,14 +102,39 @@ export class Holdings {
   /** Goes back to the unfinished records, for the next loop or run. */
   rewind(): void {
     this.feeds.putBack()
-    for (const held of this.feeds.all()) if (held.oldestUnfinished !== null) this.seek(held, held.processed!)
+    for (const held of this.feeds.all()) {
+      if (held.oldestUnfinished !== null) this.#move(held, held.processed!, 0)
+      if (held.isThrottled) this.throttle(held, false)
+    }
   }
 
-  seek(held: HeldPartition, place: EpochPosition): void {
-    held.forgetWork()
-    this.feeds.seek(held, place)
-    this.throttle(held, false)
-    this.#onProgress()
+  /** Forgets the newest work of a partition, whose record is then fetched again. */
+  unread({ held, mark }: Work): void {
+    this.#move(held, mark, mark.offset)
+  }
+
+  /**
+   * A handler that seeks cannot know which earlier records are unfinished, or which another handler has just asked for again.
+   * So with concurrency, a seek skips nothing before the record of its caller. Unless the call names that record, any
+   * handler in progress may be the caller.
+   * @param recordOffset the offset of the record that the call names; null if it names only the partition.
+   */
+  seek(held: HeldPartition, place: EpochPosition, recordOffset: Offset | null): void {
+    held.deferredSeek = null
+    if (!this.isConcurrent || held.phase === 'starting') {
+      this.#move(held, place, 0)
+      return
+    }
+    // The results of `endOffsets` have an offset too.
+    const named = recordOffset !== null && recordOffset <= held.highestStarted ? recordOffset : null
+    const callerOffset = named ?? this.#highestInProgress(held)
+    const keepBelow = Math.min(place.offset, Math.max(callerOffset, held.lastStartedOffset + 1))
+    if (named !== null && named < place.offset) held.skip(named)
+    const { position, failure } = held.state
+    if (failure !== null || position.offset >= Math.min(callerOffset, place.offset))
+      this.#move(held, place, keepBelow)
+    else if (place.offset > callerOffset) held.deferredSeek = { fromOffset: callerOffset, place }
+    // Otherwise an earlier seek went further back, and the reader passes the target on its way.
   }
 
   isPaused({ topic, partition }: TopicPartition): boolean {
@@ -119,6 +166,7 @@ export class Holdings {
 
   leave(held: HeldPartition): void {
     held.leave()
+    this.revision++
     this.#gate(held)
   }
 
@@ -126,6 +174,7 @@ export class Holdings {
     if (held.phase === 'gone') return
     this.feeds.remove(held)
     held.end()
+    this.revision++
     for (const work of this.inHand) if (work.held === held) work.mark.abort?.abort()
     this.#parts.changes.notify()
   }
@@ -135,10 +184,28 @@ export class Holdings {
     this.feeds.close()
   }
 
+  /** Moves the reader, and forgets the work from `keepBelow` on. */
+  #move(held: HeldPartition, place: EpochPosition, keepBelow: Offset): void {
+    held.forgetFrom(keepBelow)
+    this.feeds.seek(held, place)
+    this.revision++
+    this.#onProgress()
+  }
+
+  /** Also counts handlers from before the partition was lost and assigned again. */
+  #highestInProgress(held: HeldPartition): Offset {
+    const key = keyOf(held)
+    let highest = held.failedOffset
+    for (const work of this.inHand)
+      if (keyOf(work.held) === key) highest = Math.max(highest, work.mark.offset)
+    return highest
+  }
+
   #gate(held: HeldPartition): void {
     if (held.phase === 'gone') return
     const { position, failure } = held.state
     const isStopped = held.phase !== 'reading' || this.isPaused(held)
+    held.state.isThrottled = held.isThrottled && !isStopped
     this.feeds.setPaused(held, isStopped || held.isThrottled)
     // Its fetched records could fill the buffer and stop the others. While all are paused, none needs the room.
     const areAllPaused = this.#pausesAll && this.#exceptions.size === 0

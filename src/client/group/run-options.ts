@@ -20,7 +20,7 @@ const RETRY_OPTIONS = {
   backoffMs: integerOption({ min: 0, max: 3_600_000, fallback: 100 }),
   /** Milliseconds at which the doubling ends. 0 to 3,600,000, default 30,000. */
   backoffMaxMs: integerOption({ min: 0, max: 3_600_000, fallback: 30_000 }),
-  /** An existing topic that gets the record after its last attempt. Default: none; `run` rejects then. */
+  /** The topic that gets the record after its last attempt; it must exist when `run` starts. Default: none; `run` rejects then. */
   deadLetterTopic: customOption<string | null>({
     fallback: null,
     allowed: 'the name of a topic, or null',

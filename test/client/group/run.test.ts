@@ -59,6 +59,11 @@ describe('GroupConsumer: run', () => {
       })
       expect(consumer.health().lagSeconds).toBeCloseTo(62, -1)
       expect(stalls[0]).toMatchObject(stalled)
+      expect(stage.warned('consumer-stalled')[0]).toMatchObject({
+        group: 'billing',
+        reason: 'handler',
+        ...stalled.record,
+      })
       gate.resolve()
       await sim.until(() => stage.committed['orders/0'] === 50)
       expect(consumer.health()).toMatchObject({
@@ -181,11 +186,19 @@ describe('GroupConsumer: run', () => {
       })
       const consumer = stage.member()
       const options = { retry: { attempts: 2, deadLetterTopic: 'failed' } }
-      expect(await work(consumer, failsAtOne, options).ended).toMatchObject({
+      await stage.client.admin.createTopic({ name: 'failed' })
+      const deletesTopic: RecordHandler = async (record, context) => {
+        if (record.offset === 0) await stage.client.admin.deleteTopic('failed')
+        return failsAtOne(record, context)
+      }
+      expect(await work(consumer, deletesTopic, options).ended).toMatchObject({
         code: 'UNKNOWN_TOPIC_OR_PARTITION',
         cause: BROKEN,
       })
       expect(stage.committed).toEqual({ 'orders/0': 1 })
+      expect(stage.warned('dead-letter-failed')).toMatchObject([
+        { group: 'billing', offset: 1, deadLetterTopic: 'failed' },
+      ])
       await stage.client.admin.createTopic({ name: 'failed' })
       work(consumer, failsAtOne, options)
       await sim.until(() => stage.committed['orders/0'] === 2)

@@ -1,4 +1,5 @@
 // A whole cluster on virtual time, with the topics `orders` and `refunds`, for tests of GroupConsumer.
+import { type Log, type LogFields, silentLog } from '../../../src/base/log.ts'
 import type {
   Client,
   ConsumerRecord,
@@ -27,6 +28,11 @@ export function errorOf(work: Promise<unknown>): Promise<VltavaError | null> {
   )
 }
 
+export function logOfWarnings(onWarning: (event: string, fields: LogFields) => void): Log {
+  const log: Log = { ...silentLog, warn: (event, fields = {}) => onWarning(event, fields), child: () => log }
+  return log
+}
+
 export interface Worker {
   readonly consumer: GroupConsumer
   /** The places of the records whose handler has returned. */
@@ -47,12 +53,14 @@ export function work(
   return { consumer, done, ended: errorOf(running) }
 }
 
-class Stage {
+export class Stage {
   readonly sim: Simulation
   readonly client: Client
   readonly producer: Producer
   /** The acknowledged positions of the consumers that `options` has set up, by `topic/partition`. */
   readonly committed: Record<string, number> = {}
+  /** The warnings of all members. */
+  readonly warnings: { readonly event: string; readonly fields: LogFields }[] = []
 
   constructor(sim: Simulation) {
     this.sim = sim
@@ -72,12 +80,18 @@ class Stage {
 
   /** A member with a client of its own. */
   member(given: Partial<GroupConsumerOptions> = {}): GroupConsumer {
-    return this.sim.client().consumer(this.options(given))
+    const log = logOfWarnings((event, fields) => this.warnings.push({ event, fields }))
+    return this.sim.client({ log }).consumer(this.options(given))
+  }
+
+  /** The fields of the warnings with this name. */
+  warned(name: string): readonly LogFields[] {
+    return this.warnings.filter(({ event }) => event === name).map(({ fields }) => fields)
   }
 
   /** Writes records with these keys, or this many without one. */
   async fill(
-    keys: number | readonly string[],
+    keys: number | readonly (string | null)[],
     to: { readonly topic?: string; readonly partition?: number; readonly value?: Uint8Array } = {},
   ): Promise<void> {
     const all = typeof keys === 'number' ? Array.from({ length: keys }, () => null) : keys
@@ -108,11 +122,19 @@ class Stage {
 
 /** Makes the body of a test. */
 export function staged(
-  { brokers = 1, partitions = 1 }: { readonly brokers?: number; readonly partitions?: number },
+  {
+    brokers = 1,
+    partitions = 1,
+    settings: given,
+  }: {
+    readonly brokers?: number
+    readonly partitions?: number
+    readonly settings?: Readonly<Record<string, number>>
+  },
   scenario: (stage: Stage, sim: Simulation) => Promise<void>,
 ): () => Promise<void> {
   const topics = ['orders', 'refunds'].map((name) => ({ name, partitions }))
-  const settings = { 'offsets.topic.num.partitions': 1 }
+  const settings = { 'offsets.topic.num.partitions': 1, ...given }
   return async () => {
     await simulate({ seed: 1, brokers, topics, settings, faults: [] }, (sim) => scenario(new Stage(sim), sim))
   }
