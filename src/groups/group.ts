@@ -70,7 +70,7 @@ export class Group {
     if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs) this.#dropClassic(turn)
     else if (stored.classic !== null) this.#dropMembers(turn)
     this.positions = new Positions(groupId, stored)
-    this.positions.dropDeletedTopics(turn)
+    this.positions.markDeletedTopics(turn)
   }
 
   /** The members of the kind `consumer`. */
@@ -191,7 +191,7 @@ export class Group {
   }
 
   topicsChanged(turn: Turn): void {
-    this.positions.dropDeletedTopics(turn)
+    this.positions.markDeletedTopics(turn)
     this.members.topicsChanged(turn)
   }
 

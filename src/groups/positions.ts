@@ -1,14 +1,23 @@
 // The stored positions of one group. Their keys name the topic, as in Kafka; the id in the value keeps them from a new topic of
 // the same name.
-import type { PartitionIndex, TopicName } from '../model/ids.ts'
+//
+// A group that has read a deleted topic must read its successor from the beginning, also if no member runs when that is created.
+// So the offsets of a deleted topic are replaced by markers, which keep the old id and expire as committed offsets do:
+// - While no topic has the name, there is one marker with offset -1. No client sees it.
+// - Once a topic has the name again, each partition has a marker with offset 0 until its first commit. Kafka's clients and the
+//   tools see it as a committed offset. Native members see none, and start at the log start offset, even if that is above 0.
+import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
+import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import type { Position, StoredGroup } from './group-records.ts'
 import type { PositionView } from './group-view.ts'
 import type { PartitionSet } from './partition-sets.ts'
-import type { Turn } from './turn.ts'
+import type { TopicFacts, Turn } from './turn.ts'
 
 export class Positions {
   readonly #groupId: string
   readonly #topics: StoredGroup['positions']
+  /** The topics with markers, and the id that each name has now; null while it has none. */
+  readonly #successors = new Map<TopicName, TopicId | null>()
   #size = 0
 
   constructor(groupId: string, stored: StoredGroup) {
@@ -22,7 +31,8 @@ export class Positions {
   }
 
   get byTopic(): ReadonlyMap<TopicName, ReadonlyMap<PartitionIndex, Position>> {
-    return this.#topics
+    if (this.#successors.size === 0) return this.#topics
+    return new Map([...this.#topics].filter(([topic]) => this.#successors.get(topic) !== null))
   }
 
   hasTopic(topic: TopicName): boolean {
@@ -50,12 +60,24 @@ export class Positions {
     turn.records.push({ type: 'position', groupId: this.#groupId, topic, partition, value })
   }
 
-  dropDeletedTopics(turn: Turn): void {
-    for (const [topic, ofTopic] of this.#topics) {
-      const topicId = turn.catalog.named(topic)?.topicId
-      for (const [partition, position] of ofTopic)
-        if (position.topicId !== topicId) this.put({ topic, partition }, null, turn)
+  /** Replaces the offsets of deleted topics by markers. Call it whenever topics were created or deleted. */
+  markDeletedTopics(turn: Turn): void {
+    const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
+    this.#successors.clear()
+    for (const [topic, ofTopic] of [...this.#topics]) {
+      const successor = turn.catalog.named(topic)
+      let newest: Position | null = null
+      for (const position of ofTopic.values())
+        if (position.topicId !== successor?.topicId && position.committedAtMs >= (newest?.committedAtMs ?? 0))
+          newest = position
+      if (newest === null) continue
+      this.#successors.set(topic, successor?.topicId ?? null)
+      this.#putMarkers({ topic, successor, newest }, turn)
+      if (successor === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
     }
+    // A group that follows short-lived topics by a pattern must not fill up with markers.
+    const oldest = deleted.toSorted((a, b) => b.committedAtMs - a.committedAtMs).slice(TOPICS_PER_GROUP_MAX)
+    for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, turn)
   }
 
   /** A topic loses all positions or none: a single missing one would mean a new partition, which is read from its beginning. */
@@ -69,9 +91,10 @@ export class Positions {
 
   all(): readonly PositionView[] {
     return [...this.#topics].flatMap(([topic, ofTopic]) =>
-      Array.from(ofTopic, ([partition, position]) => ({ topic, partition, ...position })).filter(
-        ({ offset }) => offset >= 0,
-      ),
+      Array.from(ofTopic, ([partition, position]) => {
+        const topicId = this.#successors.get(topic) ?? position.topicId
+        return { topic, partition, ...position, topicId }
+      }).filter(({ offset }) => offset >= 0),
     )
   }
 
@@ -81,10 +104,35 @@ export class Positions {
       const topic = catalog.withId(topicId)?.name ?? ''
       for (const partition of partitions) {
         const position = this.get(topic, partition)
-        if (position !== undefined && position.offset >= 0)
+        if (position?.topicId === topicId && position.offset >= 0)
           found.set(position, { topic, partition, ...position })
       }
     }
     return [...found.values()]
+  }
+
+  /** Writes the markers before it deletes, so that every prefix of the records still shows that the group has read the topic. */
+  #putMarkers(
+    {
+      topic,
+      successor,
+      newest,
+    }: { readonly topic: TopicName; readonly successor: TopicFacts | null; readonly newest: Position },
+    turn: Turn,
+  ): void {
+    const { topicId, committedAtMs } = newest
+    const marker = { topicId, offset: successor === null ? -1 : 0, leaderEpoch: -1, committedAtMs }
+    const count = successor?.partitions.length ?? 1
+    for (let partition = 0; partition < count; partition++) {
+      const stored = this.get(topic, partition)
+      const needsMarker =
+        stored === undefined
+          ? partition === 0 || this.#size < PARTITIONS_PER_GROUP_MAX
+          : stored.topicId !== successor?.topicId &&
+            (stored.offset !== marker.offset || stored.leaderEpoch !== -1 || Boolean(stored.metadata))
+      if (needsMarker) this.put({ topic, partition }, marker, turn)
+    }
+    for (const partition of this.#topics.get(topic)!.keys())
+      if (partition >= count) this.put({ topic, partition }, null, turn)
   }
 }

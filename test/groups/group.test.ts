@@ -212,12 +212,56 @@ describe('positions', () => {
     ])
   })
 
-  it('the topic is made anew while no coordinator runs -> its positions are deleted', () => {
+  it.each(['runs', 'starts later'])(
+    'the topic is recreated, and the coordinator %s -> every partition is at 0, and no start counts',
+    (coordinator) => {
+      const test = new TestGroup()
+      const notice = (): void =>
+        coordinator === 'runs' ? test.run((turn) => test.group.topicsChanged(turn)) : test.failOver()
+      test.commit(null, { 1: 5, 3: 7 })
+      test.catalog.topics.clear()
+      notice()
+      expect([test.offsets, test.group.positions.byTopic.size, test.group.positions.size]).toEqual([[], 0, 1])
+      const { topicId } = test.catalog.set('t', 3).named('t')!
+      notice()
+      test.beat('a')
+      test.commit(as('a', 1), { 0: 9, 1: 9, 2: 9 }, { initial: true })
+      expect(test.group.positions.all()).toMatchObject(
+        [0, 1, 2].map((partition) => ({ topicId, partition, offset: 0 })),
+      )
+      test.commit(as('a', 1), { 0: 2 })
+      test.failOver()
+      const ofMember = test.run((turn) => test.group.positions.of([{ topicId, partitions: [0, 1, 2] }], turn))
+      expect([test.offsets, ofMember.map(({ offset }) => offset)]).toEqual([[2, 0, 0], [2]])
+    },
+  )
+
+  it('the topic is recreated with fewer partitions between two coordinators -> no old offset is left', () => {
     const test = new TestGroup()
-    test.commit(null, { 0: 5 })
+    test.commit(null, { 0: 5, 3: 7 })
     test.catalog.topics.clear()
-    test.catalog.set('t', 4)
+    test.catalog.set('t', 2)
     test.failOver()
+    const { length } = test.log
+    test.failOver()
+    expect([test.offsets, test.log.length]).toEqual([[0, 0], length])
+  })
+
+  it('deleted topics -> the newest are remembered, up to a limit and until their offsets would expire', () => {
+    const test = new TestGroup()
+    for (let i = 0; i <= TOPICS_PER_GROUP_MAX; i++) {
+      test.catalog.topics.clear()
+      test.catalog.set(`t${i}`, 1)
+      test.pass(1)
+      test.commit(null, { 0: 5 }, { topic: `t${i}` })
+    }
+    test.catalog.topics.clear()
+    test.failOver()
+    expect([test.group.positions.size, test.group.positions.get('t0', 0)]).toEqual([
+      TOPICS_PER_GROUP_MAX,
+      undefined,
+    ])
+    test.run((turn) => test.group.expirePositions(test.nowMs, turn))
     expect([test.group.exists, test.stored.isDeleted]).toEqual([false, true])
   })
 

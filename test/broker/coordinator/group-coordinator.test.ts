@@ -81,7 +81,7 @@ describe('members', () => {
     }
   })
 
-  it('the topic is deleted and made again -> the member is told, and has no position in the new one', async () => {
+  it('the topic is deleted and made again -> the member is told, and is at the beginning of the new one', async () => {
     const group = await new WiredGroup().start()
     await group.beat('a')
     await group.commit('a', 4)
@@ -91,7 +91,7 @@ describe('members', () => {
     expect(group.wire.told).toEqual(['a'])
     expect(await group.commit('a', 5)).toBe('UNKNOWN_TOPIC_ID')
     expect([await group.beat('a'), await group.beat('a')]).toEqual([[], [0, 1, 2]])
-    expect(await group.offsets()).toEqual([])
+    expect(await group.offsets()).toEqual([0, 0, 0])
   })
 })
 

@@ -246,6 +246,20 @@ it('a group that only commits -> takes any offset as Kafka does, and goes with i
   ).toEqual([69, 0])
 })
 
+it('the topic is deleted -> no committed offset; it is recreated -> offset 0, so that no client starts at its end', async () => {
+  const [group, kafka] = await start()
+  const committed = async (topics: typeof FETCH.topics | null): Promise<readonly number[]> => {
+    await group.virtual.pass(200)
+    const response = await kafka.ask(offsetFetchApi, { groupId, topics }, 7)
+    return response.topics.flatMap(({ partitions }) => partitions.map((one) => one.committedOffset))
+  }
+  await kafka.commit('', -1, { committedOffset: 5 })
+  await group.virtual.done(group.admin.deleteTopic('orders'))
+  expect([await committed(FETCH.topics), await committed(null)]).toEqual([[-1, -1], []])
+  await VirtualTopic.create(group.virtual, { name: 'orders', partitions: 2 })
+  expect(await committed(FETCH.topics)).toEqual([0, 0])
+})
+
 it('bad requests -> their codes, and no group', async () => {
   const [group, kafka] = await start()
   const answers = [
