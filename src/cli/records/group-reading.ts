@@ -58,6 +58,13 @@ export class GroupReading {
         // The handler waits only for the reader of stdout, which may be a person.
         if (reason !== 'handler') say(terminal, detail)
       },
+      onStartedAtEnd: (positions) => {
+        const names = [...new Set(positions.map(({ topic }) => topic))].join(', ')
+        say(
+          terminal,
+          `vltava: group ${group} has no committed offsets in ${names}, so it starts at the end and skips the existing records. "vltava group reset" moves it back.`,
+        )
+      },
       onCommitted: (positions) => {
         for (const position of positions)
           if (position.offset > (this.#uncommitted.get(nameOf(position)) ?? -1))

@@ -68,6 +68,11 @@ const MEMBER_OPTIONS = {
   autoCommitIntervalMs: integerOption({ min: 1, max: 3_600_000, fallback: 200 }),
   /** Called with the positions that the coordinator has acknowledged. It must not throw. */
   onCommitted: callbackOption<[positions: readonly TopicPosition[]]>(),
+  /**
+   * Called when the group has started at the end of non-empty partitions, because it is new or its committed offsets have
+   * expired. The client also logs a warning. It must not throw.
+   */
+  onStartedAtEnd: callbackOption<[positions: readonly TopicPosition[]]>(),
 } as const
 
 const { partitions: _partitions, ...FETCH_OPTIONS } = CONSUMER_OPTIONS
