@@ -58,4 +58,15 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /TXN-15/ },
   },
+  {
+    id: 'W5',
+    name: 'a seek from a concurrent handler drops the unfinished records before its target',
+    item: 'TXN-12',
+    edit: {
+      file: 'src/client/group/holdings.ts',
+      text: "if (!this.isConcurrent || held.phase === 'starting') {",
+      replacement: "if (held.phase !== 'gone') {",
+    },
+    killer: { kind: 'simulation', expected: /AT-LEAST-ONCE/ },
+  },
 ]

@@ -1,8 +1,9 @@
-// The workers of one group. They join, work, stall, freeze, leave, die and come back, while the faults strike their coordinator.
+// The workers of one group. They join, work, seek, retry, stall, freeze, leave, die and come back, while the faults strike their
+// coordinator.
 
 import type { Random } from '../../../src/base/random.ts'
-import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 import type { GroupConsumer } from '../../../src/client/group/group-consumer.ts'
+import type { RecordHandler } from '../../../src/client/group/run-options.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { between, chance, exponential, oneOf } from '../../../src/testing/simulation/draw.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
@@ -36,6 +37,8 @@ export async function prepareGroups({ client, clock }: SimulatedClient, topic: s
 interface Worker {
   readonly process: SimulatedClient
   readonly consumer: GroupConsumer
+  /** For seeks and failures of handlers. A stream of its own leaves the other draws of a seed unchanged. */
+  readonly handlerRandom: Random
   /** Whether its loop has ended with an error. */
   hasFailed: boolean
 }
@@ -159,7 +162,12 @@ export class GroupWorkers {
           }
         }),
     })
-    const worker = { process, consumer, hasFailed: false }
+    const worker = {
+      process,
+      consumer,
+      handlerRandom: this.#options.random(`${member} handlers`),
+      hasFailed: false,
+    }
     this.#work(worker, random).catch((error: unknown) => {
       worker.hasFailed = true
       if (error instanceof VltavaError && error.code !== 'UNKNOWN_SERVER_ERROR')
@@ -169,18 +177,47 @@ export class GroupWorkers {
     return worker
   }
 
-  async #work({ process, consumer }: Worker, random: Random): Promise<void> {
-    const handle = async ({ partition, offset }: ConsumerRecord): Promise<void> => {
+  async #work(worker: Worker, random: Random): Promise<void> {
+    const { process, consumer, handlerRandom } = worker
+    const takeTime = (): Promise<void> => {
       const stalls = !this.#options.isCalm() && chance(random, 1)
-      await sleep(process.clock, (stalls ? 2_000 : 10) * exponential(random))
-      this.#promises.processed(partition, offset)
+      return sleep(process.clock, (stalls ? 2_000 : 10) * exponential(random))
     }
-    if (chance(random, 50)) return consumer.run(handle, { concurrency: oneOf(random, [1, 4]) })
+    if (chance(random, 50))
+      return consumer.run(this.#handler(worker, takeTime), {
+        concurrency: oneOf(random, [1, 4]) * oneOf(handlerRandom, [1, 1, 2, 8]),
+        maxAheadRecords: oneOf(handlerRandom, [4, 1_000]),
+        retry: {
+          attempts: oneOf(handlerRandom, [2, 10]),
+          backoffMs: oneOf(handlerRandom, [1, 100]),
+          backoffMaxMs: 400,
+        },
+      })
     for await (const record of consumer) {
-      await handle(record)
+      await takeTime()
+      this.#promises.processed(record.partition, record.offset)
       if (!chance(random, 10)) continue
       await consumer.commit()
       this.#promises.committedByHand(record.partition, record.offset)
+    }
+  }
+
+  /** Mostly processes its record. It may also throw, seek back to the record, or seek past it. */
+  #handler({ consumer, handlerRandom: random }: Worker, takeTime: () => Promise<void>): RecordHandler {
+    const { isCalm, onMark } = this.#options
+    const troublePercent = oneOf(random, [5, 40])
+    return async (record, { signal }) => {
+      await takeTime()
+      const { topic, partition, offset, leaderEpoch } = record
+      // After an abort the next owner may have committed more, and a seek would take that back.
+      const hasTrouble = !isCalm() && !signal.aborted && chance(random, troublePercent)
+      const action = hasTrouble ? oneOf(random, ['throws', 'seeks back', 'seeks forward'] as const) : null
+      if (action !== null) onMark(`handler ${action}`)
+      if (action === 'throws') throw new Error('declined')
+      if (action !== 'seeks back') this.#promises.processed(partition, offset)
+      if (action === null) return
+      const target = { offset: action === 'seeks back' ? offset : offset + 1, leaderEpoch }
+      consumer.seek(chance(random, 50) ? record : { topic, partition }, target)
     }
   }
 
