@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import type { CreateClientOptions, Log } from '../src/index.ts'
+import type { CreateClientOptions, Log, Logger } from '../src/index.ts'
 import { BROWSER_ENTRY, packageNameOf } from './tidy/import-rules.ts'
 import { PACKAGE_ENTRIES, PACKAGE_TABLE } from './tidy/layers.ts'
 import { isRelative, loadsOf } from './tidy/module-loads.ts'
@@ -51,7 +51,8 @@ const modules = Object.entries(manifest.exports)
 
 describe('package: exports', () => {
   it('the type of the option log: exported, as the type check proves', () => {
-    expectTypeOf<NonNullable<CreateClientOptions['log']>>().toEqualTypeOf<Log>()
+    expectTypeOf<NonNullable<CreateClientOptions['log']>>().toEqualTypeOf<Logger>()
+    expectTypeOf<Log>().toExtend<Logger>()
   })
 
   it('the paths: exactly the agreed ones', () => {

@@ -292,7 +292,13 @@ async function describe(
 ): Promise<ClusterDescription | null> {
   const tls = await localClientTls(cluster.dataDir)
   const auth = logsIn ? await operatorAuth(secretFileOf(cluster.dataDir), 'the cluster secret') : null
-  const client = createClient({ bootstrap: [...urls], tls, auth, connectTimeoutMs: STATUS_TIMEOUT_MS })
+  const client = createClient({
+    bootstrap: [...urls],
+    tls,
+    auth,
+    connectTimeoutMs: STATUS_TIMEOUT_MS,
+    log: null,
+  })
   try {
     return await client.admin.describeCluster()
   } catch (error) {

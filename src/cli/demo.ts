@@ -95,7 +95,7 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
     for (const node of cluster.nodes) cluster.start(node.id)
     await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
     tell(`${plural(BROKERS, 'broker')} up, each a process of its own: ${cluster.bootstrap}`)
-    const client = createClient({ bootstrap: cluster.bootstrap })
+    const client = createClient({ bootstrap: cluster.bootstrap, log: null })
     try {
       const result = await runDemoStory({ client, cluster, lines, tell, signal: terminal.interrupted })
       report(result, { terminal, isJson: options.json === true })

@@ -6,9 +6,11 @@ import { createWebHashing } from '../platform/web/web-hashing.ts'
 import { createWebRandom } from '../platform/web/web-random.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveEntryOptions } from './common/client-options.ts'
+import { createDefaultLog } from './common/default-log.ts'
 import { expectNoCredentials } from './common/tls-option.ts'
 
 export type { Log, LogFields } from '../base/log.ts'
+export type { Logger } from '../base/logger-adapter.ts'
 export type { Acl, AclOperation, AclPattern, AclPermission, AclResource } from '../model/acls.ts'
 export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
 export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
@@ -114,9 +116,9 @@ declare const WebSocket: BrowserWebSocketConstructor
  * @throws VltavaError INVALID_ARGUMENT that names the option or the addresses, and what is allowed.
  */
 export function createClient(options: CreateClientOptions): Client {
-  const { bootstrap, log, settings, tls } = resolveEntryOptions(options)
-  expectNoCredentials(tls)
   const clock = createWebClock()
+  const { bootstrap, log, settings, tls } = resolveEntryOptions(options, createDefaultLog(clock))
+  expectNoCredentials(tls)
   const environment = {
     clock,
     random: createWebRandom(),

@@ -9,6 +9,7 @@ import { createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveEntryOptions } from './common/client-options.ts'
+import { createDefaultLog } from './common/default-log.ts'
 
 export { ERRORS } from '../model/error-codes.ts'
 export { VltavaError } from '../model/errors.ts'
@@ -22,8 +23,8 @@ export type * from './browser.ts'
  * @throws VltavaError INVALID_ARGUMENT that names the option or the addresses, and what is allowed.
  */
 export function createClient(options: CreateClientOptions): Client {
-  const { bootstrap, log, settings, tls } = resolveEntryOptions(options)
   const clock = createNodeClock()
+  const { bootstrap, log, settings, tls } = resolveEntryOptions(options, createDefaultLog(clock))
   const names = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.key' }
   const credentials = parseCredentials(tls.credentials, {
     names,

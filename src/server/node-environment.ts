@@ -2,6 +2,7 @@ import type { Clock, Timer } from '../base/clock.ts'
 import type { Cpu, Mac } from '../base/cpu.ts'
 import type { Hashing } from '../base/hashing.ts'
 import type { Log } from '../base/log.ts'
+import { type Logger, toLog } from '../base/logger-adapter.ts'
 import type { Process, ProcessIdentity } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
 import { shareDescriptors } from '../model/descriptor-shares.ts'
@@ -39,8 +40,9 @@ export interface Environment {
   readonly tuneHeap?: () => Timer
 }
 
-/** The ports of a real process. */
-export function createNodeEnvironment(log: Log): Environment {
+/** The ports of a real process. @param logger from `createLogger`, or any logger that `createClient` takes. */
+export function createNodeEnvironment(logger: Logger): Environment {
+  const log = toLog(logger)
   const clock = createNodeClock()
   const process = createNodeProcess()
   const { connections, peerConnections } = shareDescriptors(process.descriptorsMax)

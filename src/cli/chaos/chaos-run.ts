@@ -83,7 +83,7 @@ class ChaosRun {
     this.#cluster.startAll()
     await this.#cluster.whenReady(READY_TIMEOUT_MS, signal)
     tell(`${this.#cluster.nodes.length} nodes are up; clients reach them at ${this.#cluster.bootstrap}`)
-    const client = createClient({ bootstrap: this.#cluster.bootstrap })
+    const client = createClient({ bootstrap: this.#cluster.bootstrap, log: null })
     try {
       const { brokers, partitions } = this.#run.options
       const replicationFactor = Math.min(REPLICATION_FACTOR_MAX, brokers)

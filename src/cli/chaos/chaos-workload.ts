@@ -121,6 +121,7 @@ export class ChaosWorkload {
       bootstrap: this.#options.bootstrap,
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      log: null,
     })
   }
 

@@ -132,7 +132,7 @@ export class Stage {
 
   /** A client that starts from this broker. No cut affects it. */
   outsider(id: NodeId): Client {
-    const client = createClient({ bootstrap: this.cluster.server(id).url })
+    const client = createClient({ bootstrap: this.cluster.server(id).url, log: null })
     this.#outsiders.push(client)
     return client
   }

@@ -60,6 +60,8 @@ export async function withClient<T>(
     auth: await authOf(options, terminal),
     bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
+    // Commands report problems in their own words.
+    log: null,
   })
   const interrupt = (): void => {
     client.close({ timeoutMs: INTERRUPTED_CLOSE_MS }).catch(() => {})

@@ -4,6 +4,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import { type Log, silentLog } from '../../base/log.ts'
+import { isLogger, type Logger, toLog } from '../../base/logger-adapter.ts'
 import type { Random } from '../../base/random.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
@@ -73,13 +74,12 @@ const CLIENT_OPTIONS = {
 export type ClientSettings = Given<typeof CLIENT_OPTIONS>
 export type ResolvedClientSettings = Resolved<typeof CLIENT_OPTIONS>
 
-/** Whether the value is a Log. */
-export const isLog = (value: unknown): boolean =>
-  typeof value === 'object' &&
-  value !== null &&
-  ['debug', 'info', 'warn', 'error', 'child'].every(
-    (name) => typeof (value as Record<string, unknown>)[name] === 'function',
-  )
+/** The option `log`, wherever the package has one. */
+export const LOG_OPTION = customOption<Logger | null | undefined>({
+  fallback: undefined,
+  allowed: 'a logger with debug, info, warn and error, such as pino() or console, or null',
+  check: (value) => value === null || isLogger(value),
+})
 
 /** The options of `createClient` besides the addresses. */
 const ENTRY_OPTIONS = {
@@ -89,12 +89,11 @@ const ENTRY_OPTIONS = {
    * decides. Default: `true` with `auth` if all bootstrap addresses say `wss://`.
    */
   tls: TLS_OPTION,
-  /** Where the client reports what it does, as structured events. Default: nowhere. */
-  log: customOption<Log>({
-    fallback: silentLog,
-    allowed: 'an object with debug, info, warn, error and child',
-    check: isLog,
-  }),
+  /**
+   * Where the client reports what it does: a logger of pino, bunyan or winston, `console`, or a `Log`. `null` silences the client.
+   * Default: warnings, such as failed handlers, dead letters and stalls, go to `console.warn` (stderr) at a limited rate.
+   */
+  log: LOG_OPTION,
 } as const
 
 const CREATE_CLIENT = { call: 'createClient', required: ['bootstrap'] } as const
@@ -112,11 +111,14 @@ export interface EntryOptions {
   readonly settings: ResolvedClientSettings
 }
 
-/** @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed. */
-export function resolveEntryOptions(given: CreateClientOptions): EntryOptions {
+/**
+ * @param defaultLog the log of a client without the option `log`.
+ * @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed.
+ */
+export function resolveEntryOptions(given: CreateClientOptions, defaultLog: Log = silentLog): EntryOptions {
   const { bootstrap, ...rest } = objectGiven(given, CREATE_CLIENT)
   const { log, tls, ...settings } = resolveOptions(ENTRY_OPTIONS, rest, CREATE_CLIENT)
-  return { bootstrap, tls: resolveTls(tls), log, settings }
+  return { bootstrap, tls: resolveTls(tls), log: log === undefined ? defaultLog : toLog(log), settings }
 }
 
 /** @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed. */

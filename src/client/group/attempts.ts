@@ -1,4 +1,5 @@
 // Calls the handler once for a record, and decides what follows if it throws: a retry, a dead letter, or the end of `run`.
+import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { showValue, withoutStop } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -97,7 +98,7 @@ export class Attempts {
     const { log } = context.environment
     const error = reasonOf(cause)
     const fields = { group: options.group, ...nameOf(held), offset: mark.offset, attempt }
-    log.warn('handler-failed', { ...fields, reason: error, error: cause instanceof Error ? cause : error })
+    log.warn('handler-failed', { ...fields, reason: error, error: isError(cause) ? cause : error })
     if (mark.status !== 'open') return 'unfinished'
     if (attempt < this.#retry.attempts) return 'retry'
     if (this.#deadLetters === null) return { held, mark, cause, deadLetterError: null }
@@ -123,6 +124,6 @@ function describePosition(position: number | null, failedOffset: number): string
 }
 
 function reasonOf(thrown: unknown): string {
-  const text = thrown instanceof Error ? `${thrown.name}: ${thrown.message}` : showValue(thrown)
+  const text = isError(thrown) ? `${thrown.name}: ${thrown.message}` : showValue(thrown)
   return text.slice(0, REASON_MAX_CHARACTERS)
 }

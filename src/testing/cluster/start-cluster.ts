@@ -1,5 +1,5 @@
-import { type Log, silentLog } from '../../base/log.ts'
-import { isLog } from '../../client/common/client-options.ts'
+import { toLog } from '../../base/logger-adapter.ts'
+import { LOG_OPTION } from '../../client/common/client-options.ts'
 import {
   choiceOption,
   customOption,
@@ -48,12 +48,8 @@ const START_CLUSTER_OPTIONS = {
     check: (value) =>
       value === null || (Number.isInteger(value) && (value as number) >= 0 && (value as number) < 2 ** 32),
   }),
-  /** Receives the structured log events of the nodes. Default: no log. */
-  log: customOption<Log>({
-    fallback: silentLog,
-    allowed: 'an object with debug, info, warn, error and child',
-    check: isLog,
-  }),
+  /** Receives the log events of the nodes: any logger that `createClient` takes. Default: no log. */
+  log: LOG_OPTION,
   /** Settings of every node. They override the settings for quick failover of a test cluster. Default: none. */
   settings: settingsOption,
 } as const
@@ -70,5 +66,5 @@ export type StartClusterOptions = Given<typeof START_CLUSTER_OPTIONS>
 export async function startCluster(options: StartClusterOptions = {}): Promise<TestCluster> {
   const parts = resolveOptions(START_CLUSTER_OPTIONS, options, 'startCluster')
   const settings = checkTestSettings('startCluster', { given: parts.settings, defaults: FAST_SETTINGS })
-  return await TestCluster.start({ ...parts, settings })
+  return await TestCluster.start({ ...parts, settings, log: toLog(parts.log ?? null) })
 }

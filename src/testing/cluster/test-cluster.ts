@@ -150,6 +150,7 @@ export class TestCluster {
 
   /**
    * Makes a client of this cluster. `stop` closes it. With the setting `login: 'required'`, `auth` defaults to `operator`.
+   * Without `log` it prints no warnings, because tests cause failures on purpose.
    * @throws VltavaError INVALID_ARGUMENT that names the option, CLOSED
    */
   client(options: TestClientOptions = {}): Client {

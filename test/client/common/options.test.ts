@@ -164,8 +164,8 @@ describe('client options', () => {
   })
 
   it('log: only an object that can log', () => {
-    const error = errorOf(() => resolveEntryOptions({ bootstrap: 'a:1', log: console as never }))
-    expect(error.message).toMatch(/option "log" must be an object with debug, info, warn, error and child/)
+    const error = errorOf(() => resolveEntryOptions({ bootstrap: 'a:1', log: { warn() {} } as never }))
+    expect(error.message).toMatch(/option "log" must be a logger with debug, info, warn and error/)
   })
 
   it.each([createClient, createBrowserClient])(

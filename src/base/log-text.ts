@@ -1,0 +1,86 @@
+// Log events as text, and errors as plain data. Values may come from records and handlers, so nothing here throws, and no value can
+// begin a line of its own or send a command to a terminal.
+import type { LogFields } from './log.ts'
+import { printableLine } from './printable.ts'
+import { isError } from './type-checks.ts'
+
+/** Also ends a chain of causes that is a cycle. */
+const CAUSES_MAX = 5
+const VALUE_MAX_CHARACTERS = 2_000
+const BARE_WORD = /^[\w.:/@+-]+$/
+
+/** The event and its fields on one line: `vltava: handler-failed topic=orders offset=7 error="Error: declined"`. */
+export function eventLine(event: string, fields: LogFields): string {
+  // Some events have an error and its text side by side.
+  const repeated: readonly unknown[] = Object.values(fields).filter(isError).map(summary)
+  const pairs = Object.entries(fields)
+    .filter(([, value]) => value !== undefined && !repeated.includes(value))
+    .map(([name, value]) => ` ${name}=${valueText(value)}`)
+  return printableLine(`vltava: ${event}${pairs.join('')}`)
+}
+
+/** The stack frames of the errors among the fields and of their causes, indented. */
+export function stackLines(fields: LogFields): string[] {
+  return Object.values(fields)
+    .filter(isError)
+    .flatMap(causeChain)
+    .filter(isError)
+    .flatMap((error, i) => [
+      ...(i === 0 ? [] : [`  caused by ${summary(error)}`]),
+      ...stackFrames(error).map((frame) => `    ${frame}`),
+    ])
+    .map(printableLine)
+}
+
+/** An error for a JSON log. Other properties stay out: those of an HTTP client's error can hold credentials. */
+export function errorFields(error: Error): LogFields {
+  const plain = causeChain(error).reduceRight<unknown>((cause, link) => {
+    if (!isError(link)) return summary(link)
+    const { name, message, stack, code } = link as Error & { readonly code?: unknown }
+    return {
+      name,
+      message,
+      ...(code === undefined ? {} : { code }),
+      stack,
+      ...(cause === null ? {} : { cause }),
+    }
+  }, null)
+  return plain as LogFields
+}
+
+/** The frames without the message that V8 puts before them, in which a line can look like a frame. */
+export function stackFrames({ stack, message }: Error): string[] {
+  if (typeof stack !== 'string' || typeof message !== 'string') return []
+  const messageAt = stack.indexOf(`: ${message}`)
+  const hasHeader = messageAt >= 0 && messageAt < stack.indexOf('\n')
+  return (hasHeader ? stack.slice(messageAt + 2 + message.length) : stack)
+    .split('\n')
+    .filter((line) => /^\s+at |@.*:\d+$/.test(line))
+    .map((line) => line.trim())
+}
+
+function causeChain(error: Error): unknown[] {
+  const chain: unknown[] = [error]
+  for (let last: unknown = error; isError(last) && last.cause !== undefined && chain.length <= CAUSES_MAX; ) {
+    last = last.cause
+    chain.push(last)
+  }
+  return chain
+}
+
+function valueText(value: unknown): string {
+  if (isError(value)) return JSON.stringify(causeChain(value).map(summary).join('; caused by '))
+  const text = summary(value)
+  return typeof value !== 'string' || BARE_WORD.test(text) ? text : JSON.stringify(text)
+}
+
+function summary(value: unknown): string {
+  let text: string
+  try {
+    if (isError(value)) text = `${value.name}: ${value.message}`
+    else text = typeof value === 'object' ? (JSON.stringify(value) ?? 'undefined') : String(value)
+  } catch {
+    text = '[not printable]'
+  }
+  return text.length > VALUE_MAX_CHARACTERS ? `${text.slice(0, VALUE_MAX_CHARACTERS)}...` : text
+}

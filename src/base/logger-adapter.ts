@@ -1,0 +1,88 @@
+// Turns the logger that an application already has into a Log. Loggers agree on the names of their methods, but not on the order
+// of the arguments, and most of them write an Error in a field as {}.
+import { type Log, type LogFields, silentLog } from './log.ts'
+import { errorFields, eventLine, stackLines } from './log-text.ts'
+import { isError } from './type-checks.ts'
+
+/** A `Log`, a logger of pino, bunyan or winston, `console`, or any object with these methods that takes a line of text. */
+export interface Logger {
+  debug(event: string, fields?: LogFields): void
+  info(event: string, fields?: LogFields): void
+  warn(event: string, fields?: LogFields): void
+  error(event: string, fields?: LogFields): void
+  /** Without it, each method is called with one argument: the event and its fields as text. */
+  child?(fields: LogFields): Logger
+}
+
+type LogLevel = 'debug' | 'info' | 'warn' | 'error'
+type Write = (level: LogLevel, event: string, fields: LogFields) => void
+
+const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
+/** Fields that pino, bunyan or winston write themselves. A field of the same name would hide theirs, or be lost. */
+const RESERVED_FIELDS: ReadonlySet<string> = new Set('level time msg message name pid hostname v'.split(' '))
+
+export function isLogger(value: unknown): value is Logger {
+  if (typeof value !== 'object' || value === null) return false
+  return LEVELS.every((level) => typeof Reflect.get(value, level) === 'function')
+}
+
+/** @param logger null for no log. */
+export function toLog(logger: Logger | null): Log {
+  if (logger === null) return silentLog
+  if (takesFieldsFirst(logger)) {
+    const target = logger as unknown as Record<LogLevel, (fields: LogFields, event: string) => void>
+    return logWriting((level, event, fields) => target[level](serializable(fields), event))
+  }
+  if (isWinston(logger))
+    return logWriting((level, event, fields) => logger[level](event, serializable(fields)))
+  if (typeof logger.child === 'function') return withPlainErrorFallback(logger as Log)
+  // `console` has no level to set, and in Node it would print every retry to stdout.
+  const hasDebug = !('table' in logger && 'dir' in logger)
+  return logWriting((level, event, fields) => {
+    if (level !== 'debug' || hasDebug)
+      logger[level]([eventLine(event, fields), ...stackLines(fields)].join('\n'))
+  })
+}
+
+/** A Log that passes each event to `write`, together with the fields that `child` has added. */
+export function logWriting(write: Write, bound: LogFields = {}): Log {
+  return {
+    debug: (event, fields) => write('debug', event, { ...bound, ...fields }),
+    info: (event, fields) => write('info', event, { ...bound, ...fields }),
+    warn: (event, fields) => write('warn', event, { ...bound, ...fields }),
+    error: (event, fields) => write('error', event, { ...bound, ...fields }),
+    child: (fields) => logWriting(write, { ...bound, ...fields }),
+  }
+}
+
+/** A Log gets errors as they are. Many call `JSON.stringify`, which throws if the error of a handler holds a cycle or a BigInt. */
+function withPlainErrorFallback(log: Log): Log {
+  const write: Write = (level, event, fields) => {
+    try {
+      log[level](event, fields)
+    } catch (thrown) {
+      if (!Object.values(fields).some(isError)) throw thrown
+      log[level](event, serializable(fields))
+    }
+  }
+  return { ...logWriting(write), child: (fields) => withPlainErrorFallback(log.child(fields)) }
+}
+
+/** pino, also in browsers, has `levels.values`. bunyan has `addSerializers`. Their children inherit both. */
+function takesFieldsFirst(logger: Logger): boolean {
+  const { levels } = logger as { readonly levels?: { readonly values?: unknown } | null }
+  return typeof levels?.values === 'object' || 'addSerializers' in logger
+}
+
+function isWinston(logger: Logger): boolean {
+  return 'transports' in logger && 'exceptions' in logger
+}
+
+function serializable(fields: LogFields): LogFields {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [
+      RESERVED_FIELDS.has(name) ? `other${name.charAt(0).toUpperCase()}${name.slice(1)}` : name,
+      isError(value) ? errorFields(value) : value,
+    ]),
+  )
+}

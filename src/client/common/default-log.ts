@@ -1,0 +1,46 @@
+// The log of a client that was given no logger: warnings and errors as lines of text, at a limited rate.
+import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import { eventLine, stackFrames } from '../../base/log-text.ts'
+import { logWriting } from '../../base/logger-adapter.ts'
+import { isError } from '../../base/type-checks.ts'
+
+// A global of Node and of browsers. It writes to stderr in Node, and ignores a stderr that is closed.
+declare const console: { warn(line: string): void }
+
+const WINDOW_MS = 60_000
+const LINES_PER_WINDOW = 5
+
+/** The client recovers from these by itself, or else a call fails with the same error. */
+const ROUTINE_EVENTS: ReadonlySet<string> = new Set(['metadata-refresh-failed', 'producer-sequence-broken'])
+
+interface EventWindow {
+  readonly endMs: number
+  count: number
+}
+
+/** Each event has a rate of its own, so that a failing handler cannot hide a stall. Event names are a fixed set. */
+export function createDefaultLog(clock: Clock): Log {
+  const windows = new Map<string, EventWindow>()
+  return logWriting((level, event, fields) => {
+    if (level === 'debug' || level === 'info' || ROUTINE_EVENTS.has(event)) return
+    const nowMs = clock.monotonicMs()
+    let current = windows.get(event)
+    let suppressed: number | undefined
+    if (current === undefined || nowMs >= current.endMs) {
+      if (current !== undefined && current.count > LINES_PER_WINDOW)
+        suppressed = current.count - LINES_PER_WINDOW
+      current = { endMs: nowMs + WINDOW_MS, count: 0 }
+      windows.set(event, current)
+    }
+    current.count++
+    if (current.count > LINES_PER_WINDOW) return
+    const error = Object.values(fields).find(isError)
+    const stack = error === undefined ? undefined : stackFrames(error)[0]
+    const notice =
+      current.count === LINES_PER_WINDOW
+        ? ' (more of these are suppressed for up to a minute; pass a logger as the option log to see all)'
+        : ''
+    console.warn(eventLine(event, { ...fields, stack, suppressed }) + notice)
+  })
+}
