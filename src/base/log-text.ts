@@ -78,7 +78,8 @@ function summary(value: unknown): string {
   let text: string
   try {
     if (isError(value)) text = `${value.name}: ${value.message}`
-    else text = typeof value === 'object' ? (JSON.stringify(value) ?? 'undefined') : String(value)
+    else if (typeof value === 'string' || typeof value === 'bigint') text = String(value)
+    else text = JSON.stringify(value) ?? typeof value
   } catch {
     text = '[not printable]'
   }

@@ -1,6 +1,7 @@
 // The entry for browsers. No file that it reaches needs Node.
 import { type BrowserWebSocketConstructor, WebTransport } from '../net/web/web-transport.ts'
 import { createWebClock } from '../platform/web/web-clock.ts'
+import { warnOnConsole } from '../platform/web/web-console.ts'
 import { createWebCpu } from '../platform/web/web-cpu.ts'
 import { createWebHashing } from '../platform/web/web-hashing.ts'
 import { createWebRandom } from '../platform/web/web-random.ts'
@@ -117,7 +118,10 @@ declare const WebSocket: BrowserWebSocketConstructor
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createWebClock()
-  const { bootstrap, log, settings, tls } = resolveEntryOptions(options, createDefaultLog(clock))
+  const { bootstrap, log, settings, tls } = resolveEntryOptions(
+    options,
+    createDefaultLog(clock, warnOnConsole),
+  )
   expectNoCredentials(tls)
   const environment = {
     clock,

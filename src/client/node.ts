@@ -7,6 +7,7 @@ import { createNodeClock } from '../platform/node/node-clock.ts'
 import { createNodeCpu } from '../platform/node/node-cpu.ts'
 import { createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
+import { warnOnConsole } from '../platform/web/web-console.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveEntryOptions } from './common/client-options.ts'
 import { createDefaultLog } from './common/default-log.ts'
@@ -24,7 +25,10 @@ export type * from './browser.ts'
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createNodeClock()
-  const { bootstrap, log, settings, tls } = resolveEntryOptions(options, createDefaultLog(clock))
+  const { bootstrap, log, settings, tls } = resolveEntryOptions(
+    options,
+    createDefaultLog(clock, warnOnConsole),
+  )
   const names = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.key' }
   const credentials = parseCredentials(tls.credentials, {
     names,

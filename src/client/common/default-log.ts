@@ -5,9 +5,6 @@ import { eventLine, stackFrames } from '../../base/log-text.ts'
 import { logWriting } from '../../base/logger-adapter.ts'
 import { isError } from '../../base/type-checks.ts'
 
-// A global of Node and of browsers. It writes to stderr in Node, and ignores a stderr that is closed.
-declare const console: { warn(line: string): void }
-
 const WINDOW_MS = 60_000
 const LINES_PER_WINDOW = 5
 
@@ -20,7 +17,7 @@ interface EventWindow {
 }
 
 /** Each event has a rate of its own, so that a failing handler cannot hide a stall. Event names are a fixed set. */
-export function createDefaultLog(clock: Clock): Log {
+export function createDefaultLog(clock: Clock, print: (line: string) => void): Log {
   const windows = new Map<string, EventWindow>()
   return logWriting((level, event, fields) => {
     if (level === 'debug' || level === 'info' || ROUTINE_EVENTS.has(event)) return
@@ -41,6 +38,6 @@ export function createDefaultLog(clock: Clock): Log {
       current.count === LINES_PER_WINDOW
         ? ' (more of these are suppressed for up to a minute; pass a logger as the option log to see all)'
         : ''
-    console.warn(eventLine(event, { ...fields, stack, suppressed }) + notice)
+    print(eventLine(event, { ...fields, stack, suppressed }) + notice)
   })
 }

@@ -15,7 +15,7 @@ afterEach(() => vi.restoreAllMocks())
 describe('the default log', () => {
   it('a flood of one event -> five lines a minute and a count, while other events pass', async () => {
     const clock = new TestClock()
-    const log = createDefaultLog(clock)
+    const log = createDefaultLog(clock, console.warn)
     for (let offset = 0; offset < 1_000; offset++) log.warn('handler-failed', { offset })
     log.warn('consumer-stalled', { group: 'billing' })
     await clock.run(60_000)
@@ -29,7 +29,7 @@ describe('the default log', () => {
   })
 
   it('reconnects, retries and rebalances -> nothing', () => {
-    const log = createDefaultLog(new TestClock())
+    const log = createDefaultLog(new TestClock(), console.warn)
     log.debug('disconnected')
     log.info('partitions-assigned')
     log.warn('metadata-refresh-failed')
