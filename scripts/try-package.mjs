@@ -1,11 +1,13 @@
 // Installs the package into empty projects as users do, packed and by git URL, and runs its main job there: a broker, a topic, records in
 // and out, by the command and by the client. On this Node, on those named, and on Bun: `node scripts/try-package.mjs 22 24 bun`.
+// The packed package is also bundled, and tested under Jest.
 import { execFileSync, spawn } from 'node:child_process'
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { bundleMainJob, installTools, runJest } from './toolchains.mjs'
 
 const checkout = fileURLToPath(new URL('..', import.meta.url))
 const work = mkdtempSync(join(tmpdir(), 'vltava-package-'))
@@ -52,8 +54,8 @@ async function whenReady(port, broker) {
   throw new Error('the installed broker did not get ready')
 }
 
-/** The main job in a project, on one runtime. Bun runs only the client. */
-async function mainJob(directory, { name, program }) {
+/** The main job in a project and in its bundles, on one runtime. Bun runs only the client. */
+async function mainJob(directory, { name, program }, bundles) {
   const launcher = join(directory, 'node_modules/vltava/bin/vltava.cjs')
   const port = await freePort()
   const serving = [
@@ -77,6 +79,10 @@ async function mainJob(directory, { name, program }) {
     if (!said.includes('the main job is done')) throw new Error(`on ${name} the client said: ${said}`)
     console.log(`${directory.slice(work.length + 1)}, ${name}: the main job is done`)
     if (name === 'bun') return
+    for (const bundle of bundles) {
+      const output = run(program, [bundle, `127.0.0.1:${port}`, basename(bundle)])
+      if (!output.includes('the main job is done')) throw new Error(`on ${name} ${bundle} said: ${output}`)
+    }
     const command = (args, input) =>
       run(program, [launcher, ...args, '-b', `127.0.0.1:${port}`], { cwd: directory, input })
     command(['produce', `topic-${name}`], 'by the command\n')
@@ -96,9 +102,16 @@ try {
   )
   const runtimes = ['node', ...process.argv.slice(2)].map((name) => ({ name, program: programOf(name) }))
   const gitUrl = `git+file://${checkout.replace(/\/$/, '')}`
-  for (const project of [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]) {
-    for (const runtime of runtimes) await mainJob(project, runtime)
+  const [fromPack, fromGit] = [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]
+  // A project of its own, because the tools bring packages that could hide a missing dependency.
+  const withTools = projectWith('with-tools', packed)
+  installTools(withTools)
+  const bundles = await bundleMainJob(withTools, join(work, 'bundles'))
+  for (const runtime of runtimes) {
+    await mainJob(fromPack, runtime, bundles)
+    await mainJob(fromGit, runtime, [])
   }
+  runJest(withTools)
 } finally {
   rmSync(work, { recursive: true, force: true })
 }

@@ -16,6 +16,12 @@ export function isUint8Array(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array || (ArrayBuffer.isView(value) && tagOf(value) === '[object Uint8Array]')
 }
 
+/** The same bytes, uncopied, for a library that checks them with `instanceof`. */
+export function inThisRealm(bytes: Uint8Array): Uint8Array {
+  const isForeign = !((bytes as unknown) instanceof Uint8Array) && ArrayBuffer.isView(bytes)
+  return isForeign ? new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength) : bytes
+}
+
 export function isArrayBuffer(value: unknown): value is ArrayBuffer {
   return value instanceof ArrayBuffer || tagOf(value) === '[object ArrayBuffer]'
 }

@@ -1,4 +1,5 @@
 import { messageWithCauses } from '../base/error-causes.ts'
+import { isError } from '../base/type-checks.ts'
 import { ERRORS, type ErrorName } from './error-codes.ts'
 import type { LeaderEpoch, Offset } from './ids.ts'
 
@@ -56,6 +57,6 @@ export class VltavaError extends Error {
 /** Makes a VltavaError of any thrown value. Other errors become the cause of an UNKNOWN_SERVER_ERROR. */
 export function toVltavaError(thrown: unknown): VltavaError {
   if (thrown instanceof VltavaError) return thrown
-  const message = thrown instanceof Error ? thrown.message : String(thrown)
+  const message = isError(thrown) ? thrown.message : String(thrown)
   return new VltavaError('UNKNOWN_SERVER_ERROR', message, { cause: thrown })
 }

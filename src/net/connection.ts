@@ -3,6 +3,7 @@ import { type Deferred, deferred } from '../base/async/deferred.ts'
 import type { Clock } from '../base/clock.ts'
 import { messageWithCauses } from '../base/error-causes.ts'
 import type { Log } from '../base/log.ts'
+import { isError } from '../base/type-checks.ts'
 import { ERRORS, errorNameOf } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
@@ -408,7 +409,7 @@ export class Connection {
       promise.reject(new VltavaError(errorNameOf(response.errorCode), detail === '' ? undefined : detail))
     } catch (error) {
       // Indefinite: the other end may have served the request.
-      const detail = error instanceof Error ? error.message : undefined
+      const detail = isError(error) ? error.message : undefined
       promise.reject(new VltavaError('PROTOCOL_VIOLATION', detail, { cause: error, definite: false }))
       this.#closeForViolation(error)
     }

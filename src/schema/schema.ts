@@ -2,6 +2,7 @@
 // documentation of a message. A struct is written as an array of its fields. Fields are only ever appended, and a reader ignores
 // fields that it does not know, so old and new nodes understand each other.
 import { unreachable } from '../base/assert.ts'
+import { inThisRealm, isUint8Array } from '../base/type-checks.ts'
 
 /** The allowed msgpack values: no maps, no extension types. */
 export type Wire = null | boolean | number | string | Uint8Array | readonly Wire[]
@@ -36,7 +37,7 @@ export type Infer<S> = S extends Schema<infer T> ? T : never
 
 function show(wire: unknown): string {
   if (typeof wire === 'string') return `text of ${wire.length} characters`
-  if (wire instanceof Uint8Array) return `${wire.length} bytes`
+  if (isUint8Array(wire)) return `${wire.length} bytes`
   if (Array.isArray(wire)) return `a list of ${wire.length}`
   return String(wire)
 }
@@ -101,9 +102,9 @@ export function decimal(): Schema<number> {
 /** Bytes with a length from min to max. The decoded value is a view on the received message. */
 export function bytes(lengthMin: number, lengthMax: number): Schema<Uint8Array> {
   return {
-    encode: (value) => value,
+    encode: inThisRealm,
     decode(wire, path) {
-      if (wire instanceof Uint8Array && wire.length >= lengthMin && wire.length <= lengthMax) return wire
+      if (isUint8Array(wire) && wire.length >= lengthMin && wire.length <= lengthMax) return wire
       throw new SchemaError(path, `must be ${lengthMin} to ${lengthMax} bytes, got ${show(wire)}`)
     },
     describe: () => ({ type: `bytes ${lengthMin}..${lengthMax}` }),

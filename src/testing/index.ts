@@ -1,5 +1,7 @@
 // vltava/testing: a real cluster inside one process, the simulator for tests of producers and consumers, and the in-memory
 // ports they are made of.
+import '../platform/node/missing-globals.ts'
+
 export { VltavaError } from '../model/errors.ts'
 export { MemoryNetwork } from '../net/memory-transport.ts'
 export { PoisonError } from '../platform/node/node-poison.ts'

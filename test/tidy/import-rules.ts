@@ -15,6 +15,8 @@ import { type Finding, globalReferences, lineOf, type SourceTree } from './sourc
 
 /** The version of the package is read at run time; it lies at the same depth from src and from dist. */
 const PACKAGE_JSON_READERS: readonly string[] = ['src/server/', 'src/cli/']
+/** Hides its loads from bundlers on purpose. The type of its parameter lists the packages. */
+const OPTIONAL_PACKAGE_LOADER = 'src/platform/node/optional-package.ts'
 
 function* relativeLoads(tree: SourceTree): Generator<{ path: string; target: string; load: ModuleLoad }> {
   for (const [path, module] of tree.modules) {
@@ -103,6 +105,7 @@ export function packages(tree: SourceTree): readonly Finding[] {
 }
 
 function problemOfPackage(path: string, specifier: string | null): string | null {
+  if (specifier === null && path === OPTIONAL_PACKAGE_LOADER) return null
   if (specifier === null) return 'the loaded module cannot be read from the text'
   if (isRelative(specifier)) return null
   const name = packageNameOf(specifier)

@@ -26,7 +26,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['access', ['base', 'schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.
   ['storage', ['base', 'base/async', 'model', 'record', 'log']],
-  ['net', ['base', 'base/async', 'schema', 'model', 'protocol']],
+  ['net', ['base', 'base/async', 'schema', 'model', 'protocol', 'platform']],
   ['platform', ['base', 'base/async', 'compression']],
   ['guard', ['base/async', ...WORDS, 'protocol', 'metadata', 'access', 'net']],
   ['client', ['base', 'base/async', 'schema', 'model', 'record', 'protocol', 'access', 'net', 'platform']],
@@ -90,6 +90,12 @@ export const NARROWER_IMPORTS: readonly {
     to: 'testing',
     files: /^src\/cli\/(chaos|stories)\//,
     reason: 'only chaos runs and stories drive testing',
+  },
+  {
+    from: 'net',
+    to: 'platform',
+    files: /^src\/net\/node\//,
+    reason: 'only real sockets need the real timers',
   },
   {
     from: 'index',

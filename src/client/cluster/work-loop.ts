@@ -1,4 +1,6 @@
 // The loop of a producer and of a consumer: when it runs, and the connections it needs.
+
+import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'

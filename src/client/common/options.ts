@@ -1,5 +1,7 @@
 // Checks of what a program gives to the client, and the errors for it. An option table holds the type, the default, the
 // check and the allowed values of each option of a call. Names are Kafka's in camelCase with the unit last.
+
+import { isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 export interface Option<T> {
@@ -134,7 +136,7 @@ export function resolveOptions<T extends OptionTable>(
 /** A value for an error message, cut where it is long. */
 export function showValue(value: unknown): string {
   let shown: string
-  if (value instanceof Uint8Array) shown = `${value.length} bytes`
+  if (isUint8Array(value)) shown = `${value.length} bytes`
   else if (typeof value === 'function') shown = 'a function'
   else if (typeof value === 'bigint' || typeof value === 'symbol' || typeof value === 'number') {
     shown = String(value)

@@ -1,5 +1,7 @@
 // Cuts fetched batches into the runs of records that causal order lets pass, and keeps room in the buffer for the records
 // that the others wait for.
+
+import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'

@@ -1,5 +1,6 @@
 // One record batch of the producer: its records while they are added, then its bytes, and the callbacks of its records.
 import { assert } from '../../base/assert.ts'
+import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'

@@ -1,6 +1,7 @@
 // The room of the producer. The way of a record: producer.ts takes it or makes its sender wait for room in the buffer,
 // record-intake.ts encodes it and chooses its partition, accumulator.ts puts it into a batch, and sender.ts sends that.
 import { deferred } from '../../base/async/deferred.ts'
+import { queueMicrotask } from '../../base/async/microtask.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { requireCompressor } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

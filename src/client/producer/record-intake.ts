@@ -3,6 +3,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
+import { isUint8Array } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
@@ -270,7 +271,7 @@ export class RecordIntake {
 }
 
 function bytesOrNull(value: unknown, name: string): Uint8Array | null {
-  if (value === null || value instanceof Uint8Array) return value
+  if (value === null || isUint8Array(value)) return value
   throw invalid(name, 'text, a Uint8Array or null', value)
 }
 

@@ -1,3 +1,4 @@
+import { isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, READ_RECORDS_MAX } from '../../model/limits.ts'
@@ -28,7 +29,7 @@ const READ_OPTIONS = {
   key: customOption<string | Uint8Array | null>({
     fallback: null,
     allowed: 'text or a Uint8Array',
-    check: (value) => value === null || typeof value === 'string' || value instanceof Uint8Array,
+    check: (value) => value === null || typeof value === 'string' || isUint8Array(value),
   }),
   /** Where the records begin, such as `{ last: 20 }` or the `nextOffset` of an earlier read. Default `'beginning'`. */
   from: customOption<StartPosition>({

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Clock } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS } from '../../model/limits.ts'
+import { setImmediate } from '../../platform/node/real-timers.ts'
 import type { FrameHandlers, FrameStream } from '../frame-stream.ts'
 import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'

@@ -5,6 +5,7 @@ import { createServer, type SecureContext, type Server, type TLSSocket } from 'n
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../model/limits.ts'
+import { nextTick } from '../../platform/node/real-timers.ts'
 import type { LimitedLog } from '../limited-log.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
 import { certificateName } from './certificate-name.ts'
@@ -96,7 +97,7 @@ export class TlsGate {
     tcp.unshift(first)
     if (first[0] !== HANDSHAKE_RECORD) {
       // A stream can flow again only a tick after its last listener for 'readable' has gone.
-      process.nextTick(() => this.#pass(tcp, null))
+      nextTick(() => this.#pass(tcp, null))
       return
     }
     const credentials = this.#options.tls.credentials()

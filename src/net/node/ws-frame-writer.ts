@@ -2,6 +2,8 @@
 // parts of a message go out as one frame without being joined first. Medians over loopback with a header of 40 bytes, in MB/s at 64 KiB,
 // 256 KiB, 1 MiB: joined 890, 2,060, 2,740; as two fragments 870, 2,460, 2,450; this way 1,210, 2,790, 3,060, as fast as one buffer.
 import type { Socket } from 'node:net'
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import { setImmediate } from '../../platform/node/real-timers.ts'
 
 /** Up to this size copying is cheaper than one more buffer in a vectored write. */
 const COALESCED_MAX_BYTES = 4 * 1024

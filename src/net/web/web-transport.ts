@@ -2,6 +2,7 @@
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { isArrayBuffer } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import { CLOSE_CODES, closeReasonText } from '../close-codes.ts'
@@ -157,7 +158,7 @@ class WebChannel implements Channel {
 
   #received(data: unknown): void {
     if (this.#state !== 'open') return
-    if (!(data instanceof ArrayBuffer)) {
+    if (!isArrayBuffer(data)) {
       this.close(CLOSE_CODES.PROTOCOL_VIOLATION.code, 'text messages are not part of the protocol')
       return
     }

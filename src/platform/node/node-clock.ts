@@ -1,6 +1,8 @@
+import { performance } from 'node:perf_hooks'
 import { type Clock, clampTimerDelayMs } from '../../base/clock.ts'
+import { clearImmediate, clearTimeout, setImmediate, setTimeout } from './real-timers.ts'
 
-/** The clock of a Node process. */
+/** The clock of a Node process. Under fake timers it keeps running; only `wallMs` follows a faked `Date`. */
 export function createNodeClock(): Clock {
   return {
     monotonicMs: () => performance.now(),

@@ -1,37 +1,34 @@
 // The codecs of Node: zlib for gzip, and native code to write zstd.
-import { createRequire } from 'node:module'
-import type * as Zlib from 'node:zlib'
+import zlib from 'node:zlib'
 import { type Codec, CodecError, type CodecName, type Compress } from '../../base/codec.ts'
 import { createPortableCodec } from '../../compression/portable-codecs.ts'
-
-/** Node has zstd from 22.15 on. */
-type NodeZlib = typeof Zlib & { readonly zstdCompressSync?: Compress }
+import { requireOptional } from './optional-package.ts'
 
 export function createNodeCodec(name: CodecName): Codec {
   if (name === 'snappy' || name === 'lz4') return createPortableCodec(name)
-  const zlib = createRequire(import.meta.url)('node:zlib') as NodeZlib
-  if (name === 'zstd')
-    return { ...createPortableCodec(name), compress: zlib.zstdCompressSync ?? loadZstdPackage() }
-  return { compress: zlib.gzipSync, expand: (bytes, maxBytes) => expandGzip(zlib, bytes, maxBytes) }
+  if (name === 'gzip') return { compress: zlib.gzipSync, expand: expandGzip }
+  // Node has zstd from 22.15 on.
+  const { zstdCompressSync } = zlib as { readonly zstdCompressSync?: Compress }
+  return { ...createPortableCodec(name), compress: zstdCompressSync ?? loadZstdPackage() }
 }
 
 /** A project may install the package beside Vltava. It is no dependency, because it has an install script. */
 function loadZstdPackage(): Compress | null {
   try {
-    return (createRequire(import.meta.url)('zstd-napi') as { readonly compress: Compress }).compress
+    return (requireOptional('zstd-napi') as { readonly compress: Compress }).compress
   } catch {
     return null
   }
 }
 
-function expandGzip(zlib: NodeZlib, bytes: Uint8Array, maxBytes: number): Uint8Array {
+function expandGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
   try {
     const { buffer, engine } = zlib.gunzipSync(bytes, {
       maxOutputLength: maxBytes,
       info: true,
     }) as unknown as {
       readonly buffer: Uint8Array
-      readonly engine: Zlib.Gunzip
+      readonly engine: zlib.Gunzip
     }
     // Node ignores a rest that begins with a zero, which the consumers in browsers could not read.
     if (engine.bytesWritten < bytes.length) throw new CodecError('broken', 'bytes follow the last member')

@@ -1,8 +1,9 @@
-import { createRequire } from 'node:module'
+import { TextDecoder } from 'node:util'
 import { codecsOnDemand } from '../../base/codec.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../base/crc32c.ts'
 import { createNodeCodec } from './node-codecs.ts'
+import { requireOptional } from './optional-package.ts'
 
 type Crc32c = (bytes: Uint8Array, previous?: number) => number
 
@@ -12,7 +13,7 @@ const NATIVE_MIN_BYTES = 200
 /** CRC-32C of the optional dependency, or by table where it is not installed or has no binary for this platform. */
 function loadCrc32c(): Crc32c {
   try {
-    return (createRequire(import.meta.url)('@node-rs/crc32') as { readonly crc32c: Crc32c }).crc32c
+    return (requireOptional('@node-rs/crc32') as { readonly crc32c: Crc32c }).crc32c
   } catch {
     return crc32cByTable
   }

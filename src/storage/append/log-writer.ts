@@ -3,6 +3,7 @@
 // writes may still run. Reads see a batch only after its write has returned.
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
+import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { baseOffsetOf, batchSizeOf, maxTimestampOf, nextOffsetOf } from '../../record/batch-format.ts'
@@ -301,7 +302,7 @@ function noteAppend(open: OpenSegment, bytes: Uint8Array): void {
 
 /** Clients see the message, so it names the problem but no paths. */
 function notWritten(cause: unknown): VltavaError {
-  const reason = fileErrorCodeOf(cause) ?? (cause instanceof Error ? cause.name : String(cause))
+  const reason = fileErrorCodeOf(cause) ?? (isError(cause) ? cause.name : String(cause))
   const message = `The records could not be written, nothing was appended: ${reason}`
   return new VltavaError(isOutOfSpace(cause) ? 'DISK_FULL' : 'STORAGE_ERROR', message, {
     cause,

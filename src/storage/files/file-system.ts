@@ -13,6 +13,7 @@
 //
 // Every method rejects with an Error that has the POSIX name of the problem as its `code` (ENOENT, EEXIST, EIO, ENOSPC and so
 // on). Paths use '/'. Calls for one handle may overlap and then take effect in any order.
+import { isError } from '../../base/type-checks.ts'
 
 /** An open file. Using it after `close` is a bug of the caller and rejects with EBADF. */
 export interface FileHandle {
@@ -83,7 +84,7 @@ export interface FileSystem {
 
 /** The POSIX name of an error; undefined when it has none. */
 export function fileErrorCodeOf(thrown: unknown): string | undefined {
-  if (!(thrown instanceof Error) || !('code' in thrown)) return undefined
+  if (!isError(thrown) || !('code' in thrown)) return undefined
   return typeof thrown.code === 'string' ? thrown.code : undefined
 }
 

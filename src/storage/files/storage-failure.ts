@@ -1,5 +1,7 @@
 // The state "failed" of a data directory, which all its parts share. One failed fsync fails the directory for good: it is unknown
 // which bytes reached the disk, and a successful retry proves nothing (STO-12).
+
+import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { fileErrorCodeOf, isPassing } from './file-system.ts'
 
@@ -57,6 +59,6 @@ export function isMendable(thrown: unknown): boolean {
 /** Turns an error of the file system into STORAGE_ERROR. Other errors stay as they are. */
 export function storageError(thrown: unknown): unknown {
   if (thrown instanceof VltavaError || fileErrorCodeOf(thrown) === undefined) return thrown
-  const message = thrown instanceof Error ? thrown.message : String(thrown)
+  const message = isError(thrown) ? thrown.message : String(thrown)
   return new VltavaError('STORAGE_ERROR', message, { cause: thrown })
 }

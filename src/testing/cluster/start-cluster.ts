@@ -7,6 +7,7 @@ import {
   integerOption,
   resolveOptions,
 } from '../../client/common/options.ts'
+import { checkRealTimers } from './real-timers-check.ts'
 import { TestCluster } from './test-cluster.ts'
 import { checkTestSettings, settingsOption, type TestSettings } from './test-settings.ts'
 
@@ -66,5 +67,6 @@ export type StartClusterOptions = Given<typeof START_CLUSTER_OPTIONS>
 export async function startCluster(options: StartClusterOptions = {}): Promise<TestCluster> {
   const parts = resolveOptions(START_CLUSTER_OPTIONS, options, 'startCluster')
   const settings = checkTestSettings('startCluster', { given: parts.settings, defaults: FAST_SETTINGS })
+  checkRealTimers('startCluster')
   return await TestCluster.start({ ...parts, settings, log: toLog(parts.log ?? null) })
 }

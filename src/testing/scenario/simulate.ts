@@ -1,6 +1,7 @@
 // This room runs tests of producers and consumers under virtual time and seeded faults.
 import { VltavaError } from '../../model/errors.ts'
 import { NodePoison } from '../../platform/node/node-poison.ts'
+import { checkRealTimers } from '../cluster/real-timers-check.ts'
 import { type Scenario, ScenarioRun, type SimulationReport } from './scenario-run.ts'
 import {
   resolveSimulate,
@@ -30,6 +31,7 @@ export async function simulate<T>(
     const detail = 'simulate: another simulation runs in this process; await it before the next one begins.'
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
+  checkRealTimers('simulate')
   return await new ScenarioRun({ options, resolved, scenario }).run()
 }
 

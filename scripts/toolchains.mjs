@@ -1,0 +1,64 @@
+// The part of `try-package.mjs` that tries the installed package with bundlers and with Jest.
+import { execFileSync } from 'node:child_process'
+import { copyFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { build } from 'rolldown'
+
+const TOOLS = ['esbuild@0.28', 'webpack@5', 'jest@30', 'jest-environment-jsdom@30']
+
+export function installTools(project) {
+  const args = ['install', '--no-audit', '--no-fund', '--ignore-scripts', '--save-dev', ...TOOLS]
+  execFileSync('npm', args, { cwd: project, stdio: 'inherit' })
+}
+
+/**
+ * Bundles the main job, minified, with each bundler and in each format. A warning is a failure.
+ * @param target a directory from which no node_modules can be found
+ * @returns the paths of the bundles
+ */
+export async function bundleMainJob(project, target) {
+  const require = createRequire(join(project, 'package.json'))
+  const entry = join(project, 'main-job.mjs')
+  const bundles = []
+  for (const format of ['cjs', 'esm']) {
+    const [byEsbuild, byWebpack, byRolldown] = ['esbuild', 'webpack', 'rolldown'].map(
+      (bundler) => `${bundler}.${format === 'cjs' ? 'cjs' : 'mjs'}`,
+    )
+    const { warnings } = await require('esbuild').build({
+      entryPoints: [entry],
+      bundle: true,
+      platform: 'node',
+      format,
+      minify: true,
+      outfile: join(target, byEsbuild),
+    })
+    if (warnings.length > 0) throw new Error(`esbuild warns: ${warnings[0].text}`)
+    const stats = await promisify(require('webpack'))({
+      mode: 'production',
+      target: 'node20',
+      entry,
+      experiments: { outputModule: format === 'esm' },
+      output: { path: target, filename: byWebpack, module: format === 'esm' },
+    })
+    if (stats.hasErrors() || stats.hasWarnings()) throw new Error(stats.toString('errors-warnings'))
+    await build({
+      input: entry,
+      platform: 'node',
+      output: { format, minify: true, file: join(target, byRolldown) },
+    })
+    bundles.push(...[byEsbuild, byWebpack, byRolldown].map((name) => join(target, name)))
+  }
+  return bundles
+}
+
+/** Runs Jest with the flag that docs/testing.md names, in both environments. */
+export function runJest(project) {
+  copyFileSync(new URL('runner-job.mjs', import.meta.url), join(project, 'runner-job.test.js'))
+  for (const testEnvironment of ['node', 'jsdom']) {
+    const config = JSON.stringify({ transform: {}, testEnvironment, fakeTimers: { enableGlobally: true } })
+    const args = ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--config', config]
+    execFileSync(process.execPath, args, { cwd: project, stdio: 'inherit' })
+  }
+}

@@ -1,0 +1,14 @@
+// Puts back the globals of Node that the sandbox of a test runner lacks. Modules use them as soon as they load, so this one is
+// imported first. It changes nothing that exists.
+import { TextDecoder, TextEncoder } from 'node:util'
+
+function defineMissing(holder: object, values: Readonly<Record<string, unknown>>): void {
+  for (const [name, value] of Object.entries(values)) {
+    if (!(name in holder)) Object.defineProperty(holder, name, { value, configurable: true, writable: true })
+  }
+}
+
+// Jest's jsdom environment hides these.
+defineMissing(globalThis, { TextDecoder, TextEncoder })
+// Before Node 24 only the main realm has this symbol, so `await using` would fail under Vitest's vmThreads.
+defineMissing(Symbol, { asyncDispose: Symbol.for('Symbol.asyncDispose') })
