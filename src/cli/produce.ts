@@ -7,11 +7,12 @@ import type { ProducerHeader } from '../client/common/records.ts'
 import type { Producer } from '../client/producer/producer.ts'
 import type { VltavaError } from '../model/errors.ts'
 import type { CompressionType } from '../record/batch-format.ts'
+import { expectsLf, withLineEndWarning } from './records/line-ends.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
 import { Sending } from './records/sending.ts'
 import { tokenGiven, WrittenToken } from './records/tokens.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { looksLikeUtf16, markOf, withoutMark } from './terminal/marked-text.ts'
+import { looksLikeUtf16, markOf, withLf, withoutMark } from './terminal/marked-text.ts'
 import { type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
@@ -25,6 +26,7 @@ import {
 interface ProduceOptions extends BootstrapOptions {
   readonly file?: string
   readonly input?: string
+  readonly stripCr?: boolean
   readonly acks: string
   readonly compression: string
   readonly key?: string
@@ -45,8 +47,9 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
     .option('-f, --file <file>', 'read this file instead of standard input')
     .option(
       '--input <form>',
-      'bytes: lines exactly as they are (default for standard input); text: the same without a byte-order mark, and UTF-16 as UTF-8 (default for --file); json: lines as "consume --json" prints them',
+      'bytes: lines exactly as they are (default for standard input); text: the same without a byte-order mark, and UTF-16 as UTF-8 (default for --file); json: records as "consume --json" prints them, one on each line or in an array',
     )
+    .option('--strip-cr', 'remove the carriage return of each Windows line end (CRLF) in the input')
     .option(
       '--acks <level>',
       'all: on disk on every in-sync replica; 1: written by the leader; 0: do not ask',
@@ -91,6 +94,8 @@ function parse(options: ProduceOptions): Parsed {
   if (options.key !== undefined && options.keySeparator !== undefined)
     throw new UsageError('--key gives all records one key and --key-separator each its own; use one of them')
   const delimiter = parseDelimiter(options.delimiter, '--delimiter')
+  if (options.stripCr === true && Buffer.from(delimiter).includes('\r\n'))
+    throw new UsageError('--strip-cr removes the \\r that --delimiter looks for; use one of them')
   const acks = parseAcks(options.acks)
   if (acks === 0 && options.printToken === true)
     throw new UsageError('--print-token needs acknowledgements; use --acks 1 or all')
@@ -163,7 +168,7 @@ function recordsOf(
   },
   parsed: Parsed,
 ): ReturnType<RecordReader> {
-  const { read } = parsed
+  const { read, delimiter } = parsed
   const { records, options, terminal } = source
   if (records.length > 0) return read(records.map((record) => Buffer.from(record)))
   const input =
@@ -174,12 +179,20 @@ function recordsOf(
     say(terminal, 'Type one record on each line. Ctrl-D ends the input.')
   const isText = options.input === undefined ? options.file !== undefined : options.input !== 'bytes'
   const watched = withWarning(input, { keepsMark: !isText }, terminal)
-  return isText ? readMarked(watched, parsed, terminal) : read(watched)
+  const readLines: StreamReader = (bytes) => {
+    if (options.stripCr === true) return read(withLf(bytes))
+    // To JSON a carriage return is white space, and with "bytes" the user has asked to keep it.
+    const warns = expectsLf(delimiter) && options.input !== 'json' && options.input !== 'bytes'
+    return read(warns ? withLineEndWarning(bytes, (text) => say(terminal, text)) : bytes)
+  }
+  return isText ? readMarked(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
 }
+
+type StreamReader = (input: AsyncIterable<Uint8Array>) => ReturnType<RecordReader>
 
 async function* readMarked(
   input: AsyncIterable<Uint8Array>,
-  { read, delimiter }: Parsed,
+  { read, delimiter }: { readonly read: StreamReader; readonly delimiter: Uint8Array },
   terminal: Terminal,
 ): ReturnType<RecordReader> {
   const problems: VltavaError[] = []

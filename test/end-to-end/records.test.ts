@@ -111,6 +111,38 @@ describe('produce and consume', () => {
     expect((await vltava(['produce', 'windows', '--file', unmarked])).err).toContain('looks like UTF-16')
   })
 
+  it('CRLF -> kept with a warning, from a file or a pipe; --strip-cr removes it, so that a tombstone is one', async () => {
+    await vltava(['topic', 'create', 'crlf'])
+    const text = 'a:3\r\na:\r\n'
+    const produce = ['produce', 'crlf', '-K', ':', '-Z']
+    const file = ['--file', fileOf('crlf', Buffer.from(text))]
+    const warned: boolean[] = []
+    for (const more of [file, [], ['--input', 'bytes'], [...file, '--strip-cr'], ['--strip-cr']])
+      warned.push(
+        (await vltava([...produce, ...more], more.includes('--file') ? undefined : text)).err.includes(
+          'CRLF',
+        ),
+      )
+    expect(warned).toEqual([true, true, false, false, false])
+    expect((await vltava(['consume', 'crlf', '-e', '-Z'])).out).toBe(
+      '3\r\n\r\n'.repeat(3) + '3\nNULL\n'.repeat(2),
+    )
+    expect((await vltava([...produce, ...file, '--strip-cr', '--delimiter', '\\r\\n'])).code).toBe(2)
+  })
+
+  it('a JSON array with a wrong element -> the others are stored, and that one is named', async () => {
+    await vltava(['topic', 'create', 'array'])
+    const sent = await vltava(
+      ['produce', 'array', '--input', 'json'],
+      '[{"value":"a"},{"value":1},{"value":"c"}]',
+    )
+    expect([sent.code, sent.err]).toEqual([
+      1,
+      expect.stringContaining('line 1, array element 2: value must be text'),
+    ])
+    expect((await vltava(['consume', 'array', '-e'])).out).toBe('a\nc\n')
+  })
+
   it('records on the command line, with a key and headers; in the form of kcat', async () => {
     await vltava(['topic', 'create', 'given'])
     await vltava(['produce', 'given', 'one', 'two', '-k', 'key', '-H', 'a=1'])

@@ -2,6 +2,8 @@
 import type { ProducerHeader, ProducerRecord } from '../../client/common/records.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { UsageError } from '../terminal/terminal.ts'
+import { jsonValues } from './json-input.ts'
+import { isJsonSpace, type JsonValue } from './json-splitter.ts'
 import { recordFromJson } from './record-json.ts'
 import { RecordSplitter, splitKey } from './record-splitter.ts'
 
@@ -23,8 +25,10 @@ export interface ReaderOptions {
 
 /** A record of the input without its topic, or the reason why the input is not a record. */
 export interface ReadRecord {
-  /** The number of the record, from 1. */
+  /** The line in which the record begins, from 1. With another delimiter, the number of the record. */
   readonly line: number
+  /** The position of the record in a JSON array, from 1. */
+  readonly element?: number | undefined
   readonly bytes: number
   readonly record: Omit<ProducerRecord, 'topic'> | null
   readonly problem: string | null
@@ -37,11 +41,17 @@ export type RecordReader = (
 
 export function recordReader(options: ReaderOptions): RecordReader {
   const lineMaxBytes = options.isJson ? JSON_LINE_MAX_BYTES : BATCH_ABSOLUTE_MAX_BYTES
+  const hasJsonLines = options.isJson && /^\r?\n$/.test(Buffer.from(options.delimiter).toString('latin1'))
   return async function* read(input) {
     let line = 0
     const next = (bytes: Uint8Array | null): ReadRecord | null => readRecord(bytes, ++line, options)
     if (Array.isArray(input)) {
       yield input.map(next).filter((read) => read !== null)
+      return
+    }
+    if (hasJsonLines) {
+      for await (const values of jsonValues(input as AsyncIterable<Uint8Array>, lineMaxBytes))
+        yield values.map((value) => readJsonValue(value, options)).filter((read) => read !== null)
       return
     }
     const splitter = new RecordSplitter(options.delimiter, lineMaxBytes)
@@ -59,6 +69,15 @@ export function recordReader(options: ReaderOptions): RecordReader {
   }
 }
 
+function readJsonValue(
+  { line, element, bytes, problem }: JsonValue,
+  options: ReaderOptions,
+): ReadRecord | null {
+  const read =
+    problem === undefined ? readRecord(bytes, line, options) : { line, bytes: 0, record: null, problem }
+  return read === null || element === undefined ? read : { ...read, element }
+}
+
 /** null for an empty line between JSON lines. */
 function readRecord(bytes: Uint8Array | null, line: number, options: ReaderOptions): ReadRecord | null {
   if (bytes === null) {
@@ -69,7 +88,7 @@ function readRecord(bytes: Uint8Array | null, line: number, options: ReaderOptio
   }
   if (!options.isJson)
     return { line, bytes: bytes.length, record: plainRecord(bytes, options), problem: null }
-  if (bytes.every((byte) => byte === 0x20 || byte === 0x0d || byte === 0x09)) return null
+  if (bytes.every(isJsonSpace)) return null
   try {
     return { line, bytes: bytes.length, record: jsonRecord(bytes, options), problem: null }
   } catch (thrown) {

@@ -30,10 +30,12 @@ export interface SendingOptions {
   readonly written?: WrittenToken | undefined
 }
 
+type Place = Pick<ReadRecord, 'line' | 'element'>
+
 export class Sending {
   readonly #options: SendingOptions
   readonly #startMs = performance.now()
-  readonly #failures: { readonly line: number; readonly problem: string }[] = []
+  readonly #failures: string[] = []
   #acknowledged = 0
   #acknowledgedBytes = 0
   #failed = 0
@@ -67,16 +69,16 @@ export class Sending {
     return this.#failed > 0 ? EXIT.failed : EXIT.done
   }
 
-  async #send({ line, bytes, record, problem }: ReadRecord): Promise<void> {
+  async #send({ line, element, bytes, record, problem }: ReadRecord): Promise<void> {
     if (record === null) {
-      this.#fail({ line, problem: problem ?? '', definite: true })
+      this.#fail({ line, element }, { message: problem ?? '', definite: true })
       return
     }
     const { topic, partition, producer, terminal, dependsOn, written } = this.#options
     const message = { ...record, topic, partition: partition ?? record.partition, dependsOn }
     const settled: OnSettled = (error, receipt) => {
       if (receipt !== null) written?.add(receipt)
-      this.#settled(error, { line, bytes })
+      this.#settled(error, { line, element, bytes })
     }
     try {
       while (!producer.enqueue(message, settled)) {
@@ -84,23 +86,25 @@ export class Sending {
         await producer.writable()
       }
     } catch (thrown) {
-      this.#settled(toVltavaError(thrown), { line, bytes })
+      this.#settled(toVltavaError(thrown), { line, element, bytes })
     }
   }
 
-  #settled(error: VltavaError | null, { line, bytes }: { line: number; bytes: number }): void {
+  #settled(error: VltavaError | null, read: Place & { readonly bytes: number }): void {
     if (error === null) {
       this.#acknowledged++
-      this.#acknowledgedBytes += bytes
+      this.#acknowledgedBytes += read.bytes
       return
     }
-    this.#fail({ line, problem: error.message, definite: error.definite })
+    this.#fail(read, error)
   }
 
-  #fail({ line, problem, definite }: { line: number; problem: string; definite: boolean }): void {
+  #fail({ line, element }: Place, { message, definite }: Pick<VltavaError, 'message' | 'definite'>): void {
     this.#failed++
     if (!definite) this.#unknown++
-    if (this.#failures.length < NAMED_FAILURES_MAX) this.#failures.push({ line, problem })
+    if (this.#failures.length === NAMED_FAILURES_MAX) return
+    const place = element === undefined ? `line ${line}` : `line ${line}, array element ${element}`
+    this.#failures.push(`${place}: ${inOptionWords(message)}`)
   }
 
   #progressText(): string {
@@ -111,7 +115,7 @@ export class Sending {
   #report(): void {
     const { terminal, word, isJson, written } = this.#options
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
-    for (const { line, problem } of this.#failures) say(terminal, `line ${line}: ${inOptionWords(problem)}`)
+    for (const failure of this.#failures) say(terminal, failure)
     if (this.#failed > this.#failures.length)
       say(terminal, `... and ${plural(this.#failed - this.#failures.length, 'more failed record')}`)
     const rate = (this.#acknowledged * 1_000) / elapsedMs

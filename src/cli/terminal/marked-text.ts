@@ -69,7 +69,7 @@ async function* following(first: Uint8Array, rest: AsyncIterable<Uint8Array>): A
 }
 
 /** Drops the CR of each CRLF. */
-async function* withLf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* withLf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   /** A CR at the end of a chunk, kept until the next chunk shows whether LF follows. */
   let isHeld = false
   for await (const chunk of input) {

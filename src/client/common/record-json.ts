@@ -136,8 +136,13 @@ function headersOf(given: unknown, codecs: JsonCodecs): readonly ProducerHeader[
   if (given === undefined || given === null) return undefined
   if (!Array.isArray(given)) throw invalid('headers must be a list such as [{"key":"trace","value":"1"}]')
   return given.map((header: unknown) => {
-    const { key, value = null, valueEncoding } = (header ?? {}) as Readonly<Record<string, unknown>>
+    const { key, value = null, valueEncoding, ...rest } = (header ?? {}) as Readonly<Record<string, unknown>>
     if (typeof key !== 'string') throw invalid('each header needs a "key" that is text')
+    const [unknown] = Object.keys(rest)
+    if (unknown !== undefined)
+      throw invalid(
+        `a header has no field ${JSON.stringify(unknown)}; there are key, value and valueEncoding`,
+      )
     return {
       key,
       value: bytesOf(value, { name: `header ${JSON.stringify(key)}`, encoding: valueEncoding }, codecs),

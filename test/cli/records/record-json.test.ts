@@ -52,6 +52,7 @@ describe('records as JSON lines', () => {
     ['{"value":"a","valueEncoding":"hex"}', /utf8 or base64/],
     ['{"value":"a!","valueEncoding":"base64"}', /not base64/],
     ['{"value":"a","headers":{"a":"b"}}', /headers must be a list/],
+    ['{"value":"a","headers":[{"key":"b","vaule":"c"}]}', /a header has no field "vaule"/],
     ['{"value":"a","headers":[{"value":"b"}]}', /"key"/],
     ['{"value":"a","partition":-1}', /partition/],
     ['{"value":"a","timestamp":"soon"}', /timestamp/],

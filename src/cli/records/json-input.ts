@@ -1,0 +1,103 @@
+// Finds the records in the input of `produce --input json`. It is read as JSON lines, where a broken line does not affect the next,
+// until an array or a pretty-printed object begins. The lines of those must not be read one by one: the last element of an array,
+// or the last header of a record, is a valid record by itself.
+import { isJsonSpace, JsonSplitter, type JsonValue } from './json-splitter.ts'
+import { RecordSplitter } from './record-splitter.ts'
+
+const LINE_END = Uint8Array.of(0x0a)
+const OPEN_BRACKET = 0x5b
+const CLOSE_BRACE = 0x7d
+/** Bytes at the start of the input that are searched for an array, which may be one line of any length. */
+const START_MAX_BYTES = 64 * 1024
+
+/** Not a line such as `[INFO] started`, which stays one bad line. */
+const ARRAY_START = /^\s*\[\s*(?:[{\]]|$)/
+/** Later in the input such a line is more likely a JSON line that was cut off. */
+const FIRST_LINE_OF_OBJECT = /^\s*\{.*[[{,]\s*$/s
+const LONE_BRACE = /^\s*\{\s*$/
+
+/** @returns the values of one chunk at a time. */
+export async function* jsonValues(
+  input: AsyncIterable<Uint8Array>,
+  valueMaxBytes: number,
+): AsyncGenerator<readonly JsonValue[]> {
+  const reader = new JsonInput(valueMaxBytes)
+  for await (const chunk of input) {
+    yield reader.push(chunk)
+    if (reader.isBroken) return
+  }
+  yield reader.end()
+}
+
+class JsonInput {
+  readonly #valueMaxBytes: number
+  /** The start of the input, while it does not show yet whether it is an array. */
+  #start: Uint8Array | null = new Uint8Array(0)
+  /** null if the input begins with an array. */
+  #lines: RecordSplitter | null
+  #document: JsonSplitter | null = null
+  #line = 0
+  #hasRecord = false
+
+  constructor(valueMaxBytes: number) {
+    this.#valueMaxBytes = valueMaxBytes
+    this.#lines = new RecordSplitter(LINE_END, valueMaxBytes)
+  }
+
+  get isBroken(): boolean {
+    return this.#document?.isBroken === true
+  }
+
+  push(chunk: Uint8Array): JsonValue[] {
+    if (this.#start === null) return this.#split(chunk)
+    const start = Buffer.concat([this.#start, chunk])
+    const text = start.toString('latin1', 0, START_MAX_BYTES)
+    const isUndecided = /^\s*(?:\[\s*)?$/.test(text) && start.length < START_MAX_BYTES
+    this.#start = isUndecided ? start : null
+    if (isUndecided) return []
+    if (ARRAY_START.test(text)) {
+      this.#lines = null
+      this.#document = new JsonSplitter({ firstLine: 1, valueMaxBytes: this.#valueMaxBytes })
+    }
+    return this.#split(start)
+  }
+
+  end(): JsonValue[] {
+    const values = this.#start === null ? [] : this.#split(this.#start)
+    const last = this.#lines?.end()
+    return values.concat(last === undefined ? [] : this.#readLine(last), this.#document?.end() ?? [])
+  }
+
+  #split(chunk: Uint8Array): JsonValue[] {
+    if (this.#lines === null) return this.#document!.push(chunk)
+    const values: JsonValue[] = []
+    this.#lines.push(chunk, (line) => {
+      for (const value of this.#readLine(line)) values.push(value)
+    })
+    return values
+  }
+
+  #readLine(bytes: Uint8Array | null): JsonValue[] {
+    const line = ++this.#line
+    if (this.#document === null && bytes !== null) {
+      if (bytes.every(isJsonSpace)) return []
+      if (this.#beginsDocument(bytes))
+        this.#document = new JsonSplitter({ firstLine: line, valueMaxBytes: this.#valueMaxBytes })
+      this.#hasRecord = true
+    }
+    if (bytes === null)
+      return [{ line, element: undefined, bytes }, ...(this.#document?.push(LINE_END) ?? [])]
+    if (this.#document === null) return [{ line, element: undefined, bytes }]
+    return this.#document.push(bytes).concat(this.#document.push(LINE_END))
+  }
+
+  #beginsDocument(line: Uint8Array): boolean {
+    // Spares ordinary JSON lines the decoding.
+    const first = line.find((byte) => !isJsonSpace(byte))
+    if (first !== OPEN_BRACKET && line.findLast((byte) => !isJsonSpace(byte)) === CLOSE_BRACE) return false
+    const text = Buffer.from(line).toString('latin1')
+    return (
+      ARRAY_START.test(text) || LONE_BRACE.test(text) || (!this.#hasRecord && FIRST_LINE_OF_OBJECT.test(text))
+    )
+  }
+}

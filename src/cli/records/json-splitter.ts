@@ -1,0 +1,132 @@
+import { concatBytes } from '../../base/bytes.ts'
+
+const TAB = 0x09
+const LF = 0x0a
+const CR = 0x0d
+const SPACE = 0x20
+const QUOTE = 0x22
+const COMMA = 0x2c
+const OPEN_BRACKET = 0x5b
+const BACKSLASH = 0x5c
+const CLOSE_BRACKET = 0x5d
+const OPEN_BRACE = 0x7b
+const CLOSE_BRACE = 0x7d
+
+const REST_NOT_SENT = 'nothing from here on was sent'
+
+export const isJsonSpace = (byte: number): boolean =>
+  byte === SPACE || byte === LF || byte === CR || byte === TAB
+
+export interface JsonValue {
+  /** The line in which the value begins, from 1. */
+  readonly line: number
+  /** The position in its array, from 1; undefined outside of an array. */
+  readonly element: number | undefined
+  /** null: the value is too long, or `problem` says what is wrong. */
+  readonly bytes: Uint8Array | null
+  readonly problem?: string
+}
+
+/**
+ * Splits a stream of JSON values, however they are spread over lines. An array at the top stands for its elements. Only one value
+ * is in memory at a time. It follows strings and brackets only; `JSON.parse` checks each value later.
+ */
+export class JsonSplitter {
+  readonly #valueMaxBytes: number
+  #line: number
+  /** The number of elements so far; null outside of an array. */
+  #elements: number | null = null
+  /** The line in which the current value began; null between values. */
+  #valueLine: number | null = null
+  #parts: Uint8Array[] = []
+  #valueBytes = 0
+  #depth = 0
+  #isInString = false
+  #isEscaped = false
+  #isBroken = false
+
+  constructor(options: { readonly firstLine: number; readonly valueMaxBytes: number }) {
+    this.#line = options.firstLine
+    this.#valueMaxBytes = options.valueMaxBytes
+  }
+
+  /** After a broken string or bracket a header could be taken for a record, so the rest of the input is ignored. */
+  get isBroken(): boolean {
+    return this.#isBroken
+  }
+
+  /** @returns the values that end in the chunk. */
+  push(chunk: Uint8Array): JsonValue[] {
+    const values: JsonValue[] = []
+    let start = 0
+    for (let at = 0; at < chunk.length && !this.#isBroken; at++) {
+      const byte = chunk[at]!
+      if (this.#isInString) {
+        if (byte === LF) values.push(this.#break('a string is not closed'))
+        this.#isInString = this.#isEscaped || byte !== QUOTE
+        this.#isEscaped = !this.#isEscaped && byte === BACKSLASH
+        continue
+      }
+      const isSeparator = byte === COMMA || byte === LF || byte === CLOSE_BRACKET
+      if (this.#valueLine !== null && this.#depth === 0 && isSeparator)
+        values.push(this.#take(chunk.subarray(start, at)))
+      if (byte === LF) this.#line++
+      if (this.#valueLine === null) {
+        if (this.#skips(byte)) continue
+        this.#valueLine = this.#line
+        if (this.#elements !== null) this.#elements++
+        start = at
+      }
+      if (byte === QUOTE) this.#isInString = true
+      else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.#depth++
+      else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
+        this.#depth--
+        if (this.#depth < 0) values.push(this.#break(`a ${String.fromCharCode(byte)} closes nothing`))
+        else if (this.#depth === 0) values.push(this.#take(chunk.subarray(start, at + 1)))
+      }
+    }
+    if (this.#valueLine !== null && !this.#isBroken) this.#keep(chunk.subarray(start))
+    return values
+  }
+
+  /** @returns the last value, and a problem if the input was cut off. */
+  end(): JsonValue[] {
+    if (this.#isBroken) return []
+    if (this.#depth > 0 || this.#isInString)
+      return [this.#break('the input ends before this record is closed')]
+    const values = this.#valueLine === null ? [] : [this.#take(new Uint8Array(0))]
+    if (this.#elements === null) return values
+    const problem = 'the input ends before the ] of its array, so records may be missing'
+    return [...values, { line: this.#line, element: undefined, bytes: null, problem }]
+  }
+
+  /** Handles a byte between values. @returns false if a value begins with it. */
+  #skips(byte: number): boolean {
+    if (byte === OPEN_BRACKET && this.#elements === null) this.#elements = 0
+    else if (byte === CLOSE_BRACKET && this.#elements !== null) this.#elements = null
+    else return byte === COMMA || isJsonSpace(byte)
+    return true
+  }
+
+  #keep(part: Uint8Array): void {
+    this.#valueBytes += part.length
+    if (this.#valueBytes <= this.#valueMaxBytes) this.#parts.push(part)
+    else this.#parts = []
+  }
+
+  #take(lastPart: Uint8Array): JsonValue {
+    this.#keep(lastPart)
+    const bytes = this.#valueBytes > this.#valueMaxBytes ? null : concatBytes(this.#parts)
+    const value = { line: this.#valueLine!, element: this.#elements ?? undefined, bytes }
+    this.#valueLine = null
+    this.#parts = []
+    this.#valueBytes = 0
+    return value
+  }
+
+  #break(problem: string): JsonValue {
+    this.#isBroken = true
+    const place = { line: this.#valueLine!, element: this.#elements ?? undefined }
+    return { ...place, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT}` }
+  }
+}
