@@ -58,6 +58,10 @@ async function choose(story: Story | undefined, options: DemoOptions, terminal: 
   return playStory(story, terminal)
 }
 
+/** The lines stay in memory and are sent again and again, so the start of a larger file is enough. */
+const LINES_MAX = 500_000
+const TEXT_MAX_BYTES = 64 * 1024 * 1024
+
 /** Reads the lines as `produce --file` does. @throws UsageError */
 export async function linesOf(file: string | undefined): Promise<readonly Uint8Array[]> {
   const path = file ?? packageFile('docs/demo-text.txt')
@@ -73,7 +77,15 @@ export async function linesOf(file: string | undefined): Promise<readonly Uint8A
   }
   try {
     const text = withoutMark(createReadStream(path), { makesLf: true, onMark: () => {}, onHalfCharacter })
-    for await (const chunk of text) splitter.push(chunk, take)
+    let readBytes = 0
+    for await (const chunk of text) {
+      splitter.push(chunk, take)
+      readBytes += chunk.length
+      if (lines.length < LINES_MAX && readBytes < TEXT_MAX_BYTES) continue
+      // Without any line, the one that has begun is too long.
+      if (lines.length === 0) take(null)
+      return lines
+    }
   } catch (error) {
     throw error instanceof UsageError ? error : new UsageError(`--file: ${(error as Error).message}`)
   }

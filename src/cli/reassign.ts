@@ -1,6 +1,5 @@
 // vltava partition reassign
 
-import { readFile } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { decodeText } from '../base/text-encoding.ts'
 import { listEntries } from '../base/text-list.ts'
@@ -11,6 +10,8 @@ import type {
 } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
+import { PLAN_FILE_MAX_BYTES } from '../model/limits.ts'
+import { readBoundedFile } from '../server/security/bounded-file.ts'
 import { parseThrottle, removeIdleThrottle, setThrottle, type ThrottleState } from './move-throttle.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { columns } from './terminal/output.ts'
@@ -115,7 +116,7 @@ function sayThrottle(throttle: ThrottleState, terminal: Terminal): void {
 
 async function planText(path: string): Promise<string> {
   try {
-    return decodeText(await readFile(path))
+    return decodeText(await readBoundedFile(path, PLAN_FILE_MAX_BYTES))
   } catch (error) {
     throw new UsageError(`--file: ${path} cannot be read: ${(error as Error).message}`)
   }

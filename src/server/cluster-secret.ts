@@ -1,12 +1,13 @@
 // Reads the secret that the nodes of a cluster share, from a file or from text.
 import { isUtf8 } from 'node:buffer'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Log } from '../base/log.ts'
 import { encodingOf } from '../base/text-encoding.ts'
 import { VltavaError } from '../model/errors.ts'
-import { CLUSTER_SECRET_MIN_BYTES } from '../model/limits.ts'
+import { CLUSTER_SECRET_MIN_BYTES, KEY_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { NodeConfig } from './config.ts'
+import { readBoundedFileSync } from './security/bounded-file.ts'
 
 /**
  * Reads the secret that the settings name; null: none. A file that could give another secret elsewhere although it looks the same
@@ -49,7 +50,7 @@ function checkedSecret(given: Buffer, place: string): Uint8Array {
 
 function readSecretFile(path: string, source: string): Buffer {
   try {
-    return readFileSync(path)
+    return readBoundedFileSync(path, KEY_FILE_MAX_BYTES)
   } catch (cause) {
     throw invalidSecret(source, `${path} cannot be read: ${(cause as Error).message}`, cause)
   }

@@ -1,10 +1,11 @@
 // Reads the configuration file: names and values of settings in YAML, which includes JSON.
-import { readFile } from 'node:fs/promises'
 import type { Document, ErrorCode, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { decodeText } from '../base/text-encoding.ts'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
+import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { ConfigSources } from './config-sources.ts'
+import { readBoundedFile } from './security/bounded-file.ts'
 
 type ConfigFile = NonNullable<ConfigSources['file']>
 type Value = string | number
@@ -32,7 +33,7 @@ const PROBLEMS: Readonly<Partial<Record<ErrorCode, string>>> = {
 export async function readConfigFile(path: string): Promise<ConfigFile> {
   let bytes: Uint8Array
   try {
-    bytes = await readFile(path)
+    bytes = await readBoundedFile(path, CONFIG_FILE_MAX_BYTES)
   } catch (cause) {
     throw invalidFile(path, `cannot be read: ${(cause as Error).message}`, cause)
   }
@@ -41,9 +42,19 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   const lines = new yaml.LineCounter()
   // YAML takes a carriage return alone, as old editors write it, for no end of a line.
   const text = decodeText(bytes).replaceAll(/\r\n?/g, '\n')
+  if (countEntries(text) > CONFIG_FILE_ENTRIES_MAX)
+    throw invalidFile(
+      path,
+      `has more than ${CONFIG_FILE_ENTRIES_MAX} entries; check that this is the right file`,
+    )
   // Without the prettier errors, which quote the line: it may hold the secret.
   const document = yaml.parseDocument(text, { lineCounter: lines, prettyErrors: false })
   return new SettingsReader({ path, text, yaml, document, lines }).read()
+}
+
+/** An estimate from the punctuation outside of comment lines. */
+function countEntries(text: string): number {
+  return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
 }
 
 function invalidFile(place: string, problem: string, cause?: unknown): VltavaError {

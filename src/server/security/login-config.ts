@@ -1,8 +1,9 @@
-import { readFileSync } from 'node:fs'
 import { decodeText } from '../../base/text-encoding.ts'
 import type { LoginMode } from '../../guard/login/authenticator.ts'
 import type { StartSettings } from '../../metadata/settings/current-settings.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { KEY_FILE_MAX_BYTES } from '../../model/limits.ts'
+import { readBoundedFileSync } from './bounded-file.ts'
 import type { Provider } from './jwt-check.ts'
 
 const KEYS = 'sasl.oauthbearer.jwks.endpoint.url'
@@ -51,7 +52,11 @@ export function loginConfigOf({ texts, named }: StartSettings): LoginConfig {
 function checkedKeysUrl(text: string): URL {
   try {
     const url = new URL(text)
-    if (url.protocol !== 'file:' || Array.isArray(JSON.parse(decodeText(readFileSync(url)))?.keys)) return url
+    if (
+      url.protocol !== 'file:' ||
+      Array.isArray(JSON.parse(decodeText(readBoundedFileSync(url, KEY_FILE_MAX_BYTES)))?.keys)
+    )
+      return url
   } catch (error) {
     // A SyntaxError quotes the file, which may be a private key.
     if (!(error instanceof SyntaxError))

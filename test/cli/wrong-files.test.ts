@@ -1,0 +1,77 @@
+// A huge file, a device or a directory in place of a small file gets one line that names the cause.
+import { truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { afterAll, describe, expect, it } from 'vitest'
+import { linesOf } from '../../src/cli/demo.ts'
+import { runCommand } from '../../src/cli/main.ts'
+import { readSecretOf } from '../../src/server/cluster-secret.ts'
+import { readConfig } from '../../src/server/config.ts'
+import { readConfigFile } from '../../src/server/config-file.ts'
+import { loginConfigOf } from '../../src/server/security/login-config.ts'
+import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
+import { capture } from './capture.ts'
+
+const directory = makeDirectory('wrong-files')
+afterAll(() => removeDirectory(directory))
+
+function fileOf(name: string, text: string): string {
+  writeFileSync(join(directory, name), text)
+  return join(directory, name)
+}
+
+const huge = fileOf('huge', '')
+truncateSync(huge, 65 * 1024 * 1024)
+const TOO_LARGE = /larger than the limit of \d+ bytes/
+const DEVICES = process.platform === 'win32' ? [] : ([['a device', '/dev/zero', TOO_LARGE]] as const)
+
+describe.each([['a huge file', huge, TOO_LARGE], ['a directory', directory, /EISDIR/], ...DEVICES])(
+  '%s',
+  (_name, path, cause) => {
+    it('as the configuration -> refused', async () => {
+      await expect(readConfigFile(path)).rejects.toMatchObject({
+        code: 'INVALID_CONFIG',
+        message: expect.stringMatching(cause),
+      })
+    })
+
+    it('as the cluster secret -> refused', () => {
+      expect(() => readSecretOf(path, '--cluster-secret-file')).toThrow(cause)
+    })
+
+    it('as the keys of an identity provider -> refused', () => {
+      const flags = {
+        login: 'required',
+        'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(path).href,
+        'sasl.oauthbearer.expected.issuer': 'issuer',
+        'sasl.oauthbearer.expected.audience': 'logs',
+      }
+      expect(() => loginConfigOf(readConfig({ flags, environment: {}, file: null }))).toThrow(cause)
+    })
+
+    it('as a reassignment plan -> refused', async () => {
+      const result = await capture((terminal) =>
+        runCommand(['partition', 'reassign', '--file', path], terminal),
+      )
+      expect(result).toMatchObject({ code: 2, text: expect.stringMatching(cause) })
+    })
+
+    it('as the text of the demo -> refused', async () => {
+      await expect(linesOf(path)).rejects.toThrow(/a line of more than|EISDIR/)
+    })
+  },
+)
+
+describe('a configuration file below the size limit', () => {
+  it.each([
+    ['names', 'a: 1\n'.repeat(100_000)],
+    ['brackets', `a: ${'['.repeat(500_000)}`],
+  ])('with very many %s -> refused before it is parsed', async (name, text) => {
+    await expect(readConfigFile(fileOf(name, text))).rejects.toThrow('has more than 10000 entries')
+  })
+
+  it('with very many comments -> read', async () => {
+    const { values } = await readConfigFile(fileOf('comments', `${'# a: 1\n'.repeat(11_000)}node.id: 7\n`))
+    expect(values).toEqual({ 'node.id': 7 })
+  })
+})
