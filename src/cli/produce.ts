@@ -160,7 +160,7 @@ async function produce(command: {
   })
 }
 
-function recordsOf(
+async function* recordsOf(
   source: {
     readonly records: readonly string[]
     readonly options: ProduceOptions
@@ -170,7 +170,10 @@ function recordsOf(
 ): ReturnType<RecordReader> {
   const { read, delimiter } = parsed
   const { records, options, terminal } = source
-  if (records.length > 0) return read(records.map((record) => Buffer.from(record)))
+  if (records.length > 0) {
+    yield* read(records.map((record) => Buffer.from(record)))
+    return
+  }
   const input =
     options.file === undefined ? terminal.stdin : createReadStream(options.file, { highWaterMark: 1 << 18 })
   // A read of standard input may never end by itself.
@@ -185,7 +188,12 @@ function recordsOf(
     const warns = expectsLf(delimiter) && options.input !== 'json' && options.input !== 'bytes'
     return read(warns ? withLineEndWarning(bytes, (text) => say(terminal, text)) : bytes)
   }
-  return isText ? readMarked(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
+  try {
+    yield* isText ? readMarked(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
+  } finally {
+    // Reading can end before the input does, and an open pipe would keep the process alive.
+    input.destroy()
+  }
 }
 
 type StreamReader = (input: AsyncIterable<Uint8Array>) => ReturnType<RecordReader>
