@@ -27,4 +27,7 @@ async function main([bootstrap, topic]) {
 }
 
 // Without a top-level await, so that it can be bundled as CommonJS.
-void main(process.argv.slice(2))
+main(process.argv.slice(2)).catch((error) => {
+  console.error(error)
+  process.exit(1)
+})

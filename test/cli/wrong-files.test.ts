@@ -23,44 +23,48 @@ function fileOf(name: string, text: string): string {
 const huge = fileOf('huge', '')
 truncateSync(huge, 65 * 1024 * 1024)
 const TOO_LARGE = /larger than the limit of \d+ bytes/
-const DEVICES = process.platform === 'win32' ? [] : ([['a device', '/dev/zero', TOO_LARGE]] as const)
+type WrongFile = readonly [name: string, path: string, cause: RegExp]
+const DEVICES: readonly WrongFile[] =
+  process.platform === 'win32' ? [] : [['a device', '/dev/zero', TOO_LARGE]]
+const WRONG_FILES: readonly WrongFile[] = [
+  ['a huge file', huge, TOO_LARGE],
+  ['a directory', directory, /EISDIR/],
+  ...DEVICES,
+]
 
-describe.each([['a huge file', huge, TOO_LARGE], ['a directory', directory, /EISDIR/], ...DEVICES])(
-  '%s',
-  (_name, path, cause) => {
-    it('as the configuration -> refused', async () => {
-      await expect(readConfigFile(path)).rejects.toMatchObject({
-        code: 'INVALID_CONFIG',
-        message: expect.stringMatching(cause),
-      })
+describe.each(WRONG_FILES)('%s', (_name, path, cause) => {
+  it('as the configuration -> refused', async () => {
+    await expect(readConfigFile(path)).rejects.toMatchObject({
+      code: 'INVALID_CONFIG',
+      message: expect.stringMatching(cause),
     })
+  })
 
-    it('as the cluster secret -> refused', () => {
-      expect(() => readSecretOf(path, '--cluster-secret-file')).toThrow(cause)
-    })
+  it('as the cluster secret -> refused', () => {
+    expect(() => readSecretOf(path, '--cluster-secret-file')).toThrow(cause)
+  })
 
-    it('as the keys of an identity provider -> refused', () => {
-      const flags = {
-        login: 'required',
-        'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(path).href,
-        'sasl.oauthbearer.expected.issuer': 'issuer',
-        'sasl.oauthbearer.expected.audience': 'logs',
-      }
-      expect(() => loginConfigOf(readConfig({ flags, environment: {}, file: null }))).toThrow(cause)
-    })
+  it('as the keys of an identity provider -> refused', () => {
+    const flags = {
+      login: 'required',
+      'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(path).href,
+      'sasl.oauthbearer.expected.issuer': 'issuer',
+      'sasl.oauthbearer.expected.audience': 'logs',
+    }
+    expect(() => loginConfigOf(readConfig({ flags, environment: {}, file: null }))).toThrow(cause)
+  })
 
-    it('as a reassignment plan -> refused', async () => {
-      const result = await capture((terminal) =>
-        runCommand(['partition', 'reassign', '--file', path], terminal),
-      )
-      expect(result).toMatchObject({ code: 2, text: expect.stringMatching(cause) })
-    })
+  it('as a reassignment plan -> refused', async () => {
+    const result = await capture((terminal) =>
+      runCommand(['partition', 'reassign', '--file', path], terminal),
+    )
+    expect(result).toMatchObject({ code: 2, text: expect.stringMatching(cause) })
+  })
 
-    it('as the text of the demo -> refused', async () => {
-      await expect(linesOf(path)).rejects.toThrow(/a line of more than|EISDIR/)
-    })
-  },
-)
+  it('as the text of the demo -> refused', async () => {
+    await expect(linesOf(path)).rejects.toThrow(/a line of more than|EISDIR/)
+  })
+})
 
 describe('a configuration file below the size limit', () => {
   it.each([

@@ -2,7 +2,6 @@
 
 const LF = 0x0a
 const CR = 0x0d
-const CRLF = Uint8Array.of(CR, LF)
 
 const CRLF_WARNING =
   'The input has Windows line ends (CRLF), and each carriage return is stored as part of a record. Use --strip-cr to remove them, or --input bytes to keep them without this warning.'
@@ -34,7 +33,7 @@ export async function* withLineEndWarning(
 
 /** @param lastByte of the chunk before; undefined for the first chunk. */
 function warningFor(chunk: Buffer, lastByte: number | undefined): string | null {
-  if (chunk.includes(CRLF) || (lastByte === CR && chunk[0] === LF)) return CRLF_WARNING
+  if (chunk.includes('\r\n') || (lastByte === CR && chunk[0] === LF)) return CRLF_WARNING
   const hasOnlyCr = lastByte === undefined && !chunk.includes(LF) && chunk.subarray(0, -1).includes(CR)
   return hasOnlyCr ? CR_WARNING : null
 }

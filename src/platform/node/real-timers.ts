@@ -19,7 +19,7 @@ export const setTimeout = realTimer('setTimeout')
 export const clearTimeout = realTimer('clearTimeout')
 export const setImmediate = realTimer('setImmediate')
 export const clearImmediate = realTimer('clearImmediate')
-export const nextTick = withoutFake(process.nextTick, 'nextTick')
+export const nextTick = withoutFake(Reflect.get(process, 'nextTick'), 'nextTick')
 
 /** False while fake timers are on that were on before this module loaded, and that hide the real ones. */
 export function hasRealTimers(): boolean {

@@ -20,7 +20,7 @@ function shown({ line, element, bytes, problem }: JsonValue): string {
 
 describe('jsonValues', () => {
   it('any records, in any layout and in chunks of any size -> exactly these records', async () => {
-    const text = fc.string({ unit: fc.constantFrom(...'"\\[]{},: \nž') })
+    const text = fc.string({ unit: fc.constantFrom(...'"\\[]{},: \nž'.split('')) })
     const record = fc.record({
       value: text,
       headers: fc.array(fc.record({ key: text, value: text }), { maxLength: 2 }),

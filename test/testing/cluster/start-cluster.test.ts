@@ -282,7 +282,7 @@ describe('startCluster: bad input', () => {
     [{ sockets: 'yes' }, /option "sockets" must be true or false, got "yes"/],
     [{ storage: 'disk' }, /option "storage" must be one of "memory", "directory", got "disk"/],
     [{ seed: -1 }, /option "seed" must be an integer from 0 to 4294967295, or null, got -1/],
-    [{ log: console.log }, /option "log" must be an object with debug, info, warn, error and child/],
+    [{ log: console.log }, /option "log" must be a logger with debug, info, warn and error/],
     [{ broker: 3 }, /there is no option "broker"; there are brokers, sockets, storage, seed, log, settings/],
     [{ settings: { 'no.such': 1 } }, /settings: there is no setting "no.such"; there are .*allowed.origins/],
     [{ settings: { 'node.id': 1 } }, /settings: the cluster sets "node.id" by itself/],
