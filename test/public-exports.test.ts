@@ -24,12 +24,12 @@ interface Manifest {
   readonly devDependencies: Readonly<Record<string, string>>
 }
 
-const DEPENDENCIES = ['fflate', 'jose', 'pino', 'prom-client', 're2js', 'yaml'] as const
+const DEPENDENCIES = ['fflate', 'jose', 'pino', 'prom-client', 're2js', 'ws', 'yaml'] as const
 const OPTIONAL_DEPENDENCIES = ['@node-rs/crc32'] as const
 /** Used where a project installs them beside Vltava. */
 const BESIDE = ['zstd-napi'] as const
 /** The build puts them into dist (scripts/vendor.mjs, scripts/bundle.mjs). */
-const VENDORED = ['commander', 'msgpackr', 'ws'] as const
+const VENDORED = ['commander', 'msgpackr'] as const
 
 const readText = (path: string): string => readFileSync(join(REPOSITORY_ROOT, path), 'utf8')
 const manifest = JSON.parse(readText('package.json')) as Manifest
@@ -50,6 +50,10 @@ const modules = Object.entries(manifest.exports)
   .filter(([path]) => path !== './package.json')
 
 describe('package: exports', () => {
+  it('ws, of which dist has a copy -> a dependency at exactly that version, so that audits judge the copy', () => {
+    expect(manifest.dependencies['ws']).toBe(JSON.parse(readText('node_modules/ws/package.json')).version)
+  })
+
   it('the type of the option log: exported, as the type check proves', () => {
     expectTypeOf<NonNullable<CreateClientOptions['log']>>().toEqualTypeOf<Logger>()
     expectTypeOf<Log>().toExtend<Logger>()
