@@ -24,7 +24,7 @@ export function stackWithCauses(error: Error): string {
 }
 
 /** Includes the members of an AggregateError, by which Node reports a host with several addresses. */
-function causesOf(thrown: unknown): readonly unknown[] {
+export function causesOf(thrown: unknown): readonly unknown[] {
   const found = new Set<unknown>([thrown])
   for (const one of found) {
     if (!isErrorLike(one)) continue

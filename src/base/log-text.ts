@@ -1,11 +1,10 @@
 // Log events as text, and errors as plain data. Values may come from records and handlers, so nothing here throws, and no value can
 // begin a line of its own or send a command to a terminal.
+import { causesOf } from './error-causes.ts'
 import type { LogFields } from './log.ts'
 import { printableLine } from './printable.ts'
 import { isError } from './type-checks.ts'
 
-/** Also ends a chain of causes that is a cycle. */
-const CAUSES_MAX = 5
 const VALUE_MAX_CHARACTERS = 2_000
 const BARE_WORD = /^[\w.:/@+-]+$/
 
@@ -60,12 +59,7 @@ export function stackFrames({ stack, message }: Error): string[] {
 }
 
 function causeChain(error: Error): unknown[] {
-  const chain: unknown[] = [error]
-  for (let last: unknown = error; isError(last) && last.cause !== undefined && chain.length <= CAUSES_MAX; ) {
-    last = last.cause
-    chain.push(last)
-  }
-  return chain
+  return [error, ...causesOf(error)]
 }
 
 function valueText(value: unknown): string {

@@ -2,8 +2,8 @@
 // interrupted.
 
 import { Command, CommanderError } from 'commander'
-import { VERSION } from '../base/version.ts'
 import { stackWithCauses } from '../base/error-causes.ts'
+import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMANDS } from './commands.ts'
 import { nameOf } from './terminal/command-entry.ts'

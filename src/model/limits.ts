@@ -60,8 +60,8 @@ export const JWKS_MAX_BYTES = 1024 * 1024
 export const CONFIG_FILE_MAX_BYTES = 1024 * 1024
 /** Names, list items and brackets in a configuration file. The parser's time grows with their square. */
 export const CONFIG_FILE_ENTRIES_MAX = 10_000
-/** Bytes of a cluster secret or a JWKS file, so that a wrong path cannot fill the memory. */
-export const KEY_FILE_MAX_BYTES = 16 * 1024 * 1024
+/** Bytes of the file of a cluster secret, so that a wrong path cannot fill the memory. */
+export const SECRET_FILE_MAX_BYTES = 16 * 1024 * 1024
 /** Bytes of a reassignment plan, which a command holds in memory: enough for 300,000 partitions. */
 export const PLAN_FILE_MAX_BYTES = 64 * 1024 * 1024
 /** Bytes of the header lines of an HTTP request, and their number. */

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Log } from '../base/log.ts'
 import { encodingOf } from '../base/text-encoding.ts'
 import { VltavaError } from '../model/errors.ts'
-import { CLUSTER_SECRET_MIN_BYTES, KEY_FILE_MAX_BYTES } from '../model/limits.ts'
+import { CLUSTER_SECRET_MIN_BYTES, SECRET_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { NodeConfig } from './config.ts'
 import { readBoundedFileSync } from './security/bounded-file.ts'
 
@@ -50,7 +50,7 @@ function checkedSecret(given: Buffer, place: string): Uint8Array {
 
 function readSecretFile(path: string, source: string): Buffer {
   try {
-    return readBoundedFileSync(path, KEY_FILE_MAX_BYTES)
+    return readBoundedFileSync(path, SECRET_FILE_MAX_BYTES)
   } catch (cause) {
     throw invalidSecret(source, `${path} cannot be read: ${(cause as Error).message}`, cause)
   }

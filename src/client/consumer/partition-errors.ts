@@ -1,8 +1,8 @@
 // Decides what a consumer does about the errors of its partitions: ask again after a pause, fail the partition, or reset
 // its position (REP-13, REP-33).
-import { messageWithCauses } from '../../base/error-causes.ts'
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

@@ -1,7 +1,6 @@
 // Stores the processed positions of a member. One commit is in flight at a time, and each attempt carries the newest
 // positions, so a repeated one cannot take a position back (TXN-15).
 
-
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'

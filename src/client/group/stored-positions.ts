@@ -1,5 +1,6 @@
 // Reads the positions of a group, and stores its start in a topic that has none. The start is stored before the first record
 // is read: a successor that looked for "the end" again would skip the records in between.
+import { queueMicrotask } from '../../base/async/microtask.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'

@@ -1,9 +1,9 @@
 // Reads the key set of an identity provider from its URL. No redirect is followed (SEC-27).
-import { readFile } from 'node:fs/promises'
 import { decodeText } from '../../base/text-encoding.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import { httpGet } from '../../net/node/http-get.ts'
 import { isUntrustedCertificate } from '../../net/node/tls-problems.ts'
+import { readBoundedFile } from './bounded-file.ts'
 import { loadCaFile } from './tls-files.ts'
 
 export interface JwksRequest {
@@ -18,7 +18,8 @@ export interface JwksRequest {
 /** @throws an error that is meant for the log: it can name paths and hosts */
 export async function requestJwks(request: JwksRequest): Promise<unknown> {
   const { url } = request
-  const bytes = url.protocol === 'file:' ? await readFile(url) : await download(request)
+  const bytes =
+    url.protocol === 'file:' ? await readBoundedFile(url, JWKS_MAX_BYTES) : await download(request)
   try {
     return JSON.parse(decodeText(bytes))
   } catch {

@@ -2,7 +2,7 @@ import { decodeText } from '../../base/text-encoding.ts'
 import type { LoginMode } from '../../guard/login/authenticator.ts'
 import type { StartSettings } from '../../metadata/settings/current-settings.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { KEY_FILE_MAX_BYTES } from '../../model/limits.ts'
+import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import { readBoundedFileSync } from './bounded-file.ts'
 import type { Provider } from './jwt-check.ts'
 
@@ -54,7 +54,7 @@ function checkedKeysUrl(text: string): URL {
     const url = new URL(text)
     if (
       url.protocol !== 'file:' ||
-      Array.isArray(JSON.parse(decodeText(readBoundedFileSync(url, KEY_FILE_MAX_BYTES)))?.keys)
+      Array.isArray(JSON.parse(decodeText(readBoundedFileSync(url, JWKS_MAX_BYTES)))?.keys)
     )
       return url
   } catch (error) {
