@@ -44,8 +44,8 @@ export const CONNECTIONS_MAX = 10_000
 export const KEEPALIVE_INTERVAL_MS = 5_000
 /** Milliseconds without any sign of life after which a connection is dead; three pings fit. */
 export const KEEPALIVE_TIMEOUT_MS = 15_000
-/** Bytes of an unfinished message that must arrive in each keepalive interval; 13 KB/s, a tenth of a poor phone link. */
-export const UNFINISHED_MESSAGE_PROGRESS_BYTES = 64 * 1024
+/** Bytes of an unfinished message that must arrive in each keepalive interval; 13 kbit/s, since connections share a slow link. */
+export const UNFINISHED_MESSAGE_PROGRESS_BYTES = 8 * 1024
 /** Milliseconds that a WebSocket waits for the close frame of the other end before it drops the socket. */
 export const CLOSE_TIMEOUT_MS = 2_000
 /** Milliseconds within which an HTTP request, or a WebSocket handshake, must arrive. */

@@ -21,7 +21,10 @@ import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../protocol/error-schema.ts'
 import { decodeDetail, decodeResponseBody, encodeBody } from '../protocol/wire/codec.ts'
 import { decodeFrame, encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
+import { LINK_CONTROL_KEY } from '../protocol/wire/link-control.ts'
 import { CLOSE_CODES, type CloseCodeName, closeText, type SentCloseCodeName } from './close-codes.ts'
+import type { LinkMonitor } from './link/link-monitor.ts'
+import { LinkControl } from './link-control.ts'
 import { RequestTable } from './request-table.ts'
 import { ServedRequests } from './served-requests.ts'
 import type { TlsInfo } from './tls.ts'
@@ -50,8 +53,15 @@ export interface Incoming<T> {
 
 export interface RequestOptions {
   readonly payload?: readonly Uint8Array[]
-  /** Milliseconds until the request fails with REQUEST_TIMED_OUT. */
+  /**
+   * Milliseconds until the request fails with REQUEST_TIMED_OUT. The time that it or its response spends on a slow link does not
+   * count while bytes are moving.
+   */
   readonly timeoutMs: number
+  /** Milliseconds after which it fails even while bytes are moving. Default: no limit. */
+  readonly limitMs?: number
+  /** Called each time the other end reports progress with the bytes of this request, or with those ahead of it. */
+  readonly onUploadProgress?: () => void
 }
 
 /** Serves incoming requests and one-way messages; `Router` is one. */
@@ -78,8 +88,10 @@ export class Connection {
   readonly dialedUrl: string | null
   /** Set on the accepting side of a connection with TLS. */
   readonly tls: TlsInfo | null
-  /** null where the platform has no pings. */
+  /** null within one process. */
   readonly pulse: Pulse | null
+  /** The speed and progress of the link; null within one process. */
+  readonly link: LinkMonitor | null
   /** Requests of the other end that the router serves. */
   readonly served: ServedRequests
   /** The name that the client at the other end gave itself in its hello. */
@@ -93,6 +105,7 @@ export class Connection {
   readonly #router: Dispatcher
   readonly #log: Log
   readonly #requests: RequestTable
+  readonly #control: LinkControl
   readonly #closed: Deferred<CloseReason> = deferred()
   readonly #closeCallbacks = new Set<(reason: CloseReason) => void>()
   readonly #drainCallbacks = new Set<() => void>()
@@ -114,11 +127,19 @@ export class Connection {
     this.#channel = channel
     this.#router = router
     this.#log = log
-    this.#requests = new RequestTable(clock)
+    this.#control = new LinkControl({
+      channel,
+      clock,
+      sendMessage: (parts) => this.#send(parts),
+      nextCorrelationId: () => this.#requests.nextId(),
+      onUploadProgress: () => this.#requests.uploadProgressed(),
+    })
+    this.pulse = channel.pulse ?? (channel.hidesPartialMessages === true ? this.#control : null)
+    this.link = this.pulse === null ? null : this.#control.monitor
+    this.#requests = new RequestTable(clock, this.link)
     this.remoteAddress = channel.remoteAddress
     this.dialedUrl = channel.dialedUrl ?? null
     this.tls = channel.tls ?? null
-    this.pulse = channel.pulse ?? null
     this.served = new ServedRequests(channel)
     this.closed = this.#closed.promise
     this.#session = side === 'accepted' ? 'new' : 'client'
@@ -130,6 +151,10 @@ export class Connection {
       onDrain: () => {
         for (const callback of this.#drainCallbacks) callback()
       },
+      onRead: (partialBytes) => {
+        if (this.isAdmitted) this.#control.read(partialBytes)
+      },
+      onStillPaused: () => this.#control.stillPaused(),
     })
   }
 
@@ -159,6 +184,16 @@ export class Connection {
   /** Requests of this side in flight. */
   get requestsInFlight(): number {
     return this.#requests.size
+  }
+
+  /** Whether a large message may be on the link, in either direction. */
+  get mayCarryLargeMessage(): boolean {
+    return this.#control.monitor.isUploading || this.#requests.awaitsPayload
+  }
+
+  /** How often the other end has reported progress with a message that was still arriving. */
+  get progressReports(): number {
+    return this.#control.progressReports
   }
 
   /** Responses received, late ones included. */
@@ -193,9 +228,12 @@ export class Connection {
       this.#requests.add(correlationId, {
         api,
         timeoutMs: options.timeoutMs,
+        limitMs: options.limitMs,
+        onUploadProgress: options.onUploadProgress,
         onResponse: (response) => this.#settle(api, response, { resolve, reject }),
         onFailure: reject,
       })
+      if (options.payload !== undefined) this.link?.payloadSent()
     })
   }
 
@@ -205,7 +243,9 @@ export class Connection {
    * @throws VltavaError MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION
    */
   notify<A extends AnyApi>(api: A, body: RequestOf<A>, payload?: readonly Uint8Array[]): boolean {
-    return this.#sendCall({ kind: FRAME_KIND.oneWay, api, correlationId: 0, body, payload })
+    const isSent = this.#sendCall({ kind: FRAME_KIND.oneWay, api, correlationId: 0, body, payload })
+    if (payload !== undefined) this.link?.payloadSent()
+    return isSent
   }
 
   /** Closes the connection. Requests in flight fail now with CONNECTION_LOST; `closed` resolves later. */
@@ -282,6 +322,12 @@ export class Connection {
   /** For the handshake: the versions that the other end speaks, by API key. */
   learnVersions(versions: ReadonlyMap<number, number>): void {
     this.#remoteVersions = versions
+  }
+
+  /** For the handshake, on the dialing side: the other end serves this one from now on. */
+  handshakeEnded(): void {
+    // The ping asks for chunks.
+    if (this.#channel.hidesPartialMessages === true) this.#control.ping()
   }
 
   /** For the router. Does nothing once the connection is closed. @throws VltavaError MESSAGE_TOO_LARGE */
@@ -365,23 +411,38 @@ export class Connection {
       this.abort('OUTPUT_OVERFLOW', detail)
       return false
     }
-    this.#channel.send(parts)
+    this.#control.send(parts)
     return true
   }
 
-  #receive(message: Uint8Array): void {
+  #receive(bytes: Uint8Array): void {
     if (!this.#isOpen) return
-    let frame: Frame
+    let frame: Frame | null
     try {
-      frame = decodeFrame(message, this.#headerMaxBytes)
+      frame = this.#decode(bytes)
     } catch (error) {
       this.#closeForViolation(error)
       return
     }
-    if (frame.kind !== FRAME_KIND.response) {
-      this.#router.dispatch(this, frame)
-      return
-    }
+    if (frame === null) return
+    if (frame.kind === FRAME_KIND.response) this.#receiveResponse(frame)
+    else this.#router.dispatch(this, frame)
+  }
+
+  /** @returns null for a chunk of an unfinished message, and for a message about the link. @throws VltavaError */
+  #decode(bytes: Uint8Array): Frame | null {
+    const message = this.#control.assemble(bytes)
+    if (message === null) return null
+    const frame = decodeFrame(message, this.#headerMaxBytes)
+    const isControl = frame.apiKey === LINK_CONTROL_KEY && this.isAdmitted
+    this.link?.received(message.length, frame.kind === FRAME_KIND.response && !isControl)
+    if (!isControl) return frame
+    this.#control.handle(frame)
+    this.#requests.expireOvertaken()
+    return null
+  }
+
+  #receiveResponse(frame: Frame): void {
     this.#responses++
     if (frame.throttleMs !== undefined) {
       for (const callback of this.#throttleCallbacks)
@@ -390,6 +451,7 @@ export class Connection {
     const request = this.#requests.take(frame.correlationId)
     if (request === undefined) this.#lateResponses++
     else request.onResponse(frame)
+    this.#requests.expireOvertaken()
   }
 
   #settle<A extends AnyApi>(
@@ -428,6 +490,7 @@ export class Connection {
     this.#isOpen = false
     this.#closeReason = reason
     this.#requests.failAll(({ api }) => lostError(api, this.remoteAddress, reason))
+    this.link?.wakeUploaders()
   }
 
   #channelClosed(channelReason: CloseReason): void {

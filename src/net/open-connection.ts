@@ -81,6 +81,7 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   try {
     if (signal?.aborted === true) onAbort()
     const server = await greet({ options, connection, deadlineMs })
+    connection.handshakeEnded()
     return { connection, server }
   } catch (error) {
     const isWrongProof = error instanceof VltavaError && error.code === 'AUTHENTICATION_FAILED'

@@ -24,6 +24,13 @@ export interface ChannelHandlers {
   onClose(reason: CloseReason): void
   /** `bufferedBytes` is 0 again after it was above DRAIN_THRESHOLD_BYTES. May also come after smaller amounts. */
   onDrain?(): void
+  /**
+   * On the accepting side, after each read of the socket and the messages that it completed.
+   * @param partialBytes the received part of an unfinished message; 0 between two messages
+   */
+  onRead?(partialBytes: number): void
+  /** Called several times a second while the channel does not read. */
+  onStillPaused?(): void
 }
 
 /** Wait for `onDrain` only while `bufferedBytes` is above this; below it may never be called. */
@@ -37,6 +44,8 @@ export interface Pulse {
   readonly sentBytes: number
   /** Answers to pings so far. */
   readonly pongs: number
+  /** True while `receivedBytes` misses unfinished messages, so that silence proves nothing. */
+  readonly isBlind?: boolean
   /** Asks for a pong. Ping and pong wait behind the messages sent before them. */
   ping(): void
 }
@@ -53,6 +62,8 @@ export interface Channel {
   readonly remoteAddress: string
   /** The URL at which the other end says it dialled this one, checked for its form only; absent or null if unknown. */
   readonly dialedUrl?: string | null
+  /** True for a channel over a network that shows a message only when all of it has arrived, as in a browser. */
+  readonly hidesPartialMessages?: boolean
   /** Set on the accepting side of a channel with TLS. */
   readonly tls?: TlsInfo | null
   /**

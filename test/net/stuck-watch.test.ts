@@ -26,6 +26,8 @@ class Uplink {
   isOpen = true
   requestsInFlight = 0
   responses = 1
+  /** The other end is an older node, which reports no progress. */
+  readonly progressReports = 0
 
   constructor(clock: TestClock) {
     this.#clock = clock
@@ -47,6 +49,10 @@ class Uplink {
     ping: (): void => {
       this.#pingsDueMs.push(Math.max(this.#freeAtMs, this.#clock.monotonicMs()) + 1)
     },
+  }
+
+  get mayCarryLargeMessage(): boolean {
+    return this.requestsInFlight > 0
   }
 
   upload(takesMs: number): void {

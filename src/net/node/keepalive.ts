@@ -10,6 +10,8 @@ export interface KeepaliveOptions {
   readonly clock: Clock
   /** All bytes the socket has received so far. */
   readonly bytesRead: () => number
+  /** All bytes the socket was given to send so far. */
+  readonly bytesWritten?: () => number
   readonly ping: () => void
   /** Called once, when the other end is considered dead. */
   readonly onDead: (why: string) => void
@@ -25,6 +27,7 @@ export class Keepalive {
   #timer: Timer
   #aliveAtMs: number
   #bytesAtTick = 0
+  #writtenAtTick = 0
   #messages = 0
   #controls = 0
   #controlBytes = 0
@@ -58,7 +61,7 @@ export class Keepalive {
   }
 
   #tick(): void {
-    const { clock, bytesRead, ping, onDead } = this.#options
+    const { clock, bytesRead, bytesWritten, ping, onDead } = this.#options
     const nowMs = clock.monotonicMs()
     const bytes = bytesRead()
     if (this.#showsLife(bytes - this.#bytesAtTick - this.#controlBytes)) this.#aliveAtMs = nowMs
@@ -76,7 +79,9 @@ export class Keepalive {
       )
       return
     }
-    if (isQuiet) ping()
+    // The pings of the other end may wait behind a long download, and then only a ping from here shows that this end is alive.
+    if (isQuiet || bytesWritten?.() === this.#writtenAtTick) ping()
+    this.#writtenAtTick = bytesWritten?.() ?? 0
     this.#timer = this.#nextTick()
   }
 

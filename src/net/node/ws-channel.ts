@@ -93,6 +93,7 @@ export class WsChannel implements Channel, Pulse {
     this.#keepalive = new Keepalive({
       clock,
       bytesRead: () => this.receivedBytes,
+      bytesWritten: () => this.sentBytes,
       ping: () => this.ping(),
       onDead: (why) => this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: why }),
     })
@@ -109,7 +110,7 @@ export class WsChannel implements Channel, Pulse {
     })
     ws.on('close', (code, reason) => this.#closed(code, reason))
     // ws has its listener first, so it has handled all messages that are complete with these bytes.
-    if (this.#intake !== undefined) socket.on('data', this.#watchIntake)
+    if (this.#intake !== undefined) socket.on('data', this.#watchReads)
     socket.on('drain', () => {
       if (this.#isDelivering) this.#handlers?.onDrain?.()
     })
@@ -146,8 +147,7 @@ export class WsChannel implements Channel, Pulse {
 
   admit(caller: 'client' | 'peer'): boolean {
     if (this.#admit?.(caller) === false) return false
-    if (caller === 'peer') this.#socket.off('data', this.#watchIntake)
-    else if (this.#intake !== undefined) {
+    if (caller === 'client' && this.#intake !== undefined) {
       this.#reader = new IntakeReader(this.#intake, {
         pause: () => this.#pause('intake', true),
         resume: () => this.#pause('intake', false),
@@ -228,16 +228,19 @@ export class WsChannel implements Channel, Pulse {
     else this.#handlers?.onMessage(data)
   }
 
-  readonly #watchIntake = (chunk: Buffer): void => {
+  readonly #watchReads = (chunk: Buffer): void => {
     const { messages } = this.#heads
     this.#heads.read(chunk)
-    this.#reader?.read(this.#heads.unfinishedBytes, this.#heads.messages !== messages)
+    const { unfinishedBytes, leftBytes } = this.#heads
+    this.#reader?.read(unfinishedBytes, this.#heads.messages !== messages)
+    if (this.#isDelivering) this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - leftBytes))
   }
 
   #showLife(): void {
     // This end does not read at the moment, so silence does not mean that the other end is dead.
     this.#keepalive.messageReceived()
     this.#ws.pong()
+    if (this.#isDelivering) this.#handlers?.onStillPaused?.()
   }
 
   // Runs after ws has handled the chunk, so the end of one message can count towards the next. The limit allows one read more.

@@ -88,6 +88,7 @@ export class WebTransport implements Transport {
 
 class WebChannel implements Channel {
   readonly remoteAddress: string
+  readonly hidesPartialMessages = true
   readonly #ws: BrowserWebSocket
   readonly #clock: Clock
   #handlers: ChannelHandlers | null = null

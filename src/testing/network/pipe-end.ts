@@ -36,6 +36,8 @@ export interface PipeEnd {
   /** Whether it takes arrivals. It does so once it was started. */
   readonly isReceiving: boolean
   receive(arrival: Arrival): void
+  /** Called after each read with the part of the next message that has arrived. */
+  partlyReceived?(bytes: number): void
   /** Called when `bufferedBytes` is 0 again. */
   drained(): void
   /** Called when TCP gives up its retransmissions. */

@@ -19,6 +19,8 @@ export interface PipeOptions {
 const NEXT_ATTEMPT_MAX_MS = 200
 /** Both ends of a broken channel learn of it within this time. */
 const BREAK_SPREAD_MS = 100
+/** On a link with limited bandwidth, the target reads a part of a long message at this interval. */
+const READ_INTERVAL_MS = 100
 const NEVER_MS = Number.NEGATIVE_INFINITY
 
 /**
@@ -190,8 +192,11 @@ export class Pipe {
     const head = this.#queue[0]
     if (head === undefined || this.#isBlocked(head)) return
     const { clock } = this.#target.party
-    this.#timerDueMs = head.arrivalMs
-    this.#timer = clock.setTimer(head.arrivalMs - clock.monotonicMs(), this.#deliver)
+    const isLong = sizeOf(head.what) > READ_INTERVAL_MS * this.#link.bytesPerMs
+    this.#timerDueMs = isLong
+      ? Math.min(head.arrivalMs, clock.monotonicMs() + READ_INTERVAL_MS)
+      : head.arrivalMs
+    this.#timer = clock.setTimer(this.#timerDueMs - clock.monotonicMs(), this.#deliver)
   }
 
   readonly #deliver = (): void => {
@@ -205,6 +210,7 @@ export class Pipe {
       this.#window.delivered(sizeOf(head.what))
       this.#target.receive(head.what)
     }
+    if (Number.isFinite(this.#link.bytesPerMs)) this.#target.partlyReceived?.(this.arrivingBytes)
     this.#arm()
   }
 

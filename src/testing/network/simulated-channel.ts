@@ -153,6 +153,10 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
     }
   }
 
+  partlyReceived(bytes: number): void {
+    if (this.#state === 'open' && this.#onOpened === undefined) this.#handlers?.onRead?.(bytes)
+  }
+
   drained(): void {
     if (this.#state === 'open') this.#handlers?.onDrain?.()
   }
@@ -207,6 +211,7 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
     this.#keepalive = new Keepalive({
       clock: this.party.clock,
       bytesRead: () => this.receivedBytes,
+      bytesWritten: () => this.sentBytes,
       ping: () => this.ping(),
       onDead: (why) => {
         this.#context.counts.keepaliveTimeouts++

@@ -47,6 +47,22 @@ describe('keepalive', () => {
     expect([pings, deaths]).toEqual([0, []])
   })
 
+  it('messages in every interval, and nothing to send -> pings, so that the other end hears of this one', () => {
+    keepalive.stop()
+    keepalive = new Keepalive({
+      clock,
+      bytesRead: () => bytesRead,
+      bytesWritten: () => PONG_BYTES * pings,
+      ping: () => pings++,
+      onDead: (why) => deaths.push(why),
+    })
+    for (let i = 0; i < 20; i++) {
+      message()
+      interval()
+    }
+    expect([pings, deaths]).toEqual([20, []])
+  })
+
   it('an idle end that answers pings -> alive', () => {
     for (let i = 0; i < 20; i++) {
       interval()

@@ -1,0 +1,58 @@
+// The WebSocket of browsers and Bun shows nothing of a message until all of it has arrived, so a slow link looks like a dead one.
+// Such a client gets large messages as a series of small ones.
+import { VltavaError } from '../../model/errors.ts'
+
+const CHUNK_MIN_BYTES = 16 * 1024
+/** Each chunk costs the receiver an event. Message sizes follow the speed of the link, so this many are fine enough at any speed. */
+const CHUNKS_MAX = 32
+
+/** Smaller messages are sent whole. */
+export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES
+
+/** Cuts a message into chunks without copying it. Each chunk is a list of parts. */
+export function splitIntoChunks(
+  parts: readonly Uint8Array[],
+  messageBytes: number,
+): readonly (readonly Uint8Array[])[] {
+  const chunkBytes = Math.max(CHUNK_MIN_BYTES, Math.ceil(messageBytes / CHUNKS_MAX))
+  const chunks: Uint8Array[][] = []
+  let freeBytes = 0
+  for (const part of parts) {
+    for (let position = 0; position < part.length; ) {
+      if (freeBytes === 0) {
+        chunks.push([])
+        freeBytes = chunkBytes
+      }
+      const slice = part.subarray(position, position + freeBytes)
+      chunks.at(-1)!.push(slice)
+      position += slice.length
+      freeBytes -= slice.length
+    }
+  }
+  return chunks
+}
+
+/** Joins the chunks of one message. */
+export class ChunkedMessage {
+  readonly #message: Uint8Array
+  #filledBytes = 0
+
+  constructor(messageBytes: number) {
+    this.#message = new Uint8Array(messageBytes)
+  }
+
+  get filledBytes(): number {
+    return this.#filledBytes
+  }
+
+  /** @returns the message once it is complete, else null. @throws VltavaError PROTOCOL_VIOLATION */
+  add(chunk: Uint8Array): Uint8Array | null {
+    const { length } = this.#message
+    if (this.#filledBytes + chunk.length > length) {
+      throw new VltavaError('PROTOCOL_VIOLATION', `The chunks of a message exceed its ${length} bytes.`)
+    }
+    this.#message.set(chunk, this.#filledBytes)
+    this.#filledBytes += chunk.length
+    return this.#filledBytes === length ? this.#message : null
+  }
+}
