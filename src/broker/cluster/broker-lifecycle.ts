@@ -193,7 +193,11 @@ export class BrokerLifecycle {
           diskFull: directory.readOnlyReason !== null,
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
         },
-        { timeoutMs: Math.min(settings.heartbeatTimeoutMs, timeoutMaxMs) },
+        // Behind a large fetch response on a slow link the next heartbeat must still leave within the session.
+        {
+          timeoutMs: Math.min(settings.heartbeatTimeoutMs, timeoutMaxMs),
+          limitMs: 2 * settings.heartbeatTimeoutMs,
+        },
       )
       if (answer.fenced !== this.#isFenced)
         environment.log.info(answer.fenced ? 'broker-fenced' : 'broker-unfenced', { brokerEpoch })

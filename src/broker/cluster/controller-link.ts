@@ -4,6 +4,7 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
+import { isDelayedByLink } from '../../net/request-table.ts'
 import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { findController } from '../../protocol/quorum.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
@@ -95,7 +96,7 @@ export class ControllerLink {
   async request<Request, Response>(
     api: Api<Request, Response>,
     body: Request,
-    options: { readonly timeoutMs: number },
+    options: { readonly timeoutMs: number; readonly limitMs?: number },
   ): Promise<Response> {
     const deadlineMs = this.#environment.clock.monotonicMs() + options.timeoutMs
     let lastError: VltavaError | null = null
@@ -108,10 +109,14 @@ export class ControllerLink {
         continue
       }
       try {
-        const request = active.connection.request(api, body, { timeoutMs: Math.max(1, remainingMs) })
+        const request = active.connection.request(api, body, {
+          ...options,
+          timeoutMs: Math.max(1, remainingMs),
+        })
         return (await this.#untilClosed(request)).body
       } catch (thrown) {
         lastError = toVltavaError(thrown)
+        if (isDelayedByLink(lastError)) throw lastError
         const moved = lastError.code === 'NOT_CONTROLLER' || lastError.code === 'CONNECTION_FAILED'
         if (moved || lastError.code === 'CONNECTION_LOST' || lastError.code === 'REQUEST_TIMED_OUT') {
           this.#forget(active)

@@ -87,11 +87,15 @@ export class PeerSurvey {
 
   async #answers(nodeId: NodeId): Promise<boolean> {
     let hasAnswered = false
+    let isConnected = false
+    const deadlineMs = this.#options.clock.monotonicMs() + ANSWER_MAX_MS
     const asking = this.#options
       .connect(nodeId)
-      .then((connection) =>
-        connection.request(describeReplicas, { partitions: [] }, { timeoutMs: ANSWER_MAX_MS }),
-      )
+      .then((connection) => {
+        isConnected = true
+        const timeoutMs = Math.max(1, deadlineMs - this.#options.clock.monotonicMs())
+        return connection.request(describeReplicas, { partitions: [] }, { timeoutMs })
+      })
       .then(
         () => {
           hasAnswered = true
@@ -101,6 +105,8 @@ export class PeerSurvey {
         },
       )
     await settledWithin(this.#options.clock, [asking], ANSWER_MAX_MS)
+    // The request has a deadline of its own, which is later while its response waits behind data on a slow link.
+    if (isConnected) await asking
     return hasAnswered
   }
 }

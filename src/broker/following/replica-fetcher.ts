@@ -29,6 +29,8 @@ const MERGE_WITHIN_MS = 50
 /** How long the next fetch waits for the logs to take an answer; a slower log must not hold up the others. */
 const STEPS_WAIT_MS = 50
 const SESSION_ID = 1
+/** Heartbeats to the controller may share the connection, and a broker's session is short. So a fetch takes part of the link's window. */
+const WINDOW_PART = 0.5
 /** After this much silence, beyond the time a fetch may park, the fetcher sends a note that this broker is alive. */
 const SILENCE_MAX_MS = 250
 /** After this, beyond the time it may park, an answer counts as overdue. */
@@ -268,7 +270,10 @@ export class ReplicaFetcher {
 
   async #exchange(prepared: FetchInFlight): Promise<void> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
-    const { replicaFetchResponseMaxBytes: maxBytes } = this.#options.settings
+    const windowBytes = Math.ceil(
+      WINDOW_PART * (connection.link?.downloadShareBytes ?? Number.POSITIVE_INFINITY),
+    )
+    const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
     const { session, forgotten } = request
     const diskFull = this.#options.isDiskFull()
     let steps: readonly Promise<void>[]

@@ -1,5 +1,6 @@
 // The requests of admin calls and consumers, except for records. They are retried until they succeed or time out.
 
+import { excusingFreezes } from '../../base/async/freeze-watch.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
@@ -91,20 +92,21 @@ export class ClusterCalls {
     deadlineMs: number,
   ): Promise<T> {
     const { clock, settings, anyBroker } = this.#options
-    const bootstrapDeadlineMs = clock.monotonicMs() + settings.bootstrapTimeoutMs
-    for (let failures = 1; ; failures++) {
-      try {
-        return await anyBroker.ask({ request, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, deadlineMs })
-      } catch (thrown) {
-        const error = toVltavaError(thrown)
-        if (retryAction(error) === 'fail') throw error
-        const isReached = error.code !== 'BOOTSTRAP_UNREACHABLE'
-        if (!isReached && tlsFailureOf(error) !== null) throw error
-        const endMs = isReached ? deadlineMs : Math.min(deadlineMs, bootstrapDeadlineMs)
-        if (!(await this.#pause(failures, endMs)))
-          throw this.#sleeper.isStopped ? closedError('client') : error
+    const afterBootstrapMs = Math.max(0, deadlineMs - clock.monotonicMs() - settings.bootstrapTimeoutMs)
+    return await excusingFreezes(this.#options.clock, deadlineMs, async (endMs) => {
+      for (let failures = 1; ; failures++) {
+        try {
+          return await anyBroker.ask({ request, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, deadlineMs: endMs() })
+        } catch (thrown) {
+          const error = toVltavaError(thrown)
+          if (retryAction(error) === 'fail') throw error
+          const isReached = error.code !== 'BOOTSTRAP_UNREACHABLE'
+          if (!isReached && tlsFailureOf(error) !== null) throw error
+          if (!(await this.#pause(failures, isReached ? endMs() : endMs() - afterBootstrapMs)))
+            throw this.#sleeper.isStopped ? closedError('client') : error
+        }
       }
-    }
+    })
   }
 
   /**
@@ -138,18 +140,20 @@ export class ClusterCalls {
   async topic(name: string, deadlineMs: number): Promise<TopicSnapshot> {
     const { clock } = this.#options
     const view = new ClusterView()
-    for (let failures = 1; ; failures++) {
-      const answer = await this.metadata([name], deadlineMs)
-      view.applyAnswer(answer, clock.monotonicMs(), (other) => other === name)
-      const topic = view.topic(name)
-      if (topic !== null) return { view, topic }
-      const unknown = view.unknownTopic(name)
-      const state = { nowMs: clock.monotonicMs(), waitMs: UNKNOWN_TOPIC_WAIT_MS }
-      const error = unknown === null ? null : unknownTopicError(name, { ...state, unknown })
-      if (error !== null) throw error
-      const attempt = Math.min(failures, UNKNOWN_TOPIC_ATTEMPT_MAX)
-      if (!(await this.#pause(attempt, deadlineMs))) throw unknown?.error ?? closedError('client')
-    }
+    return await excusingFreezes(this.#options.clock, deadlineMs, async (endMs) => {
+      for (let failures = 1; ; failures++) {
+        const answer = await this.metadata([name], endMs())
+        view.applyAnswer(answer, clock.monotonicMs(), (other) => other === name)
+        const topic = view.topic(name)
+        if (topic !== null) return { view, topic }
+        const unknown = view.unknownTopic(name)
+        const state = { nowMs: clock.monotonicMs(), waitMs: UNKNOWN_TOPIC_WAIT_MS }
+        const error = unknown === null ? null : unknownTopicError(name, { ...state, unknown })
+        if (error !== null) throw error
+        const attempt = Math.min(failures, UNKNOWN_TOPIC_ATTEMPT_MAX)
+        if (!(await this.#pause(attempt, endMs()))) throw unknown?.error ?? closedError('client')
+      }
+    })
   }
 
   /** Asks the leaders of a topic once. Never rejects: the result of each partition is an answer or an error. */
@@ -196,15 +200,17 @@ export class ClusterCalls {
       readonly deadlineMs: number
     },
   ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    for (let failures = 1; ; failures++) {
-      const snapshot = await this.topic(topic, ask.deadlineMs)
-      const results = await this.offsets(snapshot, ask.queriesFor(snapshot.topic))
-      const errors = [...results.values()].filter((result) => result instanceof VltavaError)
-      if (errors.length === 0) return results as ReadonlyMap<PartitionIndex, PartitionOffsets>
-      const final = errors.find((error) => retryAction(error) === 'fail')
-      if (final !== undefined) throw final
-      if (!(await this.#pause(failures, ask.deadlineMs))) throw errors[0]!
-    }
+    return await excusingFreezes(this.#options.clock, ask.deadlineMs, async (endMs) => {
+      for (let failures = 1; ; failures++) {
+        const snapshot = await this.topic(topic, endMs())
+        const results = await this.offsets(snapshot, ask.queriesFor(snapshot.topic))
+        const errors = [...results.values()].filter((result) => result instanceof VltavaError)
+        if (errors.length === 0) return results as ReadonlyMap<PartitionIndex, PartitionOffsets>
+        const final = errors.find((error) => retryAction(error) === 'fail')
+        if (final !== undefined) throw final
+        if (!(await this.#pause(failures, endMs()))) throw errors[0]!
+      }
+    })
   }
 
   /**
@@ -221,28 +227,30 @@ export class ClusterCalls {
     ) => Promise<T>
   }): Promise<T> {
     const { clock, connections, settings } = this.#options
-    const { partition, deadlineMs } = ask
-    for (let failures = 1; ; failures++) {
-      const { view, topic } = await this.topic(ask.topic, deadlineMs)
-      const partitionsCount = topic.partitions.length
-      if (partition >= partitionsCount) throw noSuchPartition(ask.topic, { partition, partitionsCount })
-      try {
-        const leader = leaderOf(view, topic, partition)
-        if (leader === null)
-          throw new VltavaError(
-            'LEADER_NOT_AVAILABLE',
-            `Partition ${partition} of "${ask.topic}" has no leader.`,
-          )
-        const connection = await connections.dial(leader)
-        const leftMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
-        const timeoutMs = Math.min(leftMs, settings.requestTimeoutMs)
-        const { leaderEpoch } = topic.partitions[partition]!
-        return await ask.request(connection, { topicId: topic.topicId, leaderEpoch, timeoutMs })
-      } catch (thrown) {
-        const error = toVltavaError(thrown)
-        if (retryAction(error) === 'fail' || !(await this.#pause(failures, deadlineMs))) throw error
+    const { partition } = ask
+    return await excusingFreezes(this.#options.clock, ask.deadlineMs, async (endMs) => {
+      for (let failures = 1; ; failures++) {
+        const { view, topic } = await this.topic(ask.topic, endMs())
+        const partitionsCount = topic.partitions.length
+        if (partition >= partitionsCount) throw noSuchPartition(ask.topic, { partition, partitionsCount })
+        try {
+          const leader = leaderOf(view, topic, partition)
+          if (leader === null)
+            throw new VltavaError(
+              'LEADER_NOT_AVAILABLE',
+              `Partition ${partition} of "${ask.topic}" has no leader.`,
+            )
+          const connection = await connections.dial(leader)
+          const leftMs = Math.max(1, Math.ceil(endMs() - clock.monotonicMs()))
+          const timeoutMs = Math.min(leftMs, settings.requestTimeoutMs)
+          const { leaderEpoch } = topic.partitions[partition]!
+          return await ask.request(connection, { topicId: topic.topicId, leaderEpoch, timeoutMs })
+        } catch (thrown) {
+          const error = toVltavaError(thrown)
+          if (retryAction(error) === 'fail' || !(await this.#pause(failures, endMs()))) throw error
+        }
       }
-    }
+    })
   }
 
   /** Repeats the check until it returns true, throws, or the time is up. Never rejects with a VltavaError. */

@@ -39,7 +39,7 @@ interface Link {
   /** The node that answered there last. */
   nodeId: NodeId | null
   dialing: Promise<Connection> | null
-  /** Failed dials and short-lived connections in a row. */
+  /** Failed dials and short-lived, unused connections in a row. */
   failures: number
   notBeforeMs: number
 }
@@ -193,6 +193,7 @@ export class Connections {
   #opened(link: Link, connection: Connection, nodeId: NodeId): void {
     const { clock, log } = this.#options.environment
     const openedAtMs = clock.monotonicMs()
+    const handshakeResponses = connection.responses
     link.connection = connection
     link.nodeId = nodeId
     log.debug('connected', { url: link.url, nodeId })
@@ -202,6 +203,8 @@ export class Connections {
       onReplaced: (successor) => this.#opened(link, successor, nodeId),
     })
     connection.onClose(({ code, reason }) => {
+      // A connection that has served requests ends the row of failures, however short its life was.
+      if (connection.responses > handshakeResponses) link.failures = 0
       if (link.connection !== connection) return
       link.connection = null
       // After a long-lived connection the next dial starts at once; an open-and-close loop is slowed down.

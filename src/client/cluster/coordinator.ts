@@ -1,8 +1,10 @@
 // Finds the coordinator of one group and sends requests to it.
+import { excusingFreezes } from '../../base/async/freeze-watch.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
+import { isDelayedByLink } from '../../net/request-table.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { findCoordinator } from '../../protocol/groups/membership.ts'
@@ -48,10 +50,16 @@ export class Coordinator {
    * Repeats the request until a coordinator has answered it.
    * @throws VltavaError the first error that is not retriable, or the last one.
    */
-  async ask<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
+  ask<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
+    return excusingFreezes(this.#context.environment.clock, deadlineMs, (endMs) =>
+      this.#repeat(request, endMs),
+    )
+  }
+
+  async #repeat<T>(request: CoordinatorRequest<T>, endMs: () => number): Promise<T> {
     const { environment, calls } = this.#context
-    const leftMs = (): number => Math.ceil(deadlineMs - environment.clock.monotonicMs())
-    if (calls.view.clusterId === null) await calls.metadata([], deadlineMs)
+    const leftMs = (): number => Math.ceil(endMs() - environment.clock.monotonicMs())
+    if (calls.view.clusterId === null) await calls.metadata([], endMs())
     for (let failures = 1; ; failures++) {
       try {
         return await this.once(request, Math.max(1, Math.min(COORDINATOR_ATTEMPT_MS, leftMs())))
@@ -79,7 +87,9 @@ export class Coordinator {
       const error = toVltavaError(thrown)
       // After a broken connection the same broker is dialled at once; a dead one refuses that.
       const staysCoordinator =
-        error.code === 'CONNECTION_LOST' || error.code === 'COORDINATOR_LOAD_IN_PROGRESS'
+        error.code === 'CONNECTION_LOST' ||
+        error.code === 'COORDINATOR_LOAD_IN_PROGRESS' ||
+        isDelayedByLink(error)
       if (error.retriable && !staysCoordinator && this.#found === found) {
         this.#isDoubted = true
         this.#suspects = new Set([found.brokerId])

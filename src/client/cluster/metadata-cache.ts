@@ -1,6 +1,7 @@
 // Keeps the client's view of the cluster fresh: it requests metadata when a user finds the view outdated, applies the hints
 // that brokers push, and tells its listeners. One request is in flight at a time.
 
+import { FreezeWatch } from '../../base/async/freeze-watch.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
@@ -50,12 +51,25 @@ export class MetadataCache {
   #lastFailure: VltavaError | null = null
   /** The last failure, if it is a refused login. A new user of a topic gets an attempt of its own. */
   #refusedLogin: VltavaError | null = null
-  #firstAskedAtMs: number | null = null
+  /** Runs while a request is in flight or planned. */
+  readonly #freezes: FreezeWatch
+  /** When the bootstrap began, without the time in which the process was frozen. */
+  #firstAskedAwakeMs: number | null = null
   #isClosed = false
 
   constructor(options: MetadataCacheOptions) {
     this.#options = options
     this.view = options.view
+    this.#freezes = new FreezeWatch(options.clock)
+  }
+
+  /** The total time in which the process was frozen while metadata was awaited. A deadline for metadata does not count it. */
+  get frozenMs(): number {
+    return this.#freezes.frozenMs
+  }
+
+  get #firstAskedAtMs(): number | null {
+    return this.#firstAskedAwakeMs === null ? null : this.#firstAskedAwakeMs + this.frozenMs
   }
 
   /** Why the newest request failed; null when it was answered. */
@@ -82,6 +96,7 @@ export class MetadataCache {
   /** Keeps metadata of the topic, until `leave`. */
   join(topic: string): void {
     this.#refusedLogin = null
+    this.#forgetOldFailures()
     this.#users.set(topic, (this.#users.get(topic) ?? 0) + 1)
     if (this.view.topic(topic) !== null) return
     // A rule may have come since, and the new user would fail before the next answer.
@@ -118,6 +133,7 @@ export class MetadataCache {
       this.#start()
       return
     }
+    this.#freezes.start()
     this.#timer = this.#options.clock.setTimer(waitMs, () => {
       this.#timer = null
       this.#start()
@@ -153,7 +169,18 @@ export class MetadataCache {
     this.#isClosed = true
     this.#timer?.cancel()
     this.#timer = null
+    this.#freezes.stop()
     this.#listeners.clear()
+  }
+
+  /** Failures from long ago, as from an earlier call of a serverless function, must not fail a new user before its own attempts. */
+  #forgetOldFailures(): void {
+    const { clock, settings } = this.#options
+    if (this.#failures === 0 || this.#isRunning || this.#timer !== null) return
+    if (clock.monotonicMs() < this.#notBeforeMs + settings.retryBackoffMaxMs) return
+    this.#failures = 0
+    this.#lastFailure = null
+    this.#firstAskedAwakeMs = null
   }
 
   /** As `requestRefresh`, but does not rely on the request in flight, whose answer may be too old. */
@@ -167,6 +194,7 @@ export class MetadataCache {
     this.#timer?.cancel()
     this.#timer = null
     this.#isRunning = true
+    this.#freezes.start()
     this.#askAgain = false
     this.#refresh().then(
       () => this.#ended(null),
@@ -177,7 +205,7 @@ export class MetadataCache {
   async #refresh(): Promise<void> {
     const { clock, settings, anyBroker } = this.#options
     const startedMs = clock.monotonicMs()
-    this.#firstAskedAtMs ??= startedMs
+    this.#firstAskedAwakeMs ??= startedMs - this.frozenMs
     const topics = [...this.#users.keys()]
     const notFirst = new Set(this.#notFirst)
     this.#notFirst.clear()
@@ -204,6 +232,7 @@ export class MetadataCache {
   #ended(failure: VltavaError | null): void {
     const { clock, random, settings, log } = this.#options
     this.#isRunning = false
+    this.#freezes.stop()
     if (this.#isClosed) return
     this.#failures = failure === null ? 0 : this.#failures + 1
     this.#lastFailure = failure

@@ -150,3 +150,25 @@ export function fetchLimits(
   if (!isIdle || minBytes !== 1 || readFrom !== 'leader') return { maxBytes: roomBytes, maxWaitMs }
   return { maxBytes: Math.ceil(roomBytes * IDLE_PART_OF_ROOM), maxWaitMs: Math.max(maxWaitMs, IDLE_WAIT_MS) }
 }
+
+/** A partition may bring this many times the bytes of the largest one in the last response. */
+const PARTITION_GROWTH = 4
+
+/**
+ * Scales the limits of a fetch down to a window. The limit of a partition shrinks in proportion, because a broker reserves all of it
+ * for each partition that it reads from disk: with the full limit, a small window would bring one partition in each round trip.
+ * @param largestPartitionBytes of the last response. It lets a partition with a backlog grow into the whole window.
+ */
+export function fitFetchLimits(
+  limits: { readonly maxBytes: number; readonly maxPartitionBytes: number },
+  {
+    windowBytes,
+    largestPartitionBytes,
+  }: { readonly windowBytes: number; readonly largestPartitionBytes: number },
+): { readonly maxBytes: number; readonly maxPartitionBytes: number } {
+  const { maxBytes, maxPartitionBytes } = limits
+  if (windowBytes >= maxBytes) return limits
+  const proportionalBytes = Math.ceil((maxPartitionBytes * windowBytes) / maxBytes)
+  const partitionBytes = Math.max(proportionalBytes, PARTITION_GROWTH * largestPartitionBytes)
+  return { maxBytes: Math.ceil(windowBytes), maxPartitionBytes: Math.min(maxPartitionBytes, partitionBytes) }
+}

@@ -90,7 +90,8 @@ export class Fetcher {
   readonly #gate: TokenGate
   readonly #paused = new PausedRecords()
   #lagWatch: ReplicaLagWatch | null = null
-  readonly #startDeadlineMs: number
+  /** Without the time in which the process was frozen. */
+  readonly #startDeadlineAwakeMs: number
   readonly #fetches = new Set<FetchInFlight>()
   readonly #sessions = new Map<NodeId, LeaderSession>()
   readonly #sessionId: number | null
@@ -122,7 +123,8 @@ export class Fetcher {
       onRefused: (state, error) => (state === null ? this.#end(error) : this.#leaderFailed(state, error)),
       onProgress: () => this.#progress(),
     })
-    this.#startDeadlineMs = environment.clock.monotonicMs() + settings.requestTimeoutMs
+    this.#startDeadlineAwakeMs =
+      environment.clock.monotonicMs() - metadata.frozenMs + settings.requestTimeoutMs
     metadata.join(settings.topic)
     this.wake()
   }
@@ -255,6 +257,10 @@ export class Fetcher {
     return null
   }
 
+  get #startDeadlineMs(): number {
+    return this.#startDeadlineAwakeMs + this.#options.context.metadata.frozenMs
+  }
+
   /** Why the consumer cannot start; null while it may still succeed, and once it has started. */
   #startFailure(nowMs: number): VltavaError | null {
     const { context, options } = this.#options
@@ -322,10 +328,15 @@ export class Fetcher {
 
   /** Forgets a session whose connection was closed or replaced, once its fetches in flight have ended. */
   #drop(session: LeaderSession): void {
-    if ([...this.#fetches].some((fetching) => fetching.session === session)) return
+    if (this.#hasFetchInFlight(session)) return
     if (this.#sessions.get(session.brokerId) === session) this.#sessions.delete(session.brokerId)
     for (const asked of session.abandoned()) if (isCurrent(asked)) asked.state.fetch.end()
     this.wake()
+  }
+
+  #hasFetchInFlight(session: LeaderSession): boolean {
+    for (const inFlight of this.#fetches) if (inFlight.session === session) return true
+    return false
   }
 
   /** Sends the next fetch of the session, unless earlier ones or the buffer leave no room for it. */
@@ -352,9 +363,14 @@ export class Fetcher {
       return
     }
     const isIdle = assigned !== undefined && session.isIdle && wanted.length === 0
-    const { maxBytes, maxWaitMs } = fetchLimits(options, { roomBytes, isIdle })
+    const fitted = session.fitToLink(
+      { maxBytes: roomBytes, maxPartitionBytes: shares.maxPartitionBytes },
+      options.minBytes,
+    )
+    const { maxBytes, maxWaitMs } = fetchLimits(options, { roomBytes: fitted.maxBytes, isIdle })
+    if (!this.#hasFetchInFlight(session)) session.raiseLimits(fitted.maxPartitionBytes)
     for (const state of wanted) {
-      session.ask(this.#begin(state, topic, session.brokerId), topic.topicId, shares.maxPartitionBytes)
+      session.ask(this.#begin(state, topic, session.brokerId), topic.topicId, fitted.maxPartitionBytes)
     }
     const request = session.next()
     const inFlight = { session, request, maxBytes, sentAtMs: this.#nowMs() }
@@ -370,6 +386,7 @@ export class Fetcher {
     }
     const { requestTimeoutMs } = options
     const graceMs = session.isOfReplica ? Math.min(requestTimeoutMs, REPLICA_ANSWER_MAX_MS) : requestTimeoutMs
+    const endDownload = session.expectsBacklog ? session.connection.link?.beginDownload() : undefined
     session.connection
       .request(fetch, body, { timeoutMs: maxWaitMs + graceMs })
       .then(
@@ -378,6 +395,7 @@ export class Fetcher {
       )
       .then(() => {
         this.#fetches.delete(inFlight)
+        endDownload?.()
         // The loop does not see a replaced session, whose broker may still watch partitions.
         if (this.#sessions.get(session.brokerId) !== session) this.#drop(session)
         this.#progress()
@@ -416,6 +434,7 @@ export class Fetcher {
       this.#fetchFailed(inFlight, new VltavaError('PROTOCOL_VIOLATION', detail))
       return
     }
+    session.noteSizes(partitions, payload.length)
     const nowMs = this.#nowMs()
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly

@@ -2,6 +2,7 @@
 // of the session until it has an answer for them, so an idle partition is requested once.
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
+import { LARGE_TRANSFER_BYTES } from '../../net/link/link-monitor.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import {
@@ -10,6 +11,7 @@ import {
   type SessionAnswer,
   type SessionRequest,
 } from '../../protocol/fetch-session-reader.ts'
+import { fitFetchLimits } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
 
 /** A request about one partition. */
@@ -45,6 +47,10 @@ export class LeaderSession {
   notBeforeMs = 0
   /** Whether the last fetch of the open session waited its whole time for nothing. */
   isIdle = false
+  /** Whether the last response was large, or none has come yet: the next one may then take its whole share of the link. */
+  expectsBacklog = true
+  /** The most bytes of one partition in the last response that had any. */
+  #largestPartitionBytes = 0
 
   constructor({ brokerId, connection, id }: LeaderSessionOptions) {
     this.brokerId = brokerId
@@ -52,7 +58,7 @@ export class LeaderSession {
     this.#id = id
     this.#reader = new FetchSessionReader({
       id: id ?? 0,
-      isSame: (a, b) => a.request === b.request,
+      isSame: (a, b) => a.request === b.request && a.body.maxBytes === b.body.maxBytes,
       ...(id === null && { sessionPartitionsMax: 0 }),
     })
   }
@@ -78,6 +84,20 @@ export class LeaderSession {
     return this.#statements.values()
   }
 
+  /** Lowers the limits of a fetch to what the link carries in a short time. */
+  fitToLink(
+    limits: { readonly maxBytes: number; readonly maxPartitionBytes: number },
+    minBytes: number,
+  ): { readonly maxBytes: number; readonly maxPartitionBytes: number } {
+    const { link } = this.connection
+    if (link === null) return limits
+    // A response that cannot reach `minBytes` would wait for `maxWaitMs` each time.
+    return fitFetchLimits(limits, {
+      windowBytes: Math.max(link.downloadShareBytes, 2 * minBytes),
+      largestPartitionBytes: Math.max(this.#largestPartitionBytes, minBytes),
+    })
+  }
+
   /** Adds a partition to the next fetch, from its fetch offset on. */
   ask({ state, request }: Asked, topicId: TopicId, maxPartitionBytes: number): void {
     const { partition, position } = state
@@ -94,6 +114,19 @@ export class LeaderSession {
     this.#forget(key)
     this.#statements.set(key, { state, request, body })
     this.#reader.add(key)
+  }
+
+  /**
+   * Requests partitions anew that the broker watches with a far lower limit than the link allows by now. A batch above its limit
+   * comes only as the first of a response. Call it with no fetch in flight, whose records of these partitions would be dropped.
+   */
+  raiseLimits(maxPartitionBytes: number): void {
+    if (this.connection.link === null) return
+    for (const [key, statement] of this.#statements) {
+      if (2 * statement.body.maxBytes > maxPartitionBytes) continue
+      this.#statements.set(key, { ...statement, body: { ...statement.body, maxBytes: maxPartitionBytes } })
+      this.#reader.markDue(key)
+    }
   }
 
   /** Makes the next fetch, without void requests and paused partitions. */
@@ -119,6 +152,13 @@ export class LeaderSession {
       if (one !== null && (hasNoSession || answer.ends[i])) this.#forget(one.key)
     })
     return answered
+  }
+
+  /** Notes the sizes in a response, by which the next fetch is fitted to the link. */
+  noteSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
+    this.expectsBacklog = payloadBytes >= LARGE_TRANSFER_BYTES / 2
+    if (payloadBytes === 0) return
+    this.#largestPartitionBytes = partitions.reduce((max, { batchesBytes }) => Math.max(max, batchesBytes), 0)
   }
 
   /** A fetch failed. @returns the requests that will not be answered. */

@@ -42,6 +42,8 @@ export class Membership implements MemberListener {
   #memberEpoch = 0
   #trouble: Trouble | null = null
   #timeoutMs = COORDINATOR_ATTEMPT_MS
+  /** On a slow link the next heartbeat must leave in time, even while the response to the last one is still queued. */
+  #limitMs = Number.POSITIVE_INFINITY
   /** Whether something happened that the heartbeat in flight may have missed. */
   #isDue = false
   #watched: { readonly connection: Connection; readonly stop: () => void } | null = null
@@ -142,7 +144,8 @@ export class Membership implements MemberListener {
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
       owned: partitionSetOf(this.#listener.owned()),
     }
-    return (await connection.request(groupHeartbeat, request, { timeoutMs: this.#timeoutMs })).body
+    const times = { timeoutMs: this.#timeoutMs, limitMs: this.#limitMs }
+    return (await connection.request(groupHeartbeat, request, times)).body
   }
 
   #answered(answer: ResponseOf<typeof groupHeartbeat>): void {
@@ -150,6 +153,7 @@ export class Membership implements MemberListener {
     this.#memberEpoch = answer.memberEpoch
     // A frozen coordinator must be given up while the session at its successor still lasts.
     this.#timeoutMs = Math.min(COORDINATOR_ATTEMPT_MS, Math.ceil(answer.sessionTimeoutMs / 3))
+    this.#limitMs = Math.ceil(answer.sessionTimeoutMs / 2)
     const partitions = answer.assignment.flatMap(({ topic, topicId, partitions: indexes }) =>
       indexes.map((partition) => ({ topic, topicId, partition })),
     )

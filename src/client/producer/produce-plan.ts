@@ -91,6 +91,10 @@ export class InFlightRequests {
     return load.bytes + plannedBytes < maxBytes && load.requests < IN_FLIGHT_MAX_REQUESTS
   }
 
+  isIdle(brokerId: NodeId): boolean {
+    return !this.#loads.has(brokerId)
+  }
+
   sent(brokerId: NodeId, bytes: number): void {
     const load = this.#loads.get(brokerId)
     if (load === undefined) {

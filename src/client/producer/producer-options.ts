@@ -68,12 +68,13 @@ const PRODUCER_OPTIONS = {
   /**
    * The deadline of every record, in milliseconds from when it was taken until its result is known, all attempts
    * included. A record may be given up by a twentieth early, because a batch has one deadline, that of its first
-   * record. It starts anew while a quota holds the producer back. Kafka's `delivery.timeout.ms`. 100 to 86,400,000, default 120,000.
+   * record. It starts anew while a quota or a slow link holds the producer back, and does not count time in which the process
+   * is frozen. Kafka's `delivery.timeout.ms`. 100 to 86,400,000, default 120,000.
    */
   deliveryTimeoutMs: integerOption({ min: 100, max: 86_400_000, fallback: 120_000 }),
   /**
-   * Milliseconds one attempt may take; also how long the leader waits for the in-sync replicas. Kafka's
-   * `request.timeout.ms`. 100 to 3,600,000, default 30,000.
+   * Milliseconds one attempt may take; also how long the leader waits for the in-sync replicas. Time in which a slow link is
+   * carrying bytes does not count. Kafka's `request.timeout.ms`. 100 to 3,600,000, default 30,000.
    */
   requestTimeoutMs: integerOption({ min: 100, max: 3_600_000, fallback: 30_000 }),
   /**

@@ -11,6 +11,7 @@ import { isLoginRefused } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { BatchOutcomes, type BatchOutcomesOptions } from './batch-outcomes.ts'
+import { DeliveryDeadlines } from './delivery-deadlines.ts'
 import { InFlightRequests, planRequests, produceBody, type SentBatch } from './produce-plan.ts'
 import { ProducerIds } from './producer-ids.ts'
 import { Throttles } from './throttles.ts'
@@ -35,6 +36,8 @@ interface Dispatch {
   readonly broker: BrokerView
   readonly connection: Connection
   readonly batches: SentBatch[]
+  /** The bytes that the link has room for. More would wait in buffers, with heartbeats and fetches behind them. */
+  readonly linkRoomBytes: number
   bytes: number
 }
 
@@ -45,6 +48,8 @@ export class Sender {
   readonly #ids: ProducerIds
   readonly #outcomes: BatchOutcomes
   readonly #throttles: Throttles
+  readonly #deadlines: DeliveryDeadlines
+  readonly #wake = (): void => this.loop.wake()
   readonly #inFlight = new InFlightRequests()
   /** With acks 0: connections whose socket buffer is too full. */
   readonly #draining = new Set<Connection>()
@@ -58,7 +63,8 @@ export class Sender {
       if (error !== null) this.#notReached(broker, error)
       this.loop.wake()
     })
-    this.#throttles = new Throttles(environment, () => this.loop.wake())
+    this.#throttles = new Throttles(environment, this.#wake)
+    this.#deadlines = new DeliveryDeadlines(options)
     this.#outcomes = new BatchOutcomes(options, this.#ids)
     this.loop = new WorkLoop({
       clock: environment.clock,
@@ -79,6 +85,7 @@ export class Sender {
   #run(nowMs: number, metadataUpdated: boolean): void {
     const { accumulator, intake, options } = this.#options
     intake.endTurn()
+    this.#deadlines.excuseFreeze(nowMs)
     if (metadataUpdated || nowMs >= intake.nextDeadlineMs) {
       intake.advance(nowMs)
       this.#followNewLeaders(nowMs)
@@ -88,6 +95,7 @@ export class Sender {
     this.#outcomes.expire(nowMs)
     let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextEndMs(nowMs))
     for (const untilMs of this.#atReplacedLeader.values()) dueMs = Math.min(dueMs, untilMs)
+    dueMs = Math.min(dueMs, this.#deadlines.planNextRun(nowMs))
     this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeadlineMs, intake.nextDeadlineMs))
   }
 
@@ -127,12 +135,19 @@ export class Sender {
         if (queue.attempts.length === 0) this.loop.dial(broker)
         return false
       }
-      dispatch = { broker, connection, batches: [], bytes: 0 }
+      const linkRoomBytes = connection.link?.uploadRoomBytes ?? Number.POSITIVE_INFINITY
+      dispatch = { broker, connection, batches: [], linkRoomBytes, bytes: 0 }
       dispatches.set(broker.brokerId, dispatch)
     }
     this.#throttles.postpone(queue, options.deliveryTimeoutMs)
     const quotaBytes = this.#throttles.roomBytes(dispatch.connection, nowMs)
     if (quotaBytes === 0) return false
+    if (!this.#fitsLink(dispatch)) {
+      const link = dispatch.connection.link!
+      this.#deadlines.restart(queue, link.uploadProgressAtMs)
+      link.onUploadRoom(this.#wake)
+      return false
+    }
     if (!this.#hasRoom(dispatch, quotaBytes)) {
       if (options.acks === 0) this.#wakeOnceDrained(dispatch.connection)
       return false
@@ -199,6 +214,12 @@ export class Sender {
     return true
   }
 
+  /** One request of each producer always fits, so that a busy producer cannot shut out another one of the same client. */
+  #fitsLink({ broker, bytes, linkRoomBytes }: Dispatch): boolean {
+    if (bytes < linkRoomBytes) return true
+    return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
+  }
+
   #hasRoom({ broker, connection, bytes }: Dispatch, quotaBytes: number): boolean {
     if (this.#options.options.acks !== 0) return this.#inFlight.hasRoom(broker.brokerId, bytes, quotaBytes)
     return connection.bufferedBytes + bytes < UNANSWERED_BUFFER_MAX_BYTES
@@ -238,7 +259,11 @@ export class Sender {
         this.#inFlight.ended(broker.brokerId, bytes)
         this.loop.wake()
       }
-      connection.request(produce, body, { payload, timeoutMs }).then(
+      const onUploadProgress = (): void => {
+        for (const { attempt } of batches)
+          this.#deadlines.restart(attempt.queue, connection.link!.uploadProgressAtMs)
+      }
+      connection.request(produce, body, { payload, timeoutMs, onUploadProgress }).then(
         ({ body: answer }) => {
           this.#outcomes.answered(batches, answer.partitions)
           ended()

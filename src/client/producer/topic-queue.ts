@@ -95,6 +95,14 @@ export class TopicQueue {
     this.#waiting.push(record)
   }
 
+  /** Counts the waiting records as taken this much later, but not later than now. */
+  postponeWaiting(delayMs: number, nowMs: number): void {
+    this.#waiting = this.#waiting.map((one) => ({
+      ...one,
+      takenAtMs: Math.min(one.takenAtMs + delayMs, nowMs),
+    }))
+  }
+
   /** Empties `waiting`: the function places each record or gives it up. */
   placeWaiting(place: (record: TakenRecord) => void): void {
     const waiting = this.#waiting

@@ -12,7 +12,7 @@ import { misfitsOf, requireFit } from '../reads/token-fit.ts'
 import type { ReadMetadata } from './read-metadata.ts'
 import { type ResolvedReadOptions, wireStartOf } from './read-options.ts'
 
-/** How long a broker has to answer beyond its wait. It doubles after each time-out, for large answers on slow links. */
+/** How long a broker has to answer beyond its wait. It doubles after each time-out, for slow links whose progress is hidden. */
 const FIRST_GRACE_MS = 2_000
 
 export interface ReadCallOptions {

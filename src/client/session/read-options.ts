@@ -55,7 +55,10 @@ const READ_OPTIONS = {
     allowed: 'an integer from 0 to 300000',
     check: (value) => value === null || (isNatural(value) && value <= 300_000),
   }),
-  /** Milliseconds for the whole call, with its retries. 100 to 600,000, default 15,000 and a given `maxWaitMs`. */
+  /**
+   * Milliseconds for the whole call, with its retries; longer while a slow link is still carrying the response. 100 to 600,000,
+   * default 15,000 and a given `maxWaitMs`.
+   */
   timeoutMs: integerOption({ min: 100, max: 600_000, fallback: 15_000 }),
 } as const
 

@@ -1,0 +1,144 @@
+// A cluster on virtual time with the topic `t`, and a remote client whose links can be slow or forget their connections.
+import { expect } from 'vitest'
+import { seededRandom } from '../../../src/base/random.ts'
+import { Client } from '../../../src/client/client.ts'
+import { resolveClientSettings } from '../../../src/client/common/client-options.ts'
+import type { Channel, ChannelHandlers, Transport } from '../../../src/net/transport.ts'
+import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
+import type { SimulatedChannel } from '../../../src/testing/network/simulated-channel.ts'
+import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
+import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
+import { VirtualCluster } from '../virtual-cluster.ts'
+
+export const topic = 't'
+export const PLATFORMS = ['Node', 'a browser'] as const
+type Platform = (typeof PLATFORMS)[number]
+
+/** In bytes per millisecond. */
+export const MBIT = 125
+
+export const REMOTE = 'remote'
+
+export class Stage {
+  readonly virtual: VirtualCluster
+  readonly clock: SimulatedClock
+  readonly log = new RecordingLog()
+  /** The connections that the remote client has opened. */
+  readonly channels: SimulatedChannel[] = []
+
+  private constructor(virtual: VirtualCluster) {
+    this.virtual = virtual
+    this.clock = new SimulatedClock({ kernel: virtual.kernel, onCall: () => {} })
+  }
+
+  static async start(
+    options: {
+      readonly nodes?: number
+      readonly voters?: number
+      readonly partitions?: number
+      readonly settings?: Readonly<Record<string, number>>
+    } = {},
+  ): Promise<Stage> {
+    const { nodes = 1, voters = 1, partitions = 1, settings = {} } = options
+    const virtual = new VirtualCluster({ seed: 1, nodes, voters, settings })
+    for (const node of virtual.cluster.nodes) node.start()
+    await virtual.untilAllReady()
+    const { client } = virtual.cluster.client()
+    await virtual.done(client.admin.createTopic({ name: topic, partitions, replicationFactor: nodes }))
+    await virtual.done(client.close())
+    return new Stage(virtual)
+  }
+
+  get receivedBytes(): number {
+    return this.channels.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)
+  }
+
+  get sentBytes(): number {
+    return this.channels.reduce((sum, { sentBytes }) => sum + sentBytes, 0)
+  }
+
+  remoteClient(platform: Platform): Client {
+    const { network, cluster } = this.virtual
+    const { clock, log } = this
+    const endpoint = network.endpoint({ name: REMOTE, clock })
+    const transport: Transport = {
+      connect: async (url, options) => {
+        const channel = (await endpoint.connect(url, options)) as SimulatedChannel
+        this.channels.push(channel)
+        return platform === 'Node' ? channel : asInBrowser(channel)
+      },
+    }
+    const environment = {
+      clock,
+      log,
+      transport,
+      random: seededRandom(1),
+      cpu: createNodeCpu(),
+      hashing: null,
+    }
+    return new Client({ bootstrap: cluster.bootstrap, settings: resolveClientSettings({}), environment })
+  }
+
+  /** Sets the speed between the remote client and all nodes. The buffers on the way hold any amount. */
+  limit(direction: 'up' | 'down', bytesPerMs: number, latencyMs = 20): void {
+    const link = { bytesPerMs, latency: { minMs: latencyMs, meanMs: latencyMs } }
+    for (const { name } of this.virtual.cluster.nodes) {
+      if (direction === 'up') this.virtual.network.setLink(REMOTE, name, link)
+      else this.virtual.network.setLink(name, REMOTE, link)
+    }
+  }
+
+  /** Drops all further bytes of the open connections without a reset, as a NAT does that has forgotten them. */
+  forgetConnections(): void {
+    for (const channel of this.channels) Object.assign(channel, { send() {}, ping() {}, receive() {} })
+  }
+
+  async freeze(ms: number): Promise<void> {
+    this.clock.pause()
+    await this.virtual.pass(ms)
+    this.clock.resume()
+  }
+
+  /** Sends records of this size round the partitions. @returns the virtual milliseconds that this took */
+  fill(
+    records: { readonly count: number; readonly bytes: number; readonly partitions?: number },
+    producer = this.virtual.cluster.client().client.producer(),
+  ): Promise<number> {
+    const { count, bytes, partitions = 1 } = records
+    const value = new Uint8Array(bytes)
+    const sends = Array.from({ length: count }, (_, i) =>
+      producer.send({ topic, partition: i % partitions, value }),
+    )
+    return this.timed(Promise.all(sends))
+  }
+
+  /** @returns the virtual milliseconds that the work took */
+  async timed(work: Promise<unknown>): Promise<number> {
+    const startMs = this.virtual.kernel.nowMs
+    await this.virtual.done(work, 600_000)
+    expect(this.virtual.failures).toEqual([])
+    return this.virtual.kernel.nowMs - startMs
+  }
+}
+
+/** Hides the unfinished messages and the pings of a channel. */
+function asInBrowser(channel: SimulatedChannel): Channel {
+  channel.ping = () => {}
+  return {
+    remoteAddress: channel.remoteAddress,
+    hidesPartialMessages: true,
+    get bufferedBytes() {
+      return channel.bufferedBytes
+    },
+    start: (handlers: ChannelHandlers) => channel.start(handlers),
+    send: (parts) => channel.send(parts),
+    limitMessages: (maxBytes) => channel.limitMessages(maxBytes),
+    close: (code, reason) => channel.close(code, reason),
+    abort: (reason) => channel.abort(reason),
+  }
+}
+
+export async function takeRecords(records: AsyncIterable<unknown>, count: number): Promise<void> {
+  let taken = 0
+  for await (const _ of records) if (++taken === count) break
+}
