@@ -18,7 +18,7 @@ const PATIENCE_MIN_MS = 500
  * successor of a connection gets more time until it is idle, or the same long message would be cut off again and again.
  */
 const PATIENCE_GROWTH = 4
-/** A check that is this late shows that the process was frozen. What was learned about the link is then out of date. */
+/** A check that is this late shows that the process was frozen. The measured delays of the link are then out of date. */
 const THAWED_FROM_MS = 300
 /** A process that had stalled answers on both connections at about the same time; this is the tolerance. */
 const GRACE_MS = 200
@@ -193,7 +193,7 @@ class Watch {
     // The pong may have arrived right after the last check.
     const waitedMs = this.#pingedAtMs === null ? 0 : nowMs - this.#pingedAtMs - INTERVAL_MS
     this.#measuredPatienceMs = Math.max(PATIENCE_MIN_MS, this.#measuredPatienceMs / 2, 2 * waitedMs)
-    this.#inheritedPatienceMs /= 2
+    if (this.#pingedAtMs !== null) this.#inheritedPatienceMs /= 2
     this.#pingedAtMs = null
   }
 
