@@ -55,6 +55,8 @@ export class LeaderRetry {
   failures = 0
   /** The earliest monotonic time of the next attempt; 0 while none has failed. */
   notBeforeMs = 0
+  /** The part of `failures` in `triedEpoch`. The pause grows with these only: a new leader is not to blame for the old one. */
+  #failuresInEpoch = 0
 
   /**
    * Counts a failure.
@@ -62,11 +64,12 @@ export class LeaderRetry {
    */
   pauseAfterFailureMs(settings: BackoffSettings, random: Random): number {
     this.failures++
-    return Math.max(1, retryPauseMs(this.failures, settings, random))
+    return Math.max(1, retryPauseMs(++this.#failuresInEpoch, settings, random))
   }
 
   /** An attempt was made in this leader epoch, or was not possible in it. */
   tried(leaderEpoch: LeaderEpoch): void {
+    if (leaderEpoch > this.triedEpoch) this.#failuresInEpoch = 0
     this.triedEpoch = leaderEpoch
   }
 
@@ -85,6 +88,7 @@ export class LeaderRetry {
 
   succeeded(): void {
     this.failures = 0
+    this.#failuresInEpoch = 0
     this.notBeforeMs = 0
   }
 }

@@ -91,7 +91,7 @@ export const CONSUMER_OPTIONS = {
    * being read also counts with its expanded size. 65,536 to 1,073,741,824, default 16,777,216.
    */
   maxBufferedBytes: integerOption({ min: 65_536, max: 1024 * MIB, fallback: 16 * MIB }),
-  /** Bytes of one fetched message. Kafka's `fetch.max.bytes`. 1,024 to 16,777,216, default 16,777,216. */
+  /** Bytes of one fetched message, and fewer on a slow link. Kafka's `fetch.max.bytes`. 1,024 to 16,777,216, default 16,777,216. */
   maxBytes: integerOption({ min: 1024, max: FETCH_RESPONSE_MAX_BYTES, fallback: FETCH_RESPONSE_MAX_BYTES }),
   /**
    * Bytes of one partition in a fetched message; a batch that is larger comes alone. Kafka's
@@ -106,8 +106,8 @@ export const CONSUMER_OPTIONS = {
    */
   maxWaitMs: integerOption({ min: 0, max: 300_000, fallback: 500 }),
   /**
-   * Milliseconds a broker has to answer beyond `maxWaitMs`; one that leads nothing of what is asked 5,000 at most. Kafka's
-   * `request.timeout.ms`. 100 to 300,000, default 30,000.
+   * Milliseconds a broker has to answer beyond `maxWaitMs`; one that leads nothing of what is asked 5,000 at most. Time in
+   * which a slow link is carrying bytes does not count. Kafka's `request.timeout.ms`. 100 to 300,000, default 30,000.
    */
   requestTimeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
   /** Milliseconds before the first repeated attempt; the pause doubles from there. 1 to 60,000, default 50. */

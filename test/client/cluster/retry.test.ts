@@ -1,0 +1,14 @@
+import { expect, it } from 'vitest'
+import { seededRandom } from '../../../src/base/random.ts'
+import { LeaderRetry } from '../../../src/client/cluster/retry.ts'
+
+it('failures at one leader, then one at its successor -> the pause starts from the shortest again', () => {
+  const retry = new LeaderRetry()
+  const failAt = (leaderEpoch: number): number => {
+    retry.tried(leaderEpoch)
+    return retry.pauseAfterFailureMs({ retryBackoffMs: 50, retryBackoffMaxMs: 1_000 }, seededRandom(1))
+  }
+  expect([0, 0, 0, 0, 0, 0].map(failAt).at(-1)).toBeGreaterThanOrEqual(500)
+  expect(failAt(1)).toBeLessThanOrEqual(50)
+  expect(retry.failures).toBe(7)
+})
