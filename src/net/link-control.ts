@@ -36,6 +36,10 @@ export class LinkControl implements Pulse {
   #messageBytes = 0
   #incoming: ChunkedMessage | null = null
   #sendsChunks = false
+  /** Whether the other end has ever asked for chunks. Such a client cannot see WebSocket pongs. */
+  #isOtherEndBlind = false
+  /** The value in the last ping. */
+  #askedForChunks = false
   #pongs = 0
   #progressReports = 0
   #isUnderstood = false
@@ -106,6 +110,7 @@ export class LinkControl implements Pulse {
     if (message === null) return null
     this.#incoming = null
     this.#messageBytes += message.length
+    if (this.#isUnderstood && this.#wantsChunks !== this.#askedForChunks) this.ping()
     return message
   }
 
@@ -113,6 +118,7 @@ export class LinkControl implements Pulse {
   handle({ kind, correlationId, errorCode, body }: Frame): void {
     if (kind === FRAME_KIND.request) {
       this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks
+      this.#isOtherEndBlind ||= this.#sendsChunks
       this.#report(correlationId, 0)
     } else if (kind === FRAME_KIND.oneWay) {
       if (this.#options.channel.hidesPartialMessages !== true)
@@ -146,9 +152,9 @@ export class LinkControl implements Pulse {
     this.#reportDueMs = nowMs + REPORT_INTERVAL_MS
   }
 
-  /** This end has stopped reading. The channel shows that with WebSocket pongs, which a client that wants chunks cannot see. */
+  /** This end has stopped reading. The channel shows that with WebSocket pongs, which a browser cannot see. */
   stillPaused(): void {
-    if (this.#sendsChunks) this.#report(0, 0)
+    if (this.#isOtherEndBlind) this.#report(0, 0)
   }
 
   /** The keepalive pings of the broker wait behind a long download. It would take a client that sends nothing meanwhile for dead. */
@@ -164,10 +170,16 @@ export class LinkControl implements Pulse {
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
   }
 
+  /** Chunks cost a copy, so a fast link goes without. If it turns slow, the stuck-connection watch replaces the connection. */
+  get #wantsChunks(): boolean {
+    return this.#options.channel.hidesPartialMessages === true && !this.monitor.isDownloadFast
+  }
+
   #sendPing(): number | null {
-    const { channel, sendMessage, nextCorrelationId } = this.#options
+    const { sendMessage, nextCorrelationId } = this.#options
     const correlationId = nextCorrelationId()
-    const body = encodeBody(pingSchema, { wantsChunks: channel.hidesPartialMessages === true })
+    this.#askedForChunks = this.#wantsChunks
+    const body = encodeBody(pingSchema, { wantsChunks: this.#askedForChunks })
     return sendMessage(controlFrame(FRAME_KIND.request, correlationId, body)) ? correlationId : null
   }
 }

@@ -9,6 +9,8 @@ export const PROGRESS_BYTES = 1_024
 const FRAME_HEAD_BYTES = 14
 /** A transfer of this size delays what is queued behind it on a slow link. */
 export const LARGE_TRANSFER_BYTES = 16 * 1024
+/** The window of a link of 32 MiB/s. */
+const FAST_WINDOW_BYTES = 64 * 1024 * 1024
 /** Between two observations that are further apart, the link may have been idle. */
 const OBSERVATION_GAP_MAX_MS = 750
 
@@ -58,6 +60,11 @@ export class LinkMonitor {
   /** When the other end last reported progress with a message that was arriving slowly. */
   get uploadProgressAtMs(): number {
     return this.#reportedAtMs
+  }
+
+  /** Whether the largest response arrives within half a second, so that its progress need not be seen. */
+  get isDownloadFast(): boolean {
+    return this.#download.bytes >= FAST_WINDOW_BYTES
   }
 
   get isUploading(): boolean {

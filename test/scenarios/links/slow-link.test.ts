@@ -32,9 +32,9 @@ describe.each(PLATFORMS)('a slow link, in %s', (platform) => {
     const client = stage.remoteClient(platform)
     const consumer = client.consumer({ group: 'g', topics: [topic], from: 'beginning' })
     let handled = 0
-    void consumer.run(() => void handled++)
+    consumer.run(() => void handled++).catch(stage.fail)
     const producer = client.producer()
-    for (let i = 0; i < 600; i++) void producer.send({ topic, value: new Uint8Array(10_000) })
+    for (let i = 0; i < 600; i++) producer.send({ topic, value: new Uint8Array(10_000) }).catch(stage.fail)
     for (const count of [100, 300, 500]) {
       await stage.virtual.until(() => handled >= count, 60_000)
       expect(await stage.timed(consumer.commit())).toBeLessThan(10_000)
@@ -48,7 +48,7 @@ describe.each(PLATFORMS)('a slow link, in %s', (platform) => {
     stage.limit('down', 0.5 * MBIT)
     const consumer = stage.remoteClient(platform).consumer({ group: 'g', topics: [topic], from: 'beginning' })
     let handled = 0
-    void consumer.run(() => void handled++)
+    consumer.run(() => void handled++).catch(stage.fail)
     await stage.virtual.until(() => handled === 2, 60_000)
     await stage.timed(consumer.commit())
     expect(stage.log.events.filter(({ level }) => level === 'warn')).toEqual([])
@@ -84,6 +84,23 @@ describe.each(PLATFORMS)('a slow link, in %s', (platform) => {
     },
   )
 
+  it('a fast link that turns slow in the middle of a backlog -> the consumer goes on, each byte about once', async () => {
+    const records = { count: 400, bytes: 100_000, partitions: 2 }
+    const stage = await Stage.start(records)
+    await stage.fill(records)
+    const consumer = stage
+      .remoteClient(platform)
+      .consumer({ topic, from: 'beginning', maxBufferedBytes: 4 * MB })
+    const iterator = consumer[Symbol.asyncIterator]()
+    const take = async (count: number): Promise<void> => {
+      for (let i = 0; i < count; i++) await iterator.next()
+    }
+    await stage.timed(take(250))
+    stage.limit('down', 2 * MBIT)
+    expect(await stage.timed(take(150))).toBeLessThan((15 * MB) / (2 * MBIT))
+    expect(stage.receivedBytes).toBeLessThan(ABOUT_ONCE * 40 * MB)
+  })
+
   it('a fast link with a round trip of 100 ms -> both directions need only a few round trips more', async () => {
     const records = { count: 1_200, bytes: 10_000, partitions: 12 }
     const stage = await Stage.start(records)
@@ -116,10 +133,11 @@ describe('a slow link between nodes', () => {
       const before = virtual.events.length
       const producer = client.producer({ acks: 1 })
       for (let i = 0; i < plan.count; i++)
-        void producer.send({ topic, partition, value: new Uint8Array(plan.bytes) })
+        producer.send({ topic, partition, value: new Uint8Array(plan.bytes) }).catch(stage.fail)
       const totalBytes = plan.count * plan.bytes
       const { counters } = virtual.cluster.node(3).server!.broker!
       const tookMs = await virtual.until(() => counters.topic(id).replicationBytesIn >= totalBytes, 120_000)
+      expect(virtual.failures).toEqual([])
       expect(tookMs).toBeLessThan((ABOUT_ONCE * totalBytes) / (2 * MBIT))
       expect(
         virtual.events

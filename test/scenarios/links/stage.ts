@@ -49,6 +49,9 @@ export class Stage {
     return new Stage(virtual)
   }
 
+  /** For work in the background: its error fails the next timed step. */
+  readonly fail = (error: unknown): void => void this.virtual.failures.push(String(error))
+
   get receivedBytes(): number {
     return this.channels.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)
   }
