@@ -22,11 +22,18 @@ export interface DescriptorShares {
   readonly peerConnections: number
 }
 
-/** @param descriptorsMax the limit of the process; Infinity without a limit */
-export function shareDescriptors(descriptorsMax: number): DescriptorShares {
+/**
+ * @param descriptorsMax the limit of the process; Infinity without a limit
+ * @param clientsMax the connections of clients that fit into its memory
+ */
+export function shareDescriptors(
+  descriptorsMax: number,
+  clientsMax: number = CONNECTIONS_MAX,
+): DescriptorShares {
   const shared = descriptorsMax - RESERVE
   const files = clamp(Math.floor(shared / 4), FILES_MAX)
-  const connections = clamp(shared - files, CONNECTIONS_MAX + NODES_MAX)
+  const peersMax = Math.min(Math.floor(clientsMax / (PEERS_PART - 1)), NODES_MAX)
+  const connections = clamp(shared - files, clientsMax + peersMax)
   return { files, connections, peerConnections: Math.min(Math.floor(connections / PEERS_PART), NODES_MAX) }
 }
 

@@ -1,4 +1,5 @@
-// Every limit that is not a setting, with its unit, its reason and its relation to the others.
+// Every limit that is not a setting, with its unit, its reason and its relation to the others. Limits that follow the memory of a
+// node are in memory-budgets.ts.
 import { assert } from '../base/assert.ts'
 
 /** Bytes of a frame header (msgpack) before the hello. */
@@ -38,7 +39,7 @@ export const TOKEN_LIFETIME_MAX_MS = 86_400_000
 export const STRETCHES_WAITING_MAX = 256
 /** The least bytes of a cluster secret: one of less than 128 bits could be guessed offline from one handshake. */
 export const CLUSTER_SECRET_MIN_BYTES = 16
-/** Connections of clients that one listener serves at a time; Node needs about 20 KiB for each idle one. */
+/** Connections of clients that a node serves at a time, fewer with little memory; Node needs about 20 KiB for each idle one. */
 export const CONNECTIONS_MAX = 10_000
 /** Milliseconds between two checks whether the other end of a connection is alive. */
 export const KEEPALIVE_INTERVAL_MS = 5_000
@@ -67,7 +68,7 @@ export const PLAN_FILE_MAX_BYTES = 64 * 1024 * 1024
 /** Bytes of the header lines of an HTTP request, and their number. */
 export const HTTP_HEADER_MAX_BYTES = 16 * 1024
 export const HTTP_HEADERS_MAX = 100
-/** Bytes of a request at the Kafka listener: Kafka's socket.request.max.bytes, which its clients count on. */
+/** Bytes of a request at the Kafka listener: Kafka's socket.request.max.bytes, which its clients count on. Less with little memory. */
 export const KAFKA_FRAME_MAX_BYTES = 100 * 1024 * 1024
 /** Bytes of unanswered requests from which a Kafka connection is not read. Java's producer has 5 MiB in flight. */
 export const KAFKA_UNANSWERED_MAX_BYTES = 8 * 1024 * 1024
@@ -144,7 +145,7 @@ export const PARTITIONS_PER_REQUEST_MAX = 10_000
 export const FETCH_SESSIONS_PER_CONNECTION_MAX = 64
 /** Partitions of one fetch session, as many as a broker hosts. Readers of more partitions fetch without a session. */
 export const FETCH_SESSION_PARTITIONS_MAX = 10_000
-/** Partitions in all fetch sessions of clients at one broker, about 300 bytes each. Further clients fetch without a session. */
+/** Partitions in all fetch sessions of clients at one broker, fewer with little memory. Further clients fetch without a session. */
 export const FETCH_SESSION_PARTITIONS_PER_BROKER_MAX = 200_000
 /** Requests of one fetch session that wait for their turn; a reader has at most two in flight. */
 export const FETCH_SESSION_REQUESTS_MAX = 4

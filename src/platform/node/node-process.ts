@@ -30,6 +30,7 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
   const { exit = (code) => process.exit(code), writeError = writeToStderr, procDirectory = '/proc' } = options
   const identity = readProcessIdentity(process.pid, procDirectory)
   const hasProc = identity.bootId !== UNKNOWN && identity.startTime !== UNKNOWN
+  let memoryMaxBytes: number | null = null
   return {
     identity,
     get descriptorsMax() {
@@ -39,8 +40,9 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
       return process.memoryUsage.rss()
     },
     get memoryMaxBytes() {
-      // Node returns 0 for an unknown limit, and 2^64 for none.
-      return Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem())
+      // Read once, so that all budgets derive from one value. Node returns 0 for an unknown limit, and 2^64 for none.
+      memoryMaxBytes ??= Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem())
+      return memoryMaxBytes
     },
     isRunning(other) {
       if (!hasProc || other.bootId === UNKNOWN) return isPidInUse(other.pid)

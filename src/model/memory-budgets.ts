@@ -1,0 +1,89 @@
+// How a node divides its memory limit. Everything that grows with connections, partitions, groups, producers or batches has a
+// budget here. docs/operations.md says what happens at each budget, and `npm run bench -- memory` tests them together.
+import {
+  CONNECTIONS_MAX,
+  FETCH_SESSION_PARTITIONS_PER_BROKER_MAX,
+  REPLICAS_PER_BROKER_MAX,
+} from './limits.ts'
+
+const KIB = 1024
+const MIB = 1024 * KIB
+const NO_MAXIMUM = Number.POSITIVE_INFINITY
+
+/** Resident bytes of one item, measured in Node 20 and rounded up. A budget of objects counts them at these sizes. */
+export const ITEM_BYTES = {
+  connection: 20 * KIB,
+  /** With its metadata and its series in /metrics. */
+  replica: 24 * KIB,
+  /** The promises and timers of one partition in a produce request, beside its batches. */
+  append: 2 * KIB,
+  /** One partition in a fetch session. */
+  sessionPartition: 768,
+  /** One partition in a waiting fetch without a session. */
+  waitingPartition: 512,
+} as const
+
+/**
+ * The memory of a controller's metadata log, as a multiple of the bytes between two snapshots: it keeps some older entries too,
+ * and the objects of a small entry are larger than its bytes.
+ */
+export const METADATA_LOG_FACTOR = 4
+
+interface MemoryBudget {
+  /**
+   * `spare` is for budgets that refuse clients when they are used up. These must be small where the runtime and the traffic take
+   * most of the memory, but must not refuse anything that a larger node can hold.
+   */
+  readonly of: 'limit' | 'spare'
+  readonly divisor: number
+  readonly maxBytes: number
+}
+
+export const MEMORY_BUDGETS = {
+  tail_cache: { of: 'limit', divisor: 8, maxBytes: 64 * MIB },
+  requests: { of: 'limit', divisor: 16, maxBytes: 256 * MIB },
+  throttled_requests: { of: 'limit', divisor: 16, maxBytes: 256 * MIB },
+  fetch_responses: { of: 'limit', divisor: 16, maxBytes: 256 * MIB },
+  output_buffers: { of: 'limit', divisor: 16, maxBytes: NO_MAXIMUM },
+  producer_state: { of: 'limit', divisor: 32, maxBytes: 128 * MIB },
+  segment_indexes: { of: 'limit', divisor: 32, maxBytes: NO_MAXIMUM },
+  compaction: { of: 'limit', divisor: 32, maxBytes: 128 * MIB },
+  metadata_log: { of: 'limit', divisor: 32, maxBytes: 80 * MIB },
+  replicas: { of: 'spare', divisor: 2, maxBytes: REPLICAS_PER_BROKER_MAX * ITEM_BYTES.replica },
+  connections: { of: 'spare', divisor: 3, maxBytes: CONNECTIONS_MAX * ITEM_BYTES.connection },
+  groups: { of: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
+  group_members: { of: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
+  fetch_sessions: {
+    of: 'spare',
+    divisor: 8,
+    maxBytes: FETCH_SESSION_PARTITIONS_PER_BROKER_MAX * ITEM_BYTES.sessionPartition,
+  },
+  waiting_fetches: { of: 'spare', divisor: 4, maxBytes: NO_MAXIMUM },
+} as const satisfies Record<string, MemoryBudget>
+
+export type MemoryBudgetName = keyof typeof MEMORY_BUDGETS
+
+export interface MemoryUse {
+  readonly usedBytes: number
+  readonly limitBytes: number
+}
+
+/** The runtime and the traffic of a busy broker in a small container. */
+const RESERVED_BYTES = 192 * MIB
+
+/** @param memoryMaxBytes the memory limit of the process; may be Infinity */
+export function budgetBytes(name: MemoryBudgetName, memoryMaxBytes: number): number {
+  const { of, divisor, maxBytes } = MEMORY_BUDGETS[name]
+  const spareBytes = Math.max(memoryMaxBytes - RESERVED_BYTES, memoryMaxBytes / 4)
+  return Math.min(Math.floor((of === 'spare' ? spareBytes : memoryMaxBytes) / divisor), maxBytes)
+}
+
+/** The most connections of clients at a node with this memory limit. */
+export function clientConnectionsMax(memoryMaxBytes: number): number {
+  return Math.floor(budgetBytes('connections', memoryMaxBytes) / ITEM_BYTES.connection)
+}
+
+/** The most replicas that the controller places on a broker with this memory limit. */
+export function hostedReplicasMax(memoryMaxBytes: number): number {
+  return Math.floor(budgetBytes('replicas', memoryMaxBytes) / ITEM_BYTES.replica)
+}
