@@ -27,6 +27,7 @@ import type {
 } from './classic-requests.ts'
 import type { ClassicProfile, Generation, GenerationMember } from './group-records.ts'
 import type { MemberView } from './group-view.ts'
+import { BUFFER_BYTES, MEMBER_BYTES } from './memory-sizes.ts'
 import type { Catalog, Turn } from './turn.ts'
 
 export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
@@ -82,6 +83,16 @@ export class ClassicGroup {
     return this.#members.size
   }
 
+  /** The estimated memory of the members and their assignments. */
+  get memoryBytes(): number {
+    let bytes = 0
+    for (const { protocols, assignment } of this.#members.values()) {
+      bytes += MEMBER_BYTES + BUFFER_BYTES + assignment.length
+      for (const { metadata } of protocols) bytes += BUFFER_BYTES + metadata.length
+    }
+    return bytes
+  }
+
   get phase(): ClassicPhase {
     return this.#phase
   }
@@ -121,6 +132,11 @@ export class ClassicGroup {
 
   has(memberId: string): boolean {
     return this.#members.has(memberId)
+  }
+
+  /** Whether a join under this name would replace a member instead of adding one. */
+  includes(name: MemberName): boolean {
+    return this.has(name.memberId) || this.#instance(name) !== undefined
   }
 
   /** The time at which `expire` has work. */

@@ -17,6 +17,7 @@ import type { Join, MemberName, Ticket } from './classic-requests.ts'
 import { StoredGroup } from './group-records.ts'
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatAnswer, Membership } from './membership.ts'
+import { committedOffsetBytes, GROUP_BYTES } from './memory-sizes.ts'
 import { Positions } from './positions.ts'
 import type { Catalog, TopicFacts, Turn } from './turn.ts'
 
@@ -96,6 +97,11 @@ export class Group {
     return this.members.epoch > 0 || this.positions.size > 0 || this.#classic !== null
   }
 
+  /** The estimated memory of the group and its committed offsets, without its members. */
+  get memoryBytes(): number {
+    return GROUP_BYTES + this.positions.memoryBytes
+  }
+
   /** @throws VltavaError INCONSISTENT_GROUP_PROTOCOL, and as `Membership.heartbeat` */
   heartbeat(request: Heartbeat, turn: Turn): HeartbeatAnswer {
     if (this.#classic !== null && this.#classic.size > 0)
@@ -144,13 +150,19 @@ export class Group {
     const mayCommit = this.#rightsOf(request, turn)
     const { positions, initial } = request
     let room = PARTITIONS_PER_GROUP_MAX - this.positions.size
+    let freeBytes = turn.freeOffsetBytes ?? Number.POSITIVE_INFINITY
     const checked = positions.map((position) => {
       const facts = turn.catalog.withId(position.topicId)
       const topic = facts?.name ?? ''
       if (initial && this.positions.hasTopic(topic)) return null
       let refusal = refusalOf(position, facts, { mayCommit, ends })
-      if (refusal === null && this.positions.get(topic, position.partition) === undefined && room-- <= 0)
-        refusal = this.#full()
+      const stored = this.positions.get(topic, position.partition)
+      if (refusal === null && stored === undefined && room-- <= 0) refusal = this.#full()
+      const addedBytes = committedOffsetBytes(position) - committedOffsetBytes(stored)
+      if (refusal === null && addedBytes > 0) {
+        freeBytes -= addedBytes
+        if (freeBytes < 0) refusal = this.#outOfMemory()
+      }
       return { topic, position, refusal }
     })
     // The starts of a topic stand or fall together.
@@ -275,6 +287,11 @@ export class Group {
 
   #full(): Refusal {
     const detail = `Group ${this.groupId} may have ${PARTITIONS_PER_GROUP_MAX} positions at most. Divide its topics among several groups.`
+    return { code: 'GROUP_MAX_SIZE_REACHED', detail }
+  }
+
+  #outOfMemory(): Refusal {
+    const detail = `The coordinator has no memory for more committed offsets of group ${this.groupId}. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`
     return { code: 'GROUP_MAX_SIZE_REACHED', detail }
   }
 }

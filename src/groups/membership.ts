@@ -6,8 +6,10 @@ import type { AssignorName, GroupState } from '../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../model/ids.ts'
 import { MEMBERS_PER_GROUP_MAX } from '../model/limits.ts'
 import { assign } from './assignors.ts'
+import type { MemberName } from './classic-requests.ts'
 import { AWAY_EPOCH, type Holding, type Profile, type StoredGroup } from './group-records.ts'
 import type { AssignedTopic, MemberView } from './group-view.ts'
+import { ASSIGNED_PARTITION_BYTES, MEMBER_BYTES, subscriptionBytes } from './memory-sizes.ts'
 import { byNamedTopic } from './partition-sets.ts'
 import { type Claim, heldKeys, isCredible, only, reconcile } from './reconcile.ts'
 import { checkSubscription, chosenAssignor, isSameWish, shapeOf, topicsOf } from './subscriptions.ts'
@@ -27,6 +29,7 @@ export interface HeartbeatAnswer {
 interface Member {
   readonly memberId: string
   profile: Profile
+  subscriptionBytes: number
   holding: Holding
   /** Its part of the target. */
   wanted: PartitionKey[]
@@ -86,6 +89,13 @@ export class Membership {
 
   get size(): number {
     return this.#members.size
+  }
+
+  /** The estimated memory of the members and their assignments. */
+  get memoryBytes(): number {
+    let bytes = this.#target.size * ASSIGNED_PARTITION_BYTES
+    for (const member of this.#members.values()) bytes += MEMBER_BYTES + member.subscriptionBytes
+    return bytes
   }
 
   get epoch(): number {
@@ -199,6 +209,11 @@ export class Membership {
     return this.#members.get(memberId)
   }
 
+  /** Whether a join under this name would replace a member instead of adding one. */
+  includes({ memberId, instanceId }: MemberName): boolean {
+    return this.#members.has(memberId) || this.#rival(memberId, { instanceId }) !== undefined
+  }
+
   /** Whether the member has all of its target and no more. */
   isSettled(memberId: string): boolean {
     const member = this.#members.get(memberId)
@@ -277,7 +292,7 @@ export class Membership {
   }
 
   /** Another member with the same instance id. */
-  #rival(memberId: string, { instanceId }: Profile): Member | undefined {
+  #rival(memberId: string, { instanceId }: Pick<Profile, 'instanceId'>): Member | undefined {
     if (instanceId === null) return undefined
     return this.#all.find((other) => other.profile.instanceId === instanceId && other.memberId !== memberId)
   }
@@ -286,6 +301,7 @@ export class Membership {
     const member: Member = {
       memberId,
       profile,
+      subscriptionBytes: subscriptionBytes(profile),
       holding: nothingIn(0),
       wanted: [],
       isConnected: false,
@@ -300,6 +316,7 @@ export class Membership {
 
   #describe(member: Member, profile: Profile, turn: Turn): void {
     member.profile = profile
+    member.subscriptionBytes = subscriptionBytes(profile)
     for (const name of profile.topics) this.#topics.add(name)
     turn.records.push({ type: 'profile', groupId: this.#groupId, memberId: member.memberId, value: profile })
     this.#rebalance(turn)

@@ -10,6 +10,7 @@ import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import type { Position, StoredGroup } from './group-records.ts'
 import type { PositionView } from './group-view.ts'
+import { COMMITTED_TOPIC_BYTES, committedOffsetBytes } from './memory-sizes.ts'
 import type { PartitionSet } from './partition-sets.ts'
 import type { TopicFacts, Turn } from './turn.ts'
 
@@ -19,11 +20,18 @@ export class Positions {
   /** The topics with markers, and the id that each name has now; null while it has none. */
   readonly #successors = new Map<TopicName, TopicId | null>()
   #size = 0
+  #offsetsBytes = 0
 
   constructor(groupId: string, stored: StoredGroup) {
     this.#groupId = groupId
     this.#topics = stored.positions
     for (const { size } of this.#topics.values()) this.#size += size
+    for (const ofTopic of this.#topics.values())
+      for (const position of ofTopic.values()) this.#offsetsBytes += committedOffsetBytes(position)
+  }
+
+  get memoryBytes(): number {
+    return this.#topics.size * COMMITTED_TOPIC_BYTES + this.#offsetsBytes
   }
 
   get size(): number {
@@ -51,6 +59,7 @@ export class Positions {
     turn: Turn,
   ): void {
     const ofTopic = this.#topics.get(topic) ?? new Map<PartitionIndex, Position>()
+    this.#offsetsBytes += committedOffsetBytes(value) - committedOffsetBytes(ofTopic.get(partition))
     this.#size -= ofTopic.size
     if (value === null) ofTopic.delete(partition)
     else ofTopic.set(partition, value)

@@ -38,6 +38,8 @@ export interface Turn {
   readonly wallMs: number
   readonly catalog: Catalog
   readonly timeouts: GroupTimeouts
+  /** The memory that a commit may add. Default: no limit. */
+  readonly freeOffsetBytes?: number
   /** The log must commit these before anyone gets an answer. Each prefix of them restores to a sound group. */
   readonly records: GroupRecord[]
   /** Members that should send a heartbeat now. */
@@ -51,6 +53,17 @@ export function newTurn({
   wallMs,
   catalog,
   timeouts,
+  freeOffsetBytes = Number.POSITIVE_INFINITY,
 }: Omit<Turn, 'records' | 'told' | 'removed' | 'replies'>): Turn {
-  return { nowMs, wallMs, catalog, timeouts, records: [], told: [], removed: [], replies: [] }
+  return {
+    nowMs,
+    wallMs,
+    catalog,
+    timeouts,
+    freeOffsetBytes,
+    records: [],
+    told: [],
+    removed: [],
+    replies: [],
+  }
 }

@@ -12,6 +12,7 @@ import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 import { CoordinatorFinder, type CoordinatorFinderOptions, offsetsTopicOf } from './coordinator-finder.ts'
+import { GroupMemory } from './group-memory.ts'
 import { existing, type GroupCounts, GroupShard, type Leave, type ListedGroup } from './group-shard.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup, type LogEndLookupOptions } from './log-end-lookup.ts'
@@ -32,6 +33,7 @@ export class GroupCoordinator {
   /** Since the start of the node. */
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
   readonly finder: CoordinatorFinder
+  readonly memory: GroupMemory
   readonly #options: GroupCoordinatorOptions
   readonly #shards = new Map<PartitionIndex, GroupShard>()
   readonly #logEnds: LogEndLookup
@@ -45,6 +47,7 @@ export class GroupCoordinator {
     const { clock, process } = options.environment
     this.#options = options
     this.finder = new CoordinatorFinder(options)
+    this.memory = new GroupMemory(options.environment)
     this.#logEnds = new LogEndLookup(options)
     this.#catalog = new ImageCatalog(options.registry.applied)
     this.#retention = new WakeTimer(clock, () => {
@@ -75,6 +78,7 @@ export class GroupCoordinator {
         settings,
         role,
         counts: this.counts,
+        memory: this.memory,
         catalog: () => this.#catalog,
       })
       this.#shards.set(partition, shard)

@@ -19,6 +19,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import type { GroupMemory } from './group-memory.ts'
 import { GroupWriter, type GroupWriterOptions } from './group-writer.ts'
 import { loadGroups } from './load-groups.ts'
 import { type MemberLink, MemberLinks } from './member-links.ts'
@@ -50,6 +51,8 @@ export interface Leave {
 export interface GroupShardOptions extends GroupWriterOptions {
   readonly catalog: () => Catalog
   readonly counts: GroupCounts
+  /** Shared by all shards of the broker. */
+  readonly memory: GroupMemory
 }
 
 type Step<T> = (group: Group, turn: Turn) => T
@@ -128,13 +131,14 @@ export class GroupShard {
 
   /** Members stay while the log takes no records; only newcomers are refused then. */
   heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatAnswer> {
-    if (request.memberEpoch === 0) this.#requirePlace(groupId)
+    const { memberId, memberEpoch, profile } = request
+    if (memberEpoch === 0) this.#admitMember(groupId, { memberId, instanceId: profile.instanceId })
     else this.#writer.requireRoom()
     return this.answer(groupId, (group, turn) => {
       const answer = group.heartbeat(request, turn)
       this.#groups.set(groupId, group)
-      this.#links.tie(groupId, request.memberId, link)
-      this.#expireAt(group.members.dueMs(request.memberId))
+      this.#links.tie(groupId, memberId, link)
+      this.#expireAt(group.members.dueMs(memberId))
       return answer
     })
   }
@@ -145,7 +149,7 @@ export class GroupShard {
   }
 
   join(groupId: string, request: Join, link: MemberLink): Promise<Joined> {
-    this.#requirePlace(groupId)
+    this.#admitMember(groupId, request.profile)
     const joined = this.#park<Joined>(groupId, (group, ticket, turn) => group.join(request, ticket, turn))
     this.#tieClassic(groupId, request.profile, link)
     return joined
@@ -207,6 +211,7 @@ export class GroupShard {
     this.#writer.stop()
     this.#links.dismissAll()
     this.#waiting.dismissAll()
+    for (const group of this.#groups.values()) this.#options.memory.release(group)
   }
 
   async #read(): Promise<ReadonlyMap<string, StoredGroup> | null> {
@@ -225,9 +230,16 @@ export class GroupShard {
     return null
   }
 
+  #admitMember(groupId: string, name: MemberName): void {
+    this.#requirePlace(groupId)
+    this.#options.memory.admitMember(groupId, () => this.find(groupId)?.active.includes(name) ?? false)
+  }
+
   #requirePlace(groupId: string): void {
     this.#writer.requireWritable()
-    if (this.#groups.size < GROUPS_PER_PARTITION_MAX || this.#groups.has(groupId)) return
+    if (this.#groups.has(groupId)) return
+    this.#options.memory.admitGroup(groupId)
+    if (this.#groups.size < GROUPS_PER_PARTITION_MAX) return
     throw new VltavaError(
       'GROUP_MAX_SIZE_REACHED',
       `Partition ${this.role.partition} of ${OFFSETS_TOPIC} has ${GROUPS_PER_PARTITION_MAX} groups, the most allowed. Delete unused groups, or lower offsets.retention.minutes.`,
@@ -239,9 +251,16 @@ export class GroupShard {
       environment: { clock },
       catalog,
       settings,
+      memory: { freeOffsetBytes },
     } = this.#options
     const wallMs = Math.max(0, Math.floor(clock.wallMs()))
-    return newTurn({ nowMs: clock.monotonicMs(), wallMs, catalog: catalog(), timeouts: settings })
+    return newTurn({
+      nowMs: clock.monotonicMs(),
+      wallMs,
+      catalog: catalog(),
+      timeouts: settings,
+      freeOffsetBytes,
+    })
   }
 
   /** As `answer`, for a request that a later turn may answer. */
@@ -278,9 +297,13 @@ export class GroupShard {
 
   #carryOut(group: Group, { records, told, removed, replies }: Turn): void {
     const { groupId } = group
-    const { counts, environment } = this.#options
+    const { counts, environment, memory } = this.#options
     if (group.exists) this.#groups.set(groupId, group)
     else if (this.#groups.delete(groupId)) environment.log.info('group-deleted', { groupId })
+    const haveMembersChanged = records.some(({ type }) => type !== 'position')
+    // `stop` has released the groups of an ended shard.
+    if (group.exists && !this.#sleeper.isStopped) memory.update(group, haveMembersChanged)
+    else memory.release(group)
     this.#writer.write(groupId, records)
     this.#expireAt(group.members.targetDueMs)
     for (const { type, value } of records) {

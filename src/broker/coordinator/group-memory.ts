@@ -1,0 +1,94 @@
+// The two memory budgets of all groups at one coordinator. They only refuse growth: groups in the log load whatever their size,
+// members stay, and a commit that replaces an offset is accepted unless its metadata grows much.
+import type { Group } from '../../groups/group.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { budgetBytes, type MemoryBudgetName, type MemoryUse } from '../../model/memory-budgets.ts'
+import { LimitedLog } from '../../net/limited-log.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+
+/**
+ * Existing groups may add offsets until they use this multiple of the budget. So they can read new partitions although abandoned
+ * groups, or those of a failed broker, have used the budget up.
+ */
+const EXISTING_GROUPS_FACTOR = 2
+
+interface Charge {
+  groupBytes: number
+  membersBytes: number
+  members: number
+}
+
+export class GroupMemory {
+  readonly #groups: { usedBytes: number; readonly limitBytes: number }
+  readonly #members: { usedBytes: number; readonly limitBytes: number }
+  readonly #charges = new Map<Group, Charge>()
+  readonly #warnings: LimitedLog
+
+  constructor(environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>) {
+    const { memoryMaxBytes } = environment.process
+    this.#groups = { usedBytes: 0, limitBytes: budgetBytes('groups', memoryMaxBytes) }
+    this.#members = { usedBytes: 0, limitBytes: budgetBytes('group_members', memoryMaxBytes) }
+    this.#warnings = new LimitedLog(environment)
+  }
+
+  /** Groups and their committed offsets. */
+  get groups(): MemoryUse {
+    return this.#groups
+  }
+
+  /** Members, their subscriptions and their assignments. */
+  get members(): MemoryUse {
+    return this.#members
+  }
+
+  /** The bytes that commits may add. */
+  get freeOffsetBytes(): number {
+    return EXISTING_GROUPS_FACTOR * this.#groups.limitBytes - this.#groups.usedBytes
+  }
+
+  /** @throws VltavaError GROUP_MAX_SIZE_REACHED */
+  admitGroup(groupId: string): void {
+    if (this.#groups.usedBytes < this.#groups.limitBytes) return
+    throw this.#refusal(
+      'groups',
+      `The coordinator cannot create group ${groupId}: its groups and their committed offsets use up the memory budget of ${this.#groups.limitBytes} bytes. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`,
+    )
+  }
+
+  /** @param isMember called only at the limit. @throws VltavaError GROUP_MAX_SIZE_REACHED */
+  admitMember(groupId: string, isMember: () => boolean): void {
+    if (this.#members.usedBytes < this.#members.limitBytes || isMember()) return
+    throw this.#refusal(
+      'group_members',
+      `The coordinator cannot add a member to group ${groupId}: the members of its groups use up the memory budget of ${this.#members.limitBytes} bytes. Stop other consumers, or give the brokers more memory.`,
+    )
+  }
+
+  /** @param haveMembersChanged measuring the members takes time in proportion to their number, which a commit must not */
+  update(group: Group, haveMembersChanged: boolean): void {
+    const charge = this.#charges.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
+    if (charge.groupBytes === 0) this.#charges.set(group, charge)
+    const { memoryBytes, active } = group
+    this.#groups.usedBytes += memoryBytes - charge.groupBytes
+    charge.groupBytes = memoryBytes
+    if (!haveMembersChanged && active.size === charge.members) return
+    const membersBytes = active.memoryBytes
+    this.#members.usedBytes += membersBytes - charge.membersBytes
+    charge.membersBytes = membersBytes
+    charge.members = active.size
+  }
+
+  release(group: Group): void {
+    const charge = this.#charges.get(group)
+    if (charge === undefined) return
+    this.#groups.usedBytes -= charge.groupBytes
+    this.#members.usedBytes -= charge.membersBytes
+    this.#charges.delete(group)
+  }
+
+  /** Most responses of Kafka's protocol have no field for the reason, so it is logged too. */
+  #refusal(budget: MemoryBudgetName, reason: string): VltavaError {
+    this.#warnings.warn('memory-budget-exhausted', { budget, reason }, budget)
+    return new VltavaError('GROUP_MAX_SIZE_REACHED', reason)
+  }
+}
