@@ -7,7 +7,7 @@ export interface FrameHandlers {
   /** Gets each frame without its size. The receiver owns the bytes, which can be a view of a larger buffer. */
   onFrame(frame: Uint8Array): void
   /** A size is negative or above the limit. No frame follows. @param bytes the size and what arrived with it */
-  onBadSize(bytes: Uint8Array): void
+  onBadSize(bytes: Uint8Array, maxBytes?: number): void
   /** `isCongested` is false again. */
   onDrain(): void
   /** Called once, and last. @param unfinishedBytes the size of a frame that has arrived only in part; else 0 */

@@ -6,9 +6,10 @@ import { type Logger, toLog } from '../base/logger-adapter.ts'
 import type { Process, ProcessIdentity } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
 import { shareDescriptors } from '../model/descriptor-shares.ts'
+import { budgetBytes, clientConnectionsMax } from '../model/memory-budgets.ts'
 import type { FrameListenerFactory } from '../net/frame-stream.ts'
 import { TcpListenerFactory } from '../net/node/frame-listener.ts'
-import { capacityOf } from '../net/node/listening.ts'
+import { type Capacity, capacityOf } from '../net/node/listening.ts'
 import { WsListenerFactory } from '../net/node/ws-listener.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import type { ListenerFactory, Transport } from '../net/transport.ts'
@@ -20,7 +21,6 @@ import { keepHeapHeadroom } from '../platform/node/node-heap.ts'
 import { createNodeProcess, readProcessIdentity } from '../platform/node/node-process.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
 import { NodeFileSystem } from '../storage/files/node-file-system.ts'
-import { requestsMaxBytesOf } from './role-settings.ts'
 
 /** All ports of one node, for one run of its process. The code below reaches the outside only through them. */
 export interface Environment {
@@ -31,6 +31,8 @@ export interface Environment {
   readonly listeners: ListenerFactory
   /** For Kafka's clients; absent without real sockets. */
   readonly frameListeners?: FrameListenerFactory
+  /** The connections and the memory that all listeners share; absent without real sockets. */
+  readonly listenerCapacity?: Capacity
   readonly process: Process
   readonly cpu: Cpu
   readonly hashing: Hashing
@@ -45,13 +47,18 @@ export function createNodeEnvironment(logger: Logger): Environment {
   const log = toLog(logger)
   const clock = createNodeClock()
   const process = createNodeProcess()
-  const { connections, peerConnections } = shareDescriptors(process.descriptorsMax)
+  const { descriptorsMax, memoryMaxBytes } = process
+  const { connections, peerConnections } = shareDescriptors(
+    descriptorsMax,
+    clientConnectionsMax(memoryMaxBytes),
+  )
   const capacity = capacityOf({
     clock,
     log,
     connectionsMax: connections,
     peerConnectionsMin: peerConnections,
-    requestsMaxBytes: requestsMaxBytesOf(process.memoryMaxBytes),
+    requestsMaxBytes: budgetBytes('requests', memoryMaxBytes),
+    outputBuffersMaxBytes: budgetBytes('output_buffers', memoryMaxBytes),
   })
   return {
     clock,
@@ -60,6 +67,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
     transport: new WsTransport(clock),
     listeners: new WsListenerFactory({ clock, log, capacity }),
     frameListeners: new TcpListenerFactory({ clock, log, capacity }),
+    listenerCapacity: capacity,
     process,
     cpu: createNodeCpu(),
     hashing: createNodeHashing(),

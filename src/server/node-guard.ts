@@ -6,10 +6,10 @@ import { Authenticator } from '../guard/login/authenticator.ts'
 import { QuotaKeeper } from '../guard/quotas/quota-keeper.ts'
 import { Authorizer } from '../guard/rules/authorizer.ts'
 import { CurrentSettings } from '../metadata/settings/current-settings.ts'
+import { budgetBytes } from '../model/memory-budgets.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
 import type { NodeConfig } from './config.ts'
 import type { Environment } from './node-environment.ts'
-import { requestsMaxBytesOf } from './role-settings.ts'
 import { jwtCheckOf } from './security/jwt-check.ts'
 import { loginConfigOf } from './security/login-config.ts'
 
@@ -51,6 +51,6 @@ function makeQuotaKeeper({ environment, config }: GuardOptions, metadata: KnownM
   const { clock, log, process } = environment
   const current = new CurrentSettings(config)
   metadata.onImage((image) => void current.follow(image))
-  const heldMaxBytes = requestsMaxBytesOf(process.memoryMaxBytes)
+  const heldMaxBytes = budgetBytes('throttled_requests', process.memoryMaxBytes)
   return new QuotaKeeper({ clock, log, metadata, settings: current.of('connections'), heldMaxBytes })
 }

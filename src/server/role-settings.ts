@@ -63,13 +63,3 @@ export function storageSettingsOf(
     flushesMax: Math.max(1, Math.floor((threadPoolSize * 3) / 4)),
   }
 }
-
-/** Requests take one sixteenth of the memory: each exists twice for a moment, and Node frees it only later. */
-const REQUESTS_SHARE_OF_MEMORY = 16
-/** More does not make a node faster. */
-const REQUESTS_MAX_BYTES = 256 * 1024 * 1024
-
-/** The bytes of requests that a process with this memory receives and serves at a time. */
-export function requestsMaxBytesOf(memoryMaxBytes: number): number {
-  return Math.min(Math.floor(memoryMaxBytes / REQUESTS_SHARE_OF_MEMORY), REQUESTS_MAX_BYTES)
-}

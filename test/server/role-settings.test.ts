@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { CurrentSettings } from '../../src/metadata/settings/current-settings.ts'
 import { readConfig } from '../../src/server/config.ts'
 import type { ConfigSource } from '../../src/server/config-sources.ts'
-import { brokerSettingsOf, requestsMaxBytesOf, storageSettingsOf } from '../../src/server/role-settings.ts'
+import { brokerSettingsOf, storageSettingsOf } from '../../src/server/role-settings.ts'
 
 const MIB = 1024 * 1024
 
@@ -15,17 +15,6 @@ function tailCacheMiB(flags: ConfigSource, memoryMaxBytes: number): number {
   })
   return tailCacheBytes / MIB
 }
-
-describe('memory for requests', () => {
-  it.each([
-    [256, 16],
-    [1_024, 64],
-    [64 * 1_024, 256],
-    [Number.POSITIVE_INFINITY, 256],
-  ])('a process that may use %i MiB -> %i MiB', (memoryMib, expected) => {
-    expect(requestsMaxBytesOf(memoryMib * MIB) / MIB).toBe(expected)
-  })
-})
 
 describe('memory for fetch responses', () => {
   it.each([

@@ -8,6 +8,7 @@ import type { Random } from '../../base/random.ts'
 import type { SettingsOf } from '../../metadata/settings/node-settings.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
+import type { RequestBytes } from '../../net/transport.ts'
 import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
 
 /** The ports of one broker, one set per run of its process. */
@@ -18,6 +19,8 @@ export interface BrokerEnvironment {
   readonly hashing: Hashing
   readonly log: Log
   readonly process: Process
+  /** `intake` is the memory budget of requests; absent without real sockets. */
+  readonly listenerCapacity?: { readonly intake: RequestBytes }
 }
 
 /** Settings of a broker: fields by src/metadata/settings/node-settings.ts, each looked up at every use, and derived ones. */

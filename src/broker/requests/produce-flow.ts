@@ -3,6 +3,7 @@ import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
+import { ITEM_BYTES } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { wireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
@@ -78,9 +79,16 @@ export class ProduceFlow {
   ): Promise<Response> {
     const deadline = new ProduceDeadline(this.#options.environment, timeoutMs)
     const responses = appends.map((target) => this.#append(target, acks, deadline))
+    // The listener counts the batches. For small ones, the objects that wait with them take many times as much.
+    const intake = this.#options.environment.listenerCapacity?.intake
+    const objectsBytes = appends.length * ITEM_BYTES.append
+    intake?.hold(objectsBytes)
     return Promise.all(responses)
       .then((partitions) => ({ partitions }))
-      .finally(() => deadline.cancel())
+      .finally(() => {
+        deadline.cancel()
+        intake?.free(objectsBytes)
+      })
   }
 
   async #append(

@@ -99,8 +99,8 @@ export class KafkaConnection implements KafkaCaller {
         this.#waiting.push(frame)
         this.#advance()
       },
-      onBadSize: (bytes) => {
-        this.#lastRefusal = refusalOfSize(bytes, this.#isConfined)
+      onBadSize: (bytes, maxBytes) => {
+        this.#lastRefusal = refusalOfSize(bytes, this.#isConfined, maxBytes)
         this.#advance()
       },
       onDrain: () => this.#advance(),

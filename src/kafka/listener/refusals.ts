@@ -18,13 +18,17 @@ const REMEDIES = {
 } as const
 
 /** @param bytes begin with a size that no request may have */
-export function refusalOfSize(bytes: Uint8Array, isBeforeLogin = false): Refusal {
+export function refusalOfSize(
+  bytes: Uint8Array,
+  isBeforeLogin = false,
+  maxBytes = KAFKA_FRAME_MAX_BYTES,
+): Refusal {
   const looksLike = guessProtocol(bytes)
   if (looksLike !== null && looksLike !== 'a Kafka client') return { looksLike, reason: REMEDIES[looksLike] }
   const size = new DataView(bytes.buffer, bytes.byteOffset).getInt32(0)
   const allowed = isBeforeLogin
     ? `${MESSAGE_UNAUTHENTICATED_MAX_BYTES} are allowed before the login`
-    : `${KAFKA_FRAME_MAX_BYTES} are allowed`
+    : `${maxBytes} are allowed${maxBytes < KAFKA_FRAME_MAX_BYTES ? " with this broker's memory limit" : ''}`
   return {
     looksLike: 'a wrong size',
     reason: `A request announces ${size} bytes; up to ${allowed}.`,

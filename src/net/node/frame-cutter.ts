@@ -48,7 +48,7 @@ export class FrameCutter {
       const end = at + SIZE_BYTES + size
       if (size < 0 || size > this.maxBytes) {
         this.stop()
-        receiver.onBadSize(bytes.subarray(at))
+        receiver.onBadSize(bytes.subarray(at), this.maxBytes)
       } else if (end > bytes.length) {
         this.#begun = bytes.subarray(at)
         break

@@ -19,7 +19,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
 
   async listen(options: FrameListenOptions): Promise<Listener> {
     const { clock, log } = this.#settings
-    const { places, intake, connectionsMax } = capacityOf(this.#settings)
+    const { places, intake, outputBuffers, connectionsMax } = capacityOf(this.#settings)
     const warnings = new LimitedLog(this.#settings)
     const sockets = new Set<Socket>()
     const server = createServer({
@@ -43,7 +43,14 @@ export class TcpListenerFactory implements FrameListenerFactory {
       sockets.add(socket)
       socket.on('close', () => sockets.delete(socket))
       options.onStream(
-        new FrameSocket(socket, { clock, intake, frameMaxBytes: options.frameMaxBytes, tls, admit }),
+        new FrameSocket(socket, {
+          clock,
+          intake,
+          outputBuffers,
+          frameMaxBytes: options.frameMaxBytes,
+          tls,
+          admit,
+        }),
       )
     }
     const gate =

@@ -8,10 +8,12 @@ import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
 import { FrameCutter } from './frame-cutter.ts'
 import { type Intake, IntakeReader } from './intake.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
+import type { OutputBuffers } from './output-buffers.ts'
 
 export interface FrameSocketOptions {
   readonly clock: Clock
   readonly intake: Intake
+  readonly outputBuffers: OutputBuffers
   readonly frameMaxBytes: number
   readonly admit?: FrameStream['admit']
   readonly tls: TlsInfo | null
@@ -28,15 +30,22 @@ export class FrameSocket implements FrameStream {
   readonly #socket: Socket
   readonly #clock: Clock
   readonly #cutter: FrameCutter
+  readonly #outputBuffers: OutputBuffers
+  readonly #requestMaxBytes: number
   readonly #pausedBy = { owner: false, intake: false }
 
-  constructor(socket: Socket, { clock, intake, frameMaxBytes, admit, tls }: FrameSocketOptions) {
+  constructor(
+    socket: Socket,
+    { clock, intake, outputBuffers, frameMaxBytes, admit, tls }: FrameSocketOptions,
+  ) {
     this.tls = tls
     this.#socket = socket
     this.sendQueue = new SocketSendQueue(socket)
     this.admit = admit
     this.#clock = clock
-    this.#cutter = new FrameCutter(frameMaxBytes)
+    this.#outputBuffers = outputBuffers
+    this.#requestMaxBytes = intake.requestMaxBytes
+    this.#cutter = new FrameCutter(Math.min(frameMaxBytes, this.#requestMaxBytes))
     this.remoteHost = plainAddress(socket.remoteAddress)
     this.localHost = plainAddress(socket.localAddress)
     this.requestBytes = new IntakeReader(intake, {
@@ -84,10 +93,11 @@ export class FrameSocket implements FrameStream {
       setImmediate(() => socket.uncork())
     }
     for (const part of parts) socket.write(part)
+    this.#outputBuffers.add(socket, parts)
   }
 
   limitFrames(maxBytes: number): void {
-    this.#cutter.maxBytes = maxBytes
+    this.#cutter.maxBytes = Math.min(maxBytes, this.#requestMaxBytes)
   }
 
   setPaused(isPaused: boolean): void {

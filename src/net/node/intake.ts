@@ -2,7 +2,8 @@
 // is left, a request of any size is admitted. After that the sockets of clients are not read.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
-import { KEEPALIVE_TIMEOUT_MS } from '../../model/limits.ts'
+import { KEEPALIVE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { RequestBytes } from '../transport.ts'
 
 /**
@@ -50,6 +51,15 @@ export class Intake {
   /** Bytes of messages that are being received or served. */
   get bytes(): number {
     return this.#bytes
+  }
+
+  get memory(): MemoryUse {
+    return { usedBytes: this.#bytes, limitBytes: this.#maxBytes }
+  }
+
+  /** One request may exceed the limit by its whole size, so that size follows the limit. The largest native message always fits. */
+  get requestMaxBytes(): number {
+    return Math.max(MESSAGE_MAX_BYTES, 2 * this.#maxBytes)
   }
 
   get isFull(): boolean {

@@ -4,7 +4,9 @@ import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CONNECTIONS_MAX } from '../../model/limits.ts'
+import { LimitedLog } from '../limited-log.ts'
 import { Intake } from './intake.ts'
+import { OutputBuffers } from './output-buffers.ts'
 import { Places } from './places.ts'
 
 export interface ListenerSettings {
@@ -16,6 +18,8 @@ export interface ListenerSettings {
   readonly peerConnectionsMin?: number
   /** The limit of bytes of requests in memory; beyond it clients wait. Default: no limit. */
   readonly requestsMaxBytes?: number
+  /** The limit of bytes of unsent responses without their batches; beyond it connections are closed. Default: no limit. */
+  readonly outputBuffersMaxBytes?: number
   /** Replaces these limits by ones that hold for several listeners together. */
   readonly capacity?: Capacity
 }
@@ -25,6 +29,7 @@ export interface Capacity {
   readonly connectionsMax: number
   readonly places: Places
   readonly intake: Intake
+  readonly outputBuffers: OutputBuffers
 }
 
 export function capacityOf(settings: ListenerSettings): Capacity {
@@ -34,6 +39,10 @@ export function capacityOf(settings: ListenerSettings): Capacity {
     connectionsMax,
     places: new Places({ total: connectionsMax, forPeers: peerConnectionsMin }),
     intake: new Intake({ clock, maxBytes: settings.requestsMaxBytes ?? Number.POSITIVE_INFINITY }),
+    outputBuffers: new OutputBuffers(
+      settings.outputBuffersMaxBytes ?? Number.POSITIVE_INFINITY,
+      new LimitedLog(settings),
+    ),
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 
 export interface PlacesOptions {
   /** The limit of open sockets. */
@@ -20,6 +21,15 @@ export class Places {
 
   constructor(options: PlacesOptions) {
     this.#options = options
+  }
+
+  /** Of the connections of clients. */
+  get memory(): MemoryUse {
+    const { total, forPeers } = this.#options
+    return {
+      usedBytes: this.#clients * ITEM_BYTES.connection,
+      limitBytes: (total - forPeers) * ITEM_BYTES.connection,
+    }
   }
 
   enter(socket: Socket): void {

@@ -11,6 +11,7 @@ import { FrameHeads } from './frame-heads.ts'
 import { type Intake, IntakeReader, SIGN_INTERVAL_MS } from './intake.ts'
 import { Keepalive } from './keepalive.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
+import type { OutputBuffers } from './output-buffers.ts'
 import { type Gathering, WsFrameWriter } from './ws-frame-writer.ts'
 
 /** The masking of sent frames. A server never masks. */
@@ -31,6 +32,7 @@ export interface WsChannelOptions {
   readonly clock: Clock
   /** Set on the accepting side. */
   readonly intake?: Intake
+  readonly outputBuffers?: OutputBuffers
   /** Takes a place for the caller. @returns false when none is free */
   readonly admit?: (caller: 'client' | 'peer') => boolean
   /** Called when the channel has closed. */
@@ -60,6 +62,7 @@ export class WsChannel implements Channel, Pulse {
   readonly #admit: WsChannelOptions['admit']
   readonly #onGone: ((channel: WsChannel) => void) | undefined
   readonly #intake: Intake | undefined
+  readonly #outputBuffers: OutputBuffers | undefined
   readonly #heads = new FrameHeads()
   /** Set on the accepting side for clients. */
   #reader: IntakeReader | null = null
@@ -89,6 +92,7 @@ export class WsChannel implements Channel, Pulse {
     this.#admit = options.admit
     this.#onGone = options.onGone
     this.#intake = options.intake
+    this.#outputBuffers = options.outputBuffers
     this.#writer = new WsFrameWriter(socket, masking === 'zero-key', options.gathering)
     this.#keepalive = new Keepalive({
       clock,
@@ -200,6 +204,8 @@ export class WsChannel implements Channel, Pulse {
     } else {
       this.#writer.write(parts)
     }
+    // Only clients have a reader: the connection of a peer is never closed to save memory.
+    if (this.#reader !== null) this.#outputBuffers?.add(this.#socket, parts)
   }
 
   close(code: number, reason: string): void {

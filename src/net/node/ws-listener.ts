@@ -20,6 +20,7 @@ import { type Listener, type ListenerFactory, type ListenOptions, SUBPROTOCOL } 
 import { answerHttp } from './http-answer.ts'
 import type { Intake } from './intake.ts'
 import { capacityOf, type ListenerSettings, listenOn } from './listening.ts'
+import type { OutputBuffers } from './output-buffers.ts'
 import type { Places } from './places.ts'
 import { type Accepted, TlsGate } from './tls-gate.ts'
 import { dialedUrlOf, pathOf, refusalOf, type UpgradeRefusal } from './upgrade-check.ts'
@@ -48,6 +49,7 @@ class WsListener implements Listener {
   readonly #wss: WebSocketServer
   readonly #places: Places
   readonly #intake: Intake
+  readonly #outputBuffers: OutputBuffers
   /** The open channels: ws keeps no list. Limited by the accepted sockets. */
   readonly #channels = new Set<WsChannel>()
   readonly #gate: TlsGate | null
@@ -76,9 +78,10 @@ class WsListener implements Listener {
     })
     this.#gate = options.tls === undefined ? null : this.#insertGate(options.tls)
     this.#server.maxHeadersCount = HTTP_HEADERS_MAX
-    const { connectionsMax, places, intake } = capacityOf(settings)
+    const { connectionsMax, places, intake, outputBuffers } = capacityOf(settings)
     this.#places = places
     this.#intake = intake
+    this.#outputBuffers = outputBuffers
     this.#server.maxConnections = connectionsMax
     this.#server.on('connection', (socket) => this.#places.enter(socket))
     this.#server.on('clientError', (error, socket) => this.#unreadable(error, socket))
@@ -212,6 +215,7 @@ class WsListener implements Listener {
       dialedUrl: dialedUrlOf(request),
       clock: this.#clock,
       intake: this.#intake,
+      outputBuffers: this.#outputBuffers,
       admit: (caller) => {
         const isAdmitted = this.#places.admit(tcp, caller)
         if (!isAdmitted) this.#dropped()
