@@ -1,7 +1,7 @@
 import type { GuardedPosition } from '../../guard/rules/native-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
-import { FETCH_SESSION_PARTITIONS_PER_BROKER_MAX } from '../../model/limits.ts'
+import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { fetch } from '../../protocol/fetch.ts'
@@ -25,6 +25,7 @@ import {
 } from './answer-fetch.ts'
 import { FetchSessions } from './fetch-sessions.ts'
 import type { FetchReader, ResponseBudget } from './response-budget.ts'
+import { WaitingFetches } from './waiting-fetches.ts'
 
 type Request = RequestOf<typeof fetch>
 
@@ -44,18 +45,22 @@ export interface ConsumerFetchOptions {
 /** Serves consumers: committed records only, from the leader, or from a follower where the consumer says so. */
 export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, FetchReader> {
   readonly sessions: FetchSessions<Request, ConsumerPosition, FetchReader>
+  readonly waitingFetches: WaitingFetches
+  readonly #sessionsMaxBytes: number
   readonly #registry: PartitionRegistry
   readonly #counters: BrokerCounters
 
   constructor({ environment, registry, counters, budget }: ConsumerFetchOptions) {
     this.#registry = registry
     this.#counters = counters
+    this.waitingFetches = new WaitingFetches(environment)
+    this.#sessionsMaxBytes = budgetBytes('fetch_sessions', environment.process.memoryMaxBytes)
     this.sessions = new FetchSessions({
       clock: environment.clock,
       reads: this,
       budget,
       servesFollowers: false,
-      partitionsMax: FETCH_SESSION_PARTITIONS_PER_BROKER_MAX,
+      partitionsMax: this.#sessionsMaxBytes / ITEM_BYTES.sessionPartition,
     })
   }
 
@@ -64,7 +69,12 @@ export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, 
     connection: FetchReader,
     response?: PendingResponse,
   ): FetchAnswer | Promise<FetchAnswer> {
-    return this.sessions.answer(request, connection, response)
+    return this.waitingFetches.serve(request, (bounded) => this.sessions.answer(bounded, connection, response))
+  }
+
+  get sessionsMemory(): MemoryUse {
+    const usedBytes = this.sessions.partitions * ITEM_BYTES.sessionPartition
+    return { usedBytes, limitBytes: this.#sessionsMaxBytes }
   }
 
   takePosition(partition: ConsumerPosition): ConsumerPosition {
