@@ -260,6 +260,7 @@ export class Controller implements StateMachine {
       observerId: this.#options.nodeId,
       wallMs: this.#options.environment.clock.wallMs(),
       nodesBelow: (version) => this.nodesBelow(version),
+      replicasMax: this.sessions?.conditions.replicasMax,
     }
   }
 

@@ -7,11 +7,15 @@ export interface BrokerCondition {
   readonly unreachable: readonly NodeId[]
   /** Its disk takes no records. */
   readonly diskFull: boolean
+  /** The replicas that fit into its memory. */
+  readonly replicasMax?: number | undefined
 }
 
 export class BrokerConditions {
   readonly #conditions = new Map<NodeId, BrokerCondition>()
   readonly #impaired = new Set<NodeId>()
+  /** Kept while a broker is fenced, because it can get replicas then too. */
+  readonly #replicasMax = new Map<NodeId, number>()
   #revision = 0
 
   /** Whether no broker reports a lost link or a full disk. */
@@ -24,8 +28,13 @@ export class BrokerConditions {
     return this.#revision
   }
 
+  get replicasMax(): ReadonlyMap<NodeId, number> {
+    return this.#replicasMax
+  }
+
   /** Takes over what a broker reports. */
-  report(brokerId: NodeId, { unreachable, diskFull }: BrokerCondition): void {
+  report(brokerId: NodeId, { unreachable, diskFull, replicasMax }: BrokerCondition): void {
+    if (replicasMax !== undefined) this.#replicasMax.set(brokerId, replicasMax)
     const before = this.#conditions.get(brokerId)
     if (before?.diskFull === diskFull && isSameList(before.unreachable, unreachable)) return
     this.#revision++

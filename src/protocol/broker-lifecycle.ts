@@ -15,6 +15,7 @@ import {
   METADATA_SNAPSHOT_MAX_BYTES,
   NODES_MAX,
   PARTITIONS_PER_REQUEST_MAX,
+  REPLICAS_PER_BROKER_MAX,
 } from '../model/limits.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-forms.ts'
 import { rackSchema } from '../model/rack.ts'
@@ -116,6 +117,8 @@ export const brokerHeartbeat = defineApi({
     diskFull: withFallback(boolean(), false),
     /** host:port of its Kafka listener; null: none. */
     kafkaAddress: kafkaAddressSchema,
+    /** The replicas that fit into the memory of the broker. The controller places no more on it. */
+    replicasMax: withUnwrittenFallback(integer(0, Number.MAX_SAFE_INTEGER), REPLICAS_PER_BROKER_MAX),
   }),
   response: struct({ fenced: boolean(), mayShutDown: boolean() }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],

@@ -1,6 +1,7 @@
 // One run of a broker as the controller sees it: a connection that proved an identity, and the requests of a broker.
 
 import type { BrokerEpoch, IncarnationId, NodeId, TopicId } from '../../src/model/ids.ts'
+import { REPLICAS_PER_BROKER_MAX } from '../../src/model/limits.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
 import type { Connection } from '../../src/net/connection.ts'
 import { alterPartition } from '../../src/protocol/alter-partition.ts'
@@ -73,6 +74,7 @@ export class TestBroker {
       unreachable: [],
       diskFull: false,
       kafkaAddress: null,
+      replicasMax: REPLICAS_PER_BROKER_MAX,
       ...fields,
     })
   }

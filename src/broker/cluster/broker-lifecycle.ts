@@ -8,6 +8,7 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, MetadataOffset, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { METADATA_VERSION } from '../../model/metadata-forms.ts'
 import { brokerHeartbeat, registerBroker } from '../../protocol/broker-lifecycle.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
@@ -192,6 +193,7 @@ export class BrokerLifecycle {
           unreachable: [...survey.unreachable],
           diskFull: directory.readOnlyReason !== null,
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
+          replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
         },
         // Behind a large fetch response on a slow link the next heartbeat must still leave within the session.
         {

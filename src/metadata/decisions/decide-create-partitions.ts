@@ -58,7 +58,7 @@ export function decideCreatePartitions(
         replicationFactor,
       })
     : placeNewPartitions(image, { partitions, replicasCount, first }, random).slice(existing)
-  checkBrokerLoad(image, placed)
+  checkBrokerLoad(context, placed)
   const cause = causeOf(
     context,
     'operator',

@@ -78,7 +78,7 @@ export function decideNamedTopic(context: PlacingContext, request: CreateTopic):
   const placed = assignments
     ? checkedAssignments(image, assignments, { partitions, replicasCount, replicationFactor })
     : placeNewPartitions(image, { partitions, replicasCount, first: null }, random)
-  checkBrokerLoad(image, placed)
+  checkBrokerLoad(context, placed)
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
   const synced = topicConfigOf(configs).flushMessages === 1
@@ -185,14 +185,26 @@ function stateOf({ fenced, shuttingDown, cordoned }: BrokerImage): string {
 }
 
 /** @throws VltavaError INVALID_PARTITIONS when a broker would host too many replicas with those that are placed. */
-export function checkBrokerLoad(image: ClusterImage, placed: readonly (readonly NodeId[])[]): void {
+export function checkBrokerLoad(
+  { image, replicasMax }: Pick<DecisionContext, 'image' | 'replicasMax'>,
+  placed: readonly (readonly NodeId[])[],
+): void {
   const replicasOf = new Map<NodeId, number>()
   const count = (replicas: readonly NodeId[]): void => {
     for (const brokerId of replicas) replicasOf.set(brokerId, (replicasOf.get(brokerId) ?? 0) + 1)
   }
   for (const replicas of placed) count(replicas)
+  const growing = new Set(replicasOf.keys())
   for (const { partition } of partitionsOf(image)) count(partition.replicas)
   for (const [brokerId, replicas] of replicasOf) {
+    const fitting = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
+    if (growing.has(brokerId) && fitting < REPLICAS_PER_BROKER_MAX && replicas > fitting) {
+      throw new VltavaError(
+        'INVALID_PARTITIONS',
+        `Broker ${brokerId} would host ${replicas} replicas, but its memory limit allows ${fitting}. ` +
+          'Ask for fewer partitions, delete topics, add brokers or give them more memory.',
+      )
+    }
     if (replicas <= REPLICAS_PER_BROKER_MAX) continue
     throw new VltavaError(
       'INVALID_PARTITIONS',

@@ -18,7 +18,9 @@ export function decideOffsetsTopic(
     { name: 'cleanup.policy', value: 'compact' },
     { name: 'segment.bytes', value: String(SEGMENT_BYTES) },
   ]
-  const { records, response } = decideNamedTopic(context, {
+  // No group works without this topic, so the memory of the brokers does not count against it.
+  const unlimited = { ...context, replicasMax: undefined }
+  const { records, response } = decideNamedTopic(unlimited, {
     name: OFFSETS_TOPIC,
     partitions,
     replicationFactor,

@@ -108,7 +108,7 @@ function reassign(
       detail: `${what} moves from [${original.join(', ')}] to [${underWay.join(', ')}]; wait for the end or cancel it first.`,
     }
   }
-  const problem = problemOf(context.image, { ...target, replicas, load })
+  const problem = problemOf(context, { ...target, replicas, load })
   if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${what}: ${problem}` }
   return start(context, target, replicas)
 }
@@ -175,7 +175,7 @@ function cancel(
 
 /** Why the wanted replicas are not possible, and the remedy; null when they are. */
 function problemOf(
-  image: ClusterImage,
+  context: DecisionContext,
   wanted: PartitionTarget & { readonly replicas: readonly NodeId[]; readonly load: Step['load'] },
 ): string | null {
   const { topic, partition, replicas, load } = wanted
@@ -195,7 +195,7 @@ function problemOf(
     return `${shown} has fewer ${which} than min.insync.replicas asks for, which is ${minIsr}.`
   }
   for (const brokerId of replicas) {
-    const problem = brokerProblem(image, { brokerId, partition, load })
+    const problem = brokerProblem(context, { brokerId, partition, load })
     if (problem !== null) return `broker ${brokerId} ${problem}`
   }
   return null
@@ -203,7 +203,7 @@ function problemOf(
 
 /** An existing replica may be away: the move completes once it is back. */
 function brokerProblem(
-  image: ClusterImage,
+  { image, replicasMax }: DecisionContext,
   replica: { readonly brokerId: NodeId; readonly partition: PartitionImage; readonly load: Step['load'] },
 ): string | null {
   const { brokerId, partition, load } = replica
@@ -214,6 +214,9 @@ function brokerProblem(
   if (broker.shuttingDown) return 'is stopping.'
   if (broker.cordoned)
     return `is cordoned: it gets no new replicas. Uncordon it first (vltava broker uncordon ${brokerId}).`
+  const fitting = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
+  if (fitting < REPLICAS_PER_BROKER_MAX && (load.get(brokerId) ?? 0) >= fitting)
+    return `hosts all the replicas that its memory limit allows (${fitting}). Give it more memory.`
   return (load.get(brokerId) ?? 0) >= REPLICAS_PER_BROKER_MAX
     ? `hosts ${REPLICAS_PER_BROKER_MAX} replicas already, which is the limit.`
     : null

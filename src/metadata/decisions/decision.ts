@@ -19,6 +19,8 @@ export interface DecisionContext {
    * readable-records.ts adapts their records.
    */
   readonly nodesBelow: NodesBelow
+  /** The replicas that fit into the memory of each broker, as far as heartbeats have reported it to this controller. */
+  readonly replicasMax?: ReadonlyMap<NodeId, number> | undefined
 }
 
 export interface Decision<Response> {

@@ -11,6 +11,7 @@ import type { AnyApi } from '../../../src/protocol/api.ts'
 import { brokerHeartbeat, registerBroker } from '../../../src/protocol/broker-lifecycle.ts'
 import { findController } from '../../../src/protocol/quorum.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { directory, incarnation } from '../../metadata/cluster-fixture.ts'
 
@@ -52,7 +53,7 @@ function lifecycleAt(
   { log, sleeper }: { readonly log: RecordingLog; readonly sleeper: Sleeper },
 ): BrokerLifecycle {
   const { clock } = controllers
-  const environment = { clock, log } as unknown as BrokerEnvironment
+  const environment = { clock, log, process: new MemoryProcess() } as unknown as BrokerEnvironment
   const settings: Partial<BrokerSettings> = {
     heartbeatIntervalMs: 500,
     heartbeatTimeoutMs: 2_000,

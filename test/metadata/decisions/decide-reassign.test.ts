@@ -302,3 +302,17 @@ it('RAFT-29: a snapshot carries moves that are under way', () => {
   const image = inSync(move(base(), [4, 5, 6]), [1, 2, 3, 4])
   expect(imageOfRecords([...recordsOfImage(image)])).toEqual(image)
 })
+
+it('reassignment: a broker hosts all that fits into its memory -> it gets no further replica, and keeps its own', () => {
+  const replicasMax = new Map([
+    [1, 0],
+    [4, 0],
+  ])
+  const errorOf = (replicas: readonly NodeId[]) =>
+    decideReassign({ ...contextOf(base()), replicasMax }, [{ topic: NAME, partition: 0, replicas }]).response
+      .partitions[0]!.error
+  expect(errorOf([1, 2, 5])).toBe(null)
+  expect(JSON.stringify(errorOf([1, 2, 4]))).toContain(
+    'broker 4 hosts all the replicas that its memory limit allows',
+  )
+})
