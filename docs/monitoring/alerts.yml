@@ -79,6 +79,13 @@ groups:
         annotations:
           summary: "The lag of group {{ $labels.group }} keeps growing."
           description: "Add members, or make the handler faster. `vltava group describe` shows the rate."
+      - alert: VltavaMemoryBudgetNearlyUsed
+        expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has nearly used up its memory for {{ $labels.budget }}."
+          description: "Raise its memory limit, add brokers, or delete unused topics and groups."
       - alert: VltavaEventLoopSlow
         expr: nodejs_eventloop_lag_p99_seconds{job=~"vltava.*"} > 0.25
         for: 5m

@@ -12,6 +12,7 @@ import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type MetadataOffset, type NodeId, partitionKey, type TopicId } from '../model/ids.ts'
 import { WAITS_FOR_CONTROLLER } from '../model/stale-metadata.ts'
+import type { MemoryUse } from '../model/memory-budgets.ts'
 import type { Router } from '../net/router.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
 import { describeConfigs } from '../protocol/configs.ts'
@@ -214,6 +215,10 @@ export class BrokerNode {
 
   get fetchers(): ReplicaFetchers {
     return this.#fetchers
+  }
+
+  get compactionMemory(): MemoryUse {
+    return this.#care.compactionMemory
   }
 
   /** Fetch sessions of consumers and followers. */

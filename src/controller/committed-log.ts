@@ -13,6 +13,8 @@ const READ_MAX_BYTES = 2 * 1024 * 1024
 const READ_MAX_ENTRIES = 10_000
 /** The size of an entry in an answer, without its data. */
 const ENTRY_OVERHEAD_BYTES = 5
+/** The objects of an entry here and in the Raft log. */
+const ENTRY_OBJECTS_BYTES = 256
 /** Two requests for each node: after a reconnect the parked request of the old link may still wait. */
 const PARKED_MAX = 2 * NODES_MAX
 
@@ -41,6 +43,11 @@ export class CommittedLog {
   /** The first offset that can be read. Earlier entries are in the snapshot. */
   get startOffset(): MetadataOffset {
     return this.#startOffset
+  }
+
+  /** The estimated memory of the entries. It takes time in proportion to their number. */
+  get memoryBytes(): number {
+    return this.#entries.reduce((sum, data) => sum + ENTRY_OBJECTS_BYTES + (data?.length ?? 0), 0)
   }
 
   /** Covers everything up to its index, which is `startOffset - 1` or higher. */

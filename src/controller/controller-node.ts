@@ -6,6 +6,7 @@ import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
 import type { Enforcement } from '../metadata/security/access-decision.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
+import { METADATA_LOG_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
 import type { Router } from '../net/router.ts'
 import { alterPartition } from '../protocol/alter-partition.ts'
 import type { ResponseOf } from '../protocol/api.ts'
@@ -111,6 +112,11 @@ export class ControllerNode {
   /** The member of the quorum at work, with a vote or without; null while this node takes no part. For metrics and tests. */
   get voter(): Voter | null {
     return this.#voter
+  }
+
+  get logMemory(): MemoryUse {
+    const usedBytes = this.#voter?.controller.committedLog.memoryBytes ?? 0
+    return { usedBytes, limitBytes: METADATA_LOG_FACTOR * this.#options.settings.bytesBetweenSnapshots }
   }
 
   /** The committed metadata, as far as this node knows it. */

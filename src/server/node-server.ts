@@ -27,6 +27,7 @@ import type { NodeConfig } from './config.ts'
 import { withConsole } from './console.ts'
 import { healthHandler, type Readiness, readinessOf } from './health.ts'
 import { type KafkaListener, type KafkaListenerOptions, listenForKafka } from './kafka-listener.ts'
+import { withMemoryDefaults } from './memory-defaults.ts'
 import { asCallerReads } from './metadata-batch.ts'
 import type { MeteredNode } from './metrics/metric-row.ts'
 import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
@@ -96,7 +97,8 @@ export class NodeServer {
    *   (port in use), INVALID_REQUEST (directory in use), INCONSISTENT_CLUSTER_ID, STORAGE_ERROR.
    */
   static async start(options: NodeServerOptions): Promise<NodeServer> {
-    const { environment, config } = options
+    const { environment } = options
+    const config = withMemoryDefaults(options.config, environment.process.memoryMaxBytes)
     for (const { name, meant } of config.unknownNames ?? []) {
       const hint = meant === null ? '' : ` ${meant} may be meant.`
       environment.log.warn('variable-unknown', { name, reason: `It is no setting and has no effect.${hint}` })
@@ -106,7 +108,7 @@ export class NodeServer {
       throw new VltavaError('INVALID_CONFIG', 'log.dir: is needed; name the data directory with --data-dir.')
     const secret = secretOf(options)
     const network = await secureNetwork(environment, config)
-    const secured = { ...options, environment: network?.environment ?? environment, network }
+    const secured = { ...options, config, environment: network?.environment ?? environment, network }
     // The broker keeps them up to date with the metadata: only its records need room on the disk.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
@@ -248,7 +250,12 @@ async function assemble(
     clusterId,
     secret,
   })
-  const roles: Required<MeteredNode> = { broker: null, controller: null, guard }
+  const roles: Required<MeteredNode> = {
+    broker: null,
+    controller: null,
+    guard,
+    capacity: environment.listenerCapacity,
+  }
   const loopback = new MemoryNetwork(clock)
   const onChannel = (channel: Channel): void => void accept(channel)
   const listener = await listen({ options, roles, directory, onChannel })

@@ -1,5 +1,6 @@
 // This room looks after the logs of a broker beside serving them: damage is found and repaired, old records are deleted, and
 // compacted topics are cleaned.
+import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import { type ControllerAddress, controllersKnown } from '../cluster/controller-link.ts'
 import { VoterTimes } from '../cluster/voter-times.ts'
@@ -40,6 +41,10 @@ export class LogCare {
     this.clockCheck = clockCheck
     this.#retention = new RetentionCheck({ environment, settings, registry, clockCheck })
     this.#cleaner = new LogCleaner({ environment, settings: settings.cleaner, registry, clockCheck })
+  }
+
+  get compactionMemory(): MemoryUse {
+    return this.#cleaner.memory
   }
 
   /** Goes on until `stop`. */

@@ -5,6 +5,7 @@ import { Sleeper } from '../../base/async/sleeper.ts'
 import { type RetentionTime, wallTimeAt } from '../../log/retention-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionKey } from '../../model/ids.ts'
+import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ClockCheck } from './clock-check.ts'
@@ -29,10 +30,16 @@ export class LogCleaner {
   #running: Promise<void> | null = null
   /** How far the work is ahead of `ioMaxBytesPerSecond`. */
   #aheadMs = 0
+  #keyMapBytes = 0
 
   constructor(options: LogCleanerOptions) {
     this.#options = options
     this.#sleeper = new Sleeper(options.environment.clock)
+  }
+
+  /** A compaction counts with its whole buffer, which it allocates as it needs it. */
+  get memory(): MemoryUse {
+    return { usedBytes: this.#keyMapBytes, limitBytes: this.#options.settings.dedupeBufferBytes }
   }
 
   /** Starts the cleaner if a log is compacted. Call it when the hosted partitions changed. */
@@ -76,9 +83,12 @@ export class LogCleaner {
   async #dirtiest(time: RetentionTime): Promise<CleanedPartition | null> {
     const { clock } = this.#options.environment
     let dirtiest: { readonly partition: CleanedPartition; readonly dirtyRatio: number } | null = null
+    // By time and not by partition, so that the entries of deleted topics go too.
+    for (const [key, notBeforeMs] of this.#notBeforeMs)
+      if (notBeforeMs <= clock.monotonicMs()) this.#notBeforeMs.delete(key)
     for (const partition of this.#compacted()) {
       if (this.#sleeper.isStopped) return null
-      if (clock.monotonicMs() < (this.#notBeforeMs.get(partition.key) ?? 0)) continue
+      if (this.#notBeforeMs.has(partition.key)) continue
       const { log, highWatermark } = partition
       try {
         const { isDue, dirtyRatio } = await log.compaction.plan({
@@ -98,16 +108,18 @@ export class LogCleaner {
     const { clock, log, random } = environment
     const { topicId, partition: index } = partition.log
     const startedMs = clock.monotonicMs()
+    this.#keyMapBytes = settings.dedupeBufferBytes
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.highWatermark,
         // A compaction may take hours, in which the wall clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
-        keyMapBytes: settings.dedupeBufferBytes,
+        keyMapBytes: this.#keyMapBytes,
         seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],
         pause: (bytes) => this.#pause(bytes),
         isStopped: () => this.#sleeper.isStopped,
       })
+      this.#keyMapBytes = 0
       if (outcome === null) {
         // The log was truncated or closed during the compaction, and that may go on.
         await this.#sleeper.sleep(settings.backoffMs)
@@ -116,6 +128,7 @@ export class LogCleaner {
       const tookMs = Math.round(clock.monotonicMs() - startedMs)
       log.info('log-compacted', { topicId, partition: index, ...outcome, tookMs })
     } catch (error) {
+      this.#keyMapBytes = 0
       this.#failed(partition, error)
     }
   }

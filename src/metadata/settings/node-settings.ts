@@ -246,7 +246,7 @@ export const NODE_SETTINGS = {
   'metadata.log.max.record.bytes.between.snapshots': atStart(
     'controller.bytesBetweenSnapshots',
     { unit: 'bytes', fallback: 20 * MIB, min: 1_024, max: 1_024 * MIB },
-    'Bytes of new metadata records after which a controller makes a snapshot and drops the log before the one before it.',
+    'Bytes of new metadata records after which a controller makes a snapshot and drops the log before the one before it. The default is a 128th of the memory limit where that is less.',
   ),
   'metadata.log.max.snapshot.interval.ms': atStart(
     'controller.snapshotIntervalMs',
@@ -419,7 +419,7 @@ export const NODE_SETTINGS = {
   'log.cleaner.dedupe.buffer.size': live(
     'cleaner.dedupeBufferBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: 2 ** 31 - 1 },
-    'Memory for the keys of a log while it is compacted, about 40 bytes for each of 20 bytes. The rest waits for the next run.',
+    'Memory for the keys of a log while it is compacted, about 40 bytes for each of 20 bytes. The rest waits for the next run. The default is a 32nd of the memory limit where that is less.',
   ),
   'log.cleaner.io.max.bytes.per.second': liveRate(
     'cleaner.ioMaxBytesPerSecond',

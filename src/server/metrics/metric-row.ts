@@ -1,6 +1,7 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { Guard } from '../../guard/guard.ts'
+import type { Capacity } from '../../net/node/listening.ts'
 import type { GroupSurvey } from './group-survey.ts'
 
 /** The roles from which the metrics of a node are read. */
@@ -8,6 +9,7 @@ export interface MeteredNode {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null
   readonly guard?: Guard
+  readonly capacity?: Capacity | undefined
 }
 
 type Labels = Readonly<Record<string, string | number>>

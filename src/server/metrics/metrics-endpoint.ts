@@ -14,6 +14,7 @@ import { CONTROLLER_METRICS } from './controller-metrics.ts'
 import { FETCH_METRICS } from './fetch-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupSurvey, surveyGroups } from './group-survey.ts'
+import { MEMORY_METRICS } from './memory-metrics.ts'
 import type { MeteredNode, MetricRow } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
@@ -26,6 +27,7 @@ export const METRIC_ROWS: readonly MetricRow[] = [
   ...GROUP_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
+  ...MEMORY_METRICS,
   ...CONTROLLER_METRICS,
 ]
 
@@ -36,6 +38,7 @@ export class MetricsEndpoint {
   readonly #load: () => Prometheus
   #registry: Registry | null = null
   #survey: Promise<GroupSurvey> | null = null
+  #scrape: Promise<string> | null = null
 
   /** @param node read anew with each request; its roles may come and go. */
   constructor(node: MeteredNode, load = loadPrometheus) {
@@ -47,7 +50,12 @@ export class MetricsEndpoint {
   async answer(): Promise<HttpResponse> {
     this.#registry ??= this.#makeRegistry()
     const registry = this.#registry
-    return { status: 200, body: await registry.metrics(), contentType: registry.contentType }
+    // Scrapes that overlap share one text, so their memory does not add up.
+    this.#scrape ??= render(registry).finally(() => {
+      this.#scrape = null
+      this.#survey = null
+    })
+    return { status: 200, body: await this.#scrape, contentType: registry.contentType }
   }
 
   #makeRegistry(): Registry {
@@ -55,11 +63,9 @@ export class MetricsEndpoint {
     const registry = new prometheus.Registry()
     prometheus.collectDefaultMetrics({ register: registry })
     const node = this.#node
-    // The registry collects all metrics side by side, so they share one survey, as do scrapes that overlap.
+    // All metrics of a scrape share one survey.
     const survey = (): Promise<GroupSurvey> => {
-      this.#survey ??= surveyGroups(node.broker).finally(() => {
-        this.#survey = null
-      })
+      this.#survey ??= surveyGroups(node.broker)
       return this.#survey
     }
     for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_ROWS) {
@@ -82,6 +88,17 @@ export class MetricsEndpoint {
     }
     return registry
   }
+}
+
+/** The series of partitions and groups take several times the memory of their text, so only those of one metric exist at a time. */
+async function render(registry: Registry): Promise<string> {
+  const ownNames = new Set(METRIC_ROWS.map(({ name }) => name))
+  const texts: string[] = []
+  for (const { name } of registry.getMetricsAsArray()) {
+    texts.push(await registry.getSingleMetricAsString(name))
+    if (ownNames.has(name)) registry.getSingleMetric(name)!.reset()
+  }
+  return `${texts.join('\n\n')}\n`
 }
 
 function loadPrometheus(): Prometheus {

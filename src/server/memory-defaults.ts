@@ -1,0 +1,23 @@
+// Lowers the defaults of settings that reserve memory to their budgets. A value that the operator sets stays as it is.
+import type { IntegerSettingName } from '../metadata/settings/node-settings.ts'
+import { budgetBytes, METADATA_LOG_FACTOR } from '../model/memory-budgets.ts'
+import type { NodeConfig } from './config.ts'
+
+/** The smallest value that each of these settings works with. */
+const MIN_BYTES = 1024 * 1024
+
+export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): NodeConfig {
+  const budgets: readonly (readonly [IntegerSettingName, number])[] = [
+    ['log.cleaner.dedupe.buffer.size', budgetBytes('compaction', memoryMaxBytes)],
+    [
+      'metadata.log.max.record.bytes.between.snapshots',
+      budgetBytes('metadata_log', memoryMaxBytes) / METADATA_LOG_FACTOR,
+    ],
+  ]
+  const integers = { ...config.integers }
+  for (const [name, bytes] of budgets) {
+    if (!config.named.has(name))
+      integers[name] = Math.min(integers[name], Math.max(MIN_BYTES, Math.floor(bytes)))
+  }
+  return { ...config, integers }
+}

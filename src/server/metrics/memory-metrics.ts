@@ -1,0 +1,62 @@
+// The use and the limit of each memory budget (src/model/memory-budgets.ts).
+import {
+  hostedReplicasMax,
+  ITEM_BYTES,
+  type MemoryBudgetName,
+  type MemoryUse,
+} from '../../model/memory-budgets.ts'
+import { countOf } from './hosted-partitions.ts'
+import type { MeteredNode, MetricRow } from './metric-row.ts'
+
+/** undefined: the node lacks the role or the listener that has this budget. */
+type MemoryReader = (node: MeteredNode) => MemoryUse | undefined
+
+const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryReader>>> = {
+  requests: ({ capacity }) => capacity?.intake.memory,
+  throttled_requests: ({ guard }) =>
+    guard && { usedBytes: guard.quotas.room.bytes, limitBytes: guard.quotas.heldMaxBytes },
+  output_buffers: ({ capacity }) => capacity?.outputBuffers.memory,
+  compaction: ({ broker }) => broker?.compactionMemory,
+  metadata_log: ({ controller }) => controller?.logMemory,
+  replicas: ({ broker }) =>
+    broker === null
+      ? undefined
+      : {
+          usedBytes: countOf(broker.registry.hosted, () => true) * ITEM_BYTES.replica,
+          limitBytes: hostedReplicasMax(broker.flows.environment.process.memoryMaxBytes) * ITEM_BYTES.replica,
+        },
+  connections: ({ capacity }) => capacity?.places.memory,
+  groups: ({ broker }) => broker?.groups.memory.groups,
+  group_members: ({ broker }) => broker?.groups.memory.members,
+  fetch_sessions: ({ broker }) => broker?.flows.fetch.sessionsMemory,
+  waiting_fetches: ({ broker }) => broker?.flows.fetch.waitingFetches.memory,
+}
+
+function byBudget(name: string, help: string, field: keyof MemoryUse): MetricRow {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: ['budget'],
+    *samples(node) {
+      for (const [budget, read] of Object.entries(MEMORY_READERS)) {
+        const value = read(node)?.[field]
+        // A node in a test process has no memory limit.
+        if (value !== undefined && Number.isFinite(value)) yield { labels: { budget }, value }
+      }
+    },
+  }
+}
+
+export const MEMORY_METRICS: readonly MetricRow[] = [
+  byBudget(
+    'vltava_memory_used_bytes',
+    'Memory in use under a budget. Objects count at an estimated size.',
+    'usedBytes',
+  ),
+  byBudget(
+    'vltava_memory_limit_bytes',
+    "The size of a budget, which follows the node's memory limit.",
+    'limitBytes',
+  ),
+]
