@@ -14,6 +14,7 @@ import { benchmarkMemory } from './groups/memory.js'
 import { benchmarkRebalance } from './groups/rebalance.js'
 import { benchmarkKafka } from './kafka/kafka.js'
 import { benchmarkLogin } from './login.js'
+import { benchmarkBrokerMemory } from './memory/memory.js'
 import { benchmarkPartitions } from './partitions.js'
 import { benchmarkPeers } from './peers/peers.js'
 import { PEER_FLAGS, planOf } from './peers/plan.js'
@@ -42,6 +43,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   'groups-memory': benchmarkMemory,
   'groups-rebalance': benchmarkRebalance,
   login: benchmarkLogin,
+  memory: benchmarkBrokerMemory,
   partitions: benchmarkPartitions,
   produce: benchmarkProduce,
   quotas: benchmarkQuotas,
