@@ -8,6 +8,9 @@ const MIN_BYTES = 1024 * 1024
 
 export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): NodeConfig {
   const budgets: readonly (readonly [IntegerSettingName, number])[] = [
+    ['log.tail.cache.bytes', budgetBytes('tail_cache', memoryMaxBytes)],
+    ['log.producer.state.bytes', budgetBytes('producer_state', memoryMaxBytes)],
+    ['queued.max.response.bytes', budgetBytes('fetch_responses', memoryMaxBytes)],
     ['log.cleaner.dedupe.buffer.size', budgetBytes('compaction', memoryMaxBytes)],
     [
       'metadata.log.max.record.bytes.between.snapshots',

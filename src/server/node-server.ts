@@ -365,7 +365,7 @@ function makeRoles(parts: {
   const broker = config.roles.broker
     ? new BrokerNode({
         environment,
-        settings: brokerSettingsOf(current, environment.process.memoryMaxBytes),
+        settings: brokerSettingsOf(current),
         current,
         guard,
         identity,

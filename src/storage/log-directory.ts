@@ -28,6 +28,7 @@ import {
   partitionKey,
   type TopicPartition,
 } from '../model/ids.ts'
+import type { MemoryUse } from '../model/memory-budgets.ts'
 import { DelayedRemovals } from './append/delayed-removals.ts'
 import type { LogObserver } from './append/log-settings.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from './append/log-settings.ts'
@@ -190,15 +191,14 @@ export class LogDirectory {
     return this.#options.path
   }
 
-  get producerBudget(): ProducerBudget {
-    return this.#environment.producerBudget
-  }
-
   /** The memory that the logs share. */
-  get memory(): Readonly<
-    Record<'tailCache' | 'indexes', { readonly usedBytes: number; readonly maxBytes: number }>
-  > {
-    return { tailCache: this.#environment.budget, indexes: this.#environment.cache.indexes }
+  get memory(): {
+    readonly tailCache: MemoryUse
+    readonly indexes: MemoryUse
+    readonly producers: ProducerBudget
+  } {
+    const { budget, cache, producerBudget } = this.#environment
+    return { tailCache: budget, indexes: cache.indexes, producers: producerBudget }
   }
 
   get clusterId(): ClusterId | null {

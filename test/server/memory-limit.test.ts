@@ -8,9 +8,11 @@ import { offsetCommitApi } from '../../src/kafka/apis/group-offsets.ts'
 import { metadataApi } from '../../src/kafka/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
 import {
+  budgetBytes,
   clientConnectionsMax,
   hostedReplicasMax,
   ITEM_BYTES,
+  MEMORY_BUDGETS,
   type MemoryBudgetName,
 } from '../../src/model/memory-budgets.ts'
 import type { Capacity } from '../../src/net/node/listening.ts'
@@ -108,6 +110,18 @@ async function repeatUntilRefused(step: (index: number) => Promise<number>): Pro
   }
   throw new Error('no step was refused')
 }
+
+it('a limit of 256 MiB -> every budget is reported at the size that the table gives it', async () => {
+  const node = await LimitedNode.start(256)
+  for (const name of Object.keys(MEMORY_BUDGETS) as MemoryBudgetName[]) {
+    // Budgets of objects are rounded down to whole objects.
+    const roundedBytes = budgetBytes(name, 256 * MIB) - (await node.metric('limit', name))
+    expect({ name, fits: roundedBytes >= 0 && roundedBytes < ITEM_BYTES.replica }).toEqual({
+      name,
+      fits: true,
+    })
+  }
+})
 
 describe('the memory of groups', () => {
   it('SEC-52: abandoned groups use it up -> new groups of every protocol are refused until some are deleted', async () => {

@@ -69,7 +69,9 @@ export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, 
     connection: FetchReader,
     response?: PendingResponse,
   ): FetchAnswer | Promise<FetchAnswer> {
-    return this.waitingFetches.serve(request, (bounded) => this.sessions.answer(bounded, connection, response))
+    return this.waitingFetches.serve(request, (bounded) =>
+      this.sessions.answer(bounded, connection, response),
+    )
   }
 
   get sessionsMemory(): MemoryUse {

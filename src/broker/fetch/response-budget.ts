@@ -63,7 +63,7 @@ export interface ResponseBudgetOptions {
 }
 
 export class ResponseBudget {
-  readonly maxBytes: number
+  readonly limitBytes: number
   readonly #clock: Clock
   readonly #warnings: LimitedLog
   /** The highest priority first. */
@@ -77,7 +77,7 @@ export class ResponseBudget {
   #checkTimer: Timer | null = null
 
   constructor({ clock, log, maxBytes }: ResponseBudgetOptions) {
-    this.maxBytes = maxBytes
+    this.limitBytes = maxBytes
     this.#clock = clock
     this.#warnings = new LimitedLog({ clock, log })
     this.#pools = [
@@ -170,7 +170,7 @@ export class ResponseBudget {
   }
 
   #freeBytes(pool: Pool): number {
-    let bytes = this.maxBytes
+    let bytes = this.limitBytes
     for (const other of this.#pools)
       if (other !== pool) bytes -= Math.max(other.usedBytes, other.reservedBytes)
     return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)

@@ -374,7 +374,7 @@ export const NODE_SETTINGS = {
   'log.producer.state.bytes': atStart(
     'storage.producerStateBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: 0, max: 64 * 1024 * MIB },
-    'Memory for the idempotent producers of all partitions, about 40 bytes for each producer and partition. The default is 1/32 of what the process may use where that is less.',
+    'Memory for the idempotent producers of all partitions, about 40 bytes for each producer and partition. The default is a 32nd of what the process may use where that is less.',
   ),
   'queued.max.response.bytes': atStart(
     'fetch.responsesMaxBytes',

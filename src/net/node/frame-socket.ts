@@ -7,8 +7,8 @@ import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
 import { FrameCutter } from './frame-cutter.ts'
 import { type Intake, IntakeReader } from './intake.ts'
-import { SocketSendQueue } from './socket-send-queue.ts'
 import type { OutputBuffers } from './output-buffers.ts'
+import { SocketSendQueue } from './socket-send-queue.ts'
 
 export interface FrameSocketOptions {
   readonly clock: Clock

@@ -10,8 +10,8 @@ import type { Channel, ChannelHandlers, CloseReason, Pulse, RequestBytes } from 
 import { FrameHeads } from './frame-heads.ts'
 import { type Intake, IntakeReader, SIGN_INTERVAL_MS } from './intake.ts'
 import { Keepalive } from './keepalive.ts'
-import { SocketSendQueue } from './socket-send-queue.ts'
 import type { OutputBuffers } from './output-buffers.ts'
+import { SocketSendQueue } from './socket-send-queue.ts'
 import { type Gathering, WsFrameWriter } from './ws-frame-writer.ts'
 
 /** The masking of sent frames. A server never masks. */

@@ -12,7 +12,7 @@ import {
 } from './hosted-partitions.ts'
 import type { MetricRow } from './metric-row.ts'
 
-function ofBroker(
+export function ofBroker(
   name: string,
   help: string,
   {

@@ -1,17 +1,22 @@
-// The use and the limit of each memory budget (src/model/memory-budgets.ts).
+// The use and the limit of each memory budget (src/model/memory-budgets.ts), and what happens when one is used up.
 import {
   hostedReplicasMax,
   ITEM_BYTES,
   type MemoryBudgetName,
   type MemoryUse,
 } from '../../model/memory-budgets.ts'
+import { ofBroker } from './broker-metrics.ts'
 import { countOf } from './hosted-partitions.ts'
 import type { MeteredNode, MetricRow } from './metric-row.ts'
 
 /** undefined: the node lacks the role or the listener that has this budget. */
 type MemoryReader = (node: MeteredNode) => MemoryUse | undefined
 
-const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryReader>>> = {
+const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
+  tail_cache: ({ broker }) => broker?.flows.directory.memory.tailCache,
+  segment_indexes: ({ broker }) => broker?.flows.directory.memory.indexes,
+  producer_state: ({ broker }) => broker?.flows.directory.memory.producers,
+  fetch_responses: ({ broker }) => broker?.responseBudget,
   requests: ({ capacity }) => capacity?.intake.memory,
   throttled_requests: ({ guard }) =>
     guard && { usedBytes: guard.quotas.room.bytes, limitBytes: guard.quotas.heldMaxBytes },
@@ -58,5 +63,22 @@ export const MEMORY_METRICS: readonly MetricRow[] = [
     'vltava_memory_limit_bytes',
     "The size of a budget, which follows the node's memory limit.",
     'limitBytes',
+  ),
+  ofBroker('vltava_fetch_response_waiting', 'Fetches that wait for the budget fetch_responses now.', {
+    value: ({ responseBudget }) => responseBudget.waiting,
+  }),
+  ofBroker('vltava_fetch_response_waits_total', 'Fetches that had to wait for the budget fetch_responses.', {
+    type: 'counter',
+    value: ({ responseBudget }) => responseBudget.waits,
+  }),
+  ofBroker(
+    'vltava_slow_readers_disconnected_total',
+    'Consumers that were disconnected because they did not read their responses while others needed the memory.',
+    { type: 'counter', value: ({ responseBudget }) => responseBudget.disconnects },
+  ),
+  ofBroker(
+    'vltava_producers_evicted_total',
+    'Producers whose state a partition has evicted before it expired. A retry of such a producer fails.',
+    { type: 'counter', value: ({ flows }) => flows.directory.memory.producers.evictedCount },
   ),
 ]

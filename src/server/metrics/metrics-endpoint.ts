@@ -11,7 +11,6 @@ import { AUDIT_METRICS } from './audit-metrics.ts'
 import { BROKER_METRICS } from './broker-metrics.ts'
 import { CLUSTER_METRICS } from './cluster-metrics.ts'
 import { CONTROLLER_METRICS } from './controller-metrics.ts'
-import { FETCH_METRICS } from './fetch-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupSurvey, surveyGroups } from './group-survey.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
@@ -22,7 +21,6 @@ import { QUOTA_METRICS } from './quota-metrics.ts'
 export const METRIC_ROWS: readonly MetricRow[] = [
   ...BROKER_METRICS,
   ...CLUSTER_METRICS,
-  ...FETCH_METRICS,
   ...PARTITION_METRICS,
   ...GROUP_METRICS,
   ...AUDIT_METRICS,

@@ -44,7 +44,7 @@ export interface ReadRange {
 
 /** The memory that the hot tails of one data directory share. */
 export class TailBudget {
-  readonly maxBytes: number
+  readonly limitBytes: number
   /** A linked list, so that a part that its log drops leaves nothing behind. */
   #oldest: TailPart | null = null
   #newest: TailPart | null = null
@@ -54,7 +54,7 @@ export class TailBudget {
 
   /** @param maxBytes 0 keeps nothing. */
   constructor(maxBytes: number) {
-    this.maxBytes = maxBytes
+    this.limitBytes = maxBytes
   }
 
   /** The size of all buffers in memory, each counted once and as a whole, and the overhead of each part. */
@@ -71,7 +71,7 @@ export class TailBudget {
     const views = this.#views.get(buffer) ?? 0
     this.#views.set(buffer, views + 1)
     this.#usedBytes += PART_OVERHEAD_BYTES + (views === 0 ? buffer.byteLength : 0)
-    while (this.#usedBytes > this.maxBytes) {
+    while (this.#usedBytes > this.limitBytes) {
       assert(this.#oldest !== null, 'the tail budget is used up by parts that are gone')
       this.#oldest.tail.dropFirst(this.#oldest)
     }

@@ -14,7 +14,7 @@ const SEALED_INDEX_MIN_BYTES = 1024
 const LARGE_SEGMENT_BYTES = 64 * 1024 * 1024
 
 export class IndexBudget {
-  readonly maxBytes: number
+  readonly limitBytes: number
   readonly #active = new Set<OpenSegment>()
   readonly #sealed = new Set<OpenSegment>()
   /** The active segments with large indexes, and the size of those at the last look. */
@@ -23,7 +23,7 @@ export class IndexBudget {
   #lastLoad: Promise<unknown> = Promise.resolve()
 
   constructor(maxBytes: number) {
-    this.maxBytes = maxBytes
+    this.limitBytes = maxBytes
   }
 
   get usedBytes(): number {
@@ -38,7 +38,7 @@ export class IndexBudget {
   addSealed(segment: OpenSegment): void {
     this.remove(segment)
     this.#sealed.add(segment)
-    while (indexBytesOf(this.#sealed) > this.maxBytes / 2) {
+    while (indexBytesOf(this.#sealed) > this.limitBytes / 2) {
       const largest = [...this.#sealed].reduce((a, b) => (b.indexBytes > a.indexBytes ? b : a))
       if (largest.indexBytes <= SEALED_INDEX_MIN_BYTES) return
       largest.thinIndexes()
@@ -57,7 +57,7 @@ export class IndexBudget {
     const { indexBytes } = segment
     if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false
     if (this.#large.get(segment) !== indexBytes) this.#measureActive()
-    const halfBytes = this.maxBytes / 2
+    const halfBytes = this.limitBytes / 2
     return this.#largeBytes > halfBytes && indexBytes > halfBytes / this.#large.size
   }
 

@@ -234,8 +234,8 @@ describe('group commit', () => {
   it('STO-19: the bytes of an append -> written from the buffer that was given, which the log does not change', async () => {
     const { gated, log } = await gatedLog()
     gated.hold(WRITE)
-    // A buffer of its own: a view of a much larger one would be copied for the hot tail.
-    const bytes = batchOf({ text: 'A' }).slice()
+    // A buffer of its own: the hot tail would copy a small batch, or a view of a much larger buffer.
+    const bytes = batchOf({ text: 'A', paddingBytes: 4_000 }).slice()
     const { written } = log.appendAsLeader(bytes, 0)
     const copy = bytes.slice()
     await gated.held(WRITE)

@@ -204,8 +204,8 @@ describe('hot tail', () => {
       tails[i % logs]!.add({ bytes: bytes.slice(), baseOffset, endOffset: baseOffset + 2 })
       if (isDropped) tails[i % logs]!.dropBelow(baseOffset)
     }
-    expect(heapBytes() - beforeBytes).toBeLessThan(budget.maxBytes)
-    expect(budget.usedBytes).toBeLessThanOrEqual(budget.maxBytes)
+    expect(heapBytes() - beforeBytes).toBeLessThan(budget.limitBytes)
+    expect(budget.usedBytes).toBeLessThanOrEqual(budget.limitBytes)
     for (const tail of tails) tail.truncate(0)
     expect(budget.usedBytes).toBe(0)
   })
