@@ -40,7 +40,7 @@ class LimitedNode {
   private constructor(server: NodeServer, capacity: Capacity) {
     this.capacity = capacity
     this.server = server
-    this.client = createClient({ bootstrap: server.url })
+    this.client = createClient({ bootstrap: server.url, log: null })
     onTestFinished(() => this.client.close({ timeoutMs: 0 }))
   }
 
@@ -143,8 +143,7 @@ describe('the memory of groups', () => {
     await node.joinAndLeave('first')
     expect(await commit(kafka, 'job-0', 2)).toBe(NONE)
 
-    await node.client.admin.deleteTopic('orders')
-    await node.client.admin.createTopic({ name: 'orders', partitions: 1 })
+    for (let i = 0; i < 5; i++) await node.client.admin.groups.delete(`job-${i}`)
     await node.joinAndLeave('late')
   })
 

@@ -243,7 +243,7 @@ describe('group commit', () => {
     await written
     // The disk copies when the write completes; a buffer used again by then would show.
     expect(await readFile(gated.disk, segmentPath(0))).toEqual(copy)
-    const parts = await log.read({ offset: 0, endOffset: 1, maxBytes: 1000, atLeastOneBatch: true })
+    const parts = await log.read({ offset: 0, endOffset: 1, maxBytes: 10_000, atLeastOneBatch: true })
     expect(parts[0]).toBe(bytes)
   })
 
