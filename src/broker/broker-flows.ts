@@ -22,7 +22,7 @@ export interface BrokerFlows {
   readonly settings: BrokerSettings
   /** The cluster as the hosted partitions know it now. */
   readonly image: ClusterImage
-  /** Ahead of `image` while the broker makes the logs of a new topic. */
+  /** Ahead of `image` for a moment, while the partitions take their roles. */
   readonly newestImage: ClusterImage
   readonly registry: PartitionRegistry
   readonly directory: LogDirectory

@@ -13,6 +13,7 @@ import { VltavaError } from '../model/errors.ts'
 import { type MetadataOffset, type NodeId, partitionKey, type TopicId } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
 import { WAITS_FOR_CONTROLLER } from '../model/stale-metadata.ts'
+import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
 import { describeConfigs } from '../protocol/configs.ts'
@@ -32,6 +33,7 @@ import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
 import { type ControllerAddress, ControllerLink, controllersKnown } from './cluster/controller-link.ts'
 import { followSettings } from './cluster/follow-settings.ts'
 import { FollowerContacts } from './cluster/follower-contacts.ts'
+import { FollowerNotifier } from './cluster/follower-notifier.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
 import { MetadataHints } from './cluster/metadata-hints.ts'
 import { PeerSurvey } from './cluster/peer-survey.ts'
@@ -191,7 +193,7 @@ export class BrokerNode {
     this.flows = this.#makeFlows()
   }
 
-  /** The cluster as the hosted partitions know it. */
+  /** The cluster as clients see it. */
   get image(): ClusterImage {
     return this.#registry.applied
   }
@@ -308,7 +310,10 @@ export class BrokerNode {
     })
     router.handle(highWatermarkNote, ({ connection, body }) => {
       for (const { topicId, partition, ...note } of body.partitions) {
-        const role = this.#registry.find(partitionKey(topicId, partition))?.follower ?? null
+        const key = partitionKey(topicId, partition)
+        // For a log that does not exist yet, the note means that a commit waits for this replica.
+        this.#registry.prioritize(key, 'write')
+        const role = this.#registry.find(key)?.follower ?? null
         if (role !== null && role.leaderId === connection.identity!.nodeId) role.highWatermarkNoted(note)
       }
       return null
@@ -323,7 +328,7 @@ export class BrokerNode {
     const forwarding = {
       clock: environment.clock,
       link: this.#link,
-      whenApplied: (offset: MetadataOffset, timeoutMs: number) => this.#waiters.when(offset, timeoutMs),
+      whenApplied: (offset: MetadataOffset, timeoutMs: number) => this.#whenApplied(offset, timeoutMs),
     }
     return {
       nodeId,
@@ -377,6 +382,7 @@ export class BrokerNode {
     this.#fetchers.stop()
     this.#leaderThrottle.stop()
     const cared = this.#care.stop()
+    await this.#registry.stop()
     await Promise.all(this.#running)
     await cared
     await this.#checkpointing
@@ -409,7 +415,7 @@ export class BrokerNode {
       registry: this.#registry,
       link: this.#link,
       clockCheck: this.#care.clockCheck,
-      whenApplied: (offset, timeoutMs) => this.#waiters.when(offset, timeoutMs),
+      whenApplied: (offset, timeoutMs) => this.#whenApplied(offset, timeoutMs),
     })
   }
 
@@ -440,7 +446,8 @@ export class BrokerNode {
   }
 
   #makeRegistry(isrProposer: IsrProposer): PartitionRegistry {
-    const { environment, settings, identity, directory } = this.#options
+    const { environment, settings, identity, directory, connectPeer } = this.#options
+    const connect = (nodeId: NodeId): Promise<Connection> => connectPeer(nodeId, this.#urlOf(nodeId))
     return new PartitionRegistry({
       environment,
       directory,
@@ -449,9 +456,11 @@ export class BrokerNode {
       settings,
       isrProposer,
       contacts: this.#contacts,
+      followerNotifier: new FollowerNotifier({ clock: environment.clock, connect }),
       fetchers: this.#fetchers,
       lagCheck: this.#lagCheck,
       onApplied: (before, after) => this.#applied(before, after),
+      onLateRoles: () => this.#rolesChanged(),
       onDamaged: () => this.#damaged(),
     })
   }
@@ -511,14 +520,26 @@ export class BrokerNode {
     this.#followSettings(after)
     this.#options.guard.metadata.follow(after)
     this.#hints.publish(this.#options.identity.nodeId, { before, after })
-    this.groups.imageApplied()
+    this.#rolesChanged()
     this.#waiters.reached(after.metadataOffset)
     // The controller answers such a change once the heartbeats say that it holds.
     if (before.users !== after.users || before.acls !== after.acls || before.quotas !== after.quotas)
       this.#lifecycle.hurry()
+  }
+
+  #rolesChanged(): void {
+    this.groups.imageApplied()
     if (this.#registry.damagedLogs.length > 0) this.#care.wake()
     this.#care.partitionsChanged()
     if (!this.isReady) this.#lifecycle.hurry()
+  }
+
+  /** Resolves when clients see the offset and, if the disk is quick, its logs exist; or when the time is up. */
+  async #whenApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
+    const { clock } = this.#options.environment
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    await this.#waiters.when(offset, timeoutMs)
+    await this.#registry.whenLogsSettled(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }
 
   #followSettings(image: ClusterImage): void {

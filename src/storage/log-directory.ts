@@ -108,6 +108,8 @@ export class LogDirectory {
   /** The open logs. */
   readonly #logs: Map<PartitionKey, PartitionLog>
   readonly #opening = new Set<PartitionKey>()
+  /** New logs that the checkpoint on disk may not name yet, although the one in memory does. */
+  readonly #unrecorded = new Set<PartitionKey>()
   /** The settings of logs that this run has closed cleanly. Their recovery points are their log end offsets. */
   readonly #closedHere = new Map<PartitionKey, LogSettings>()
   /** Makes and removes directories one at a time: the partitions of a topic share one. */
@@ -305,6 +307,7 @@ export class LogDirectory {
       })
       this.#partitions.set(key, partition)
     }
+    if (!this.#files.isMade(key)) this.#unrecorded.add(key)
     const log = await this.#openLog({
       ...partition,
       ...options,
@@ -358,6 +361,7 @@ export class LogDirectory {
       const deleted = await this.#topics.setDeleted(partition, dueMs)
       this.#partitions.delete(key)
       this.#closedHere.delete(key)
+      this.#unrecorded.delete(key)
       // The files first: on a full disk their space is needed for the checkpoints.
       const isDue = deleted !== null && this.#environment.removals.isDue(fileDeleteDelayMs)
       if (isDue) await this.#topics.removeDeleted(deleted)
@@ -444,9 +448,10 @@ export class LogDirectory {
 
   /** Without the note a log that is lost later would look as if it had never been made. */
   async #noteMade(key: PartitionKey, log: PartitionLog): Promise<void> {
-    if (this.#files.isMade(key)) return
+    if (!this.#unrecorded.has(key)) return
     try {
       await this.#files.made(key)
+      this.#unrecorded.delete(key)
     } catch (error) {
       this.#logs.delete(key)
       await log.close({ flush: false })

@@ -66,6 +66,7 @@ export async function hostedPartition(
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
     isrProposer: { propose: ignore },
     contacts,
+    followerNotifier: { notify: ignore },
     fetchers: { follow: ignore, unfollow: ignore, reportFlush: ignore, markChanged: ignore },
     lagCheck: {
       watch: () => {
@@ -94,7 +95,11 @@ export async function hostedPartition(
     environment,
     contacts,
     budget: new ResponseBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
-    registry: { require: () => partition, find: () => partition } as unknown as PartitionRegistry,
+    registry: {
+      require: () => partition,
+      find: () => partition,
+      whenLogCreated: () => null,
+    } as unknown as PartitionRegistry,
     followerReaches(offset) {
       partition.requireLeader().followerFetched({
         replicaId: 2,

@@ -168,7 +168,13 @@ export class GroupCoordinator {
   isPreparing(groupId: string): boolean {
     const topic = offsetsTopicOf(this.#options.registry.applied)
     if (topic === null) return !this.#isStopped
-    return this.#shards.get(partitionOfGroup(groupId, topic.partitions.length))?.isLoading ?? false
+    const partition = partitionOfGroup(groupId, topic.partitions.length)
+    const shard = this.#shards.get(partition)
+    if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
+    // The shard starts shortly after the log of the partition is created.
+    const { registry } = this.#options
+    const key = partitionKey(topic.topicId, partition)
+    return registry.prioritize(key, 'write') || (registry.find(key)?.leader ?? null) !== null
   }
 
   /** All shards of this broker. @throws VltavaError while one is not loaded */

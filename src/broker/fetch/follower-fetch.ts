@@ -110,7 +110,9 @@ export class FollowerFetch implements PartitionReads<Request, FollowerPosition, 
       isFirst,
     })
     try {
-      const role = this.#options.registry.require(partitionKey(topicId, partition)).requireLeader()
+      const role = this.#options.registry
+        .require(partitionKey(topicId, partition), 'background')
+        .requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = stated
       const isFirst = role.core.logStartOf(replicaId) === UNKNOWN
       const result = role.followerFetched({

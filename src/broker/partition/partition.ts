@@ -14,11 +14,13 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { BrokerStates } from '../../replication/join-eligibility.ts'
 import { PartitionFollower } from '../../replication/partition-follower.ts'
 import { PartitionLeader } from '../../replication/partition-leader.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerContacts } from '../cluster/follower-contacts.ts'
+import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
@@ -53,6 +55,7 @@ export interface PartitionServices {
   readonly settings: BrokerSettings
   readonly isrProposer: Pick<IsrProposer, 'propose'>
   readonly contacts: FollowerContacts
+  readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
   readonly lagCheck: Pick<LagCheck, 'watch'>
 }
@@ -88,6 +91,11 @@ export class Partition implements TopicPartition, Aging {
   /** The index of the partition in its topic. */
   get partition(): PartitionIndex {
     return this.log.partition
+  }
+
+  /** Whether `end` was called. */
+  get isClosed(): boolean {
+    return this.#isClosed
   }
 
   get leader(): LeaderRole | null {
@@ -137,6 +145,7 @@ export class Partition implements TopicPartition, Aging {
   written(endOffset: Offset): void {
     this.#role?.written(endOffset)
     this.writtenFetches.wakeAll()
+    this.#notifyMissingFollowers()
   }
 
   /** The log's fsync up to the offset returned. */
@@ -186,6 +195,7 @@ export class Partition implements TopicPartition, Aging {
   tick(): void {
     this.leader?.core.lagTimeMaxChanged(this.#services.settings.replicaLagTimeMaxMs)
     this.#role?.tick()
+    this.#notifyMissingFollowers()
   }
 
   /** Ends the role for good. The log stays open; the registry closes it. */
@@ -193,6 +203,17 @@ export class Partition implements TopicPartition, Aging {
     this.#isClosed = true
     this.#epochWaiters?.close()
     await this.#endRole()
+  }
+
+  /** Until the first commit, a member of the ISR that has never fetched may not have created its log. */
+  #notifyMissingFollowers(): void {
+    const role = this.leader
+    if (role === null || role.highWatermark > 0 || this.log.logEndOffset === 0) return
+    const { topicId, partition } = this
+    const { core, leaderEpoch } = role
+    for (const followerId of core.awaited)
+      if (core.logStartOf(followerId) === UNKNOWN)
+        this.#services.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
   }
 
   #keepsRole(image: PartitionImage): boolean {

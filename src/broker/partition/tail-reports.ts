@@ -30,13 +30,12 @@ export function tailReports({ nodeId, image, hosted }: TailReportsOptions): read
 }
 
 /**
- * Forgets the dropped tails once the metadata shows that this run was unfenced, because the batch that unfenced it has the
- * reports.
+ * Whether the metadata shows that this run was unfenced. The batch that unfenced it has the reports, so the logs may forget their
+ * dropped tails.
  */
-export async function settleTails(
-  options: TailReportsOptions & { readonly brokerEpoch: BrokerEpoch },
-): Promise<void> {
-  const { nodeId, image, hosted, brokerEpoch } = options
-  if ((image.brokers.get(nodeId)?.unfencedEpoch ?? -1) < brokerEpoch) return
-  for (const { log } of hosted) if (log.health.isTailDropped) await log.health.tailReported()
+export function areTailsReported(
+  options: Omit<TailReportsOptions, 'hosted'> & { readonly brokerEpoch: BrokerEpoch },
+): boolean {
+  const { nodeId, image, brokerEpoch } = options
+  return (image.brokers.get(nodeId)?.unfencedEpoch ?? -1) >= brokerEpoch
 }

@@ -37,7 +37,7 @@ function unknownTopic(name: string): TopicMetadata {
 }
 
 /**
- * A topic that was just created and for which this broker still makes logs, which takes seconds for thousands of partitions.
+ * A topic that was just created, in the moment before this broker publishes the image that has it.
  * Clients wait for a topic without leaders, but give up on an unknown one.
  */
 function topicToCome(name: string): TopicMetadata {

@@ -100,6 +100,8 @@ export class ProduceFlow {
     let counted: TopicCounters | null = null
     try {
       const key = partitionKey(target.topicId, target.partition)
+      const logCreated = this.#options.registry.whenLogCreated(key, deadline.timeoutMs)
+      if (logCreated !== null) await logCreated
       const partition = this.#options.registry.require(key)
       counted = this.#options.counters.topic(target.topicId)
       counted.produceRequests++

@@ -93,6 +93,9 @@ export const BROKER_METRICS: readonly MetricRow[] = [
       value: (broker) => broker.registry.offlineLogs?.length ?? 0,
     },
   ),
+  ofBroker('vltava_pending_logs', 'Logs that this broker has yet to create, open or delete.', {
+    value: (broker) => broker.registry.pendingLogs,
+  }),
   ofBroker('kafka_server_replicamanager_isrshrinks_total', 'In-sync sets that a leader here made smaller.', {
     type: 'counter',
     value: ({ counters }) => counters.isrShrinks,

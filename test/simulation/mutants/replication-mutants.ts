@@ -59,7 +59,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a replica truncates to its high watermark when it starts',
     item: 'REP-01',
     edit: {
-      file: 'src/broker/partition/partition-registry.ts',
+      file: 'src/broker/partition/local-logs.ts',
       text: 'const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)',
       replacement: `const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       await log.truncateTo(Math.max(stored, log.logStartOffset))`,

@@ -1,0 +1,51 @@
+// Tells a follower that a commit waits for its first fetch of a partition. The follower may have thousands of logs to create, and
+// nothing else shows it which one a producer needs. The message is a high-watermark-note with the offset 0, which changes nothing at
+// a follower that has the log, whatever its release.
+import type { Clock } from '../../base/clock.ts'
+import type { LeaderEpoch, NodeId, PartitionKey, TopicPartition } from '../../model/ids.ts'
+import { partitionKey } from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import type { Connection } from '../../net/connection.ts'
+import { highWatermarkNote } from '../../protocol/replica-fetch.ts'
+
+export interface AwaitedPartition extends TopicPartition {
+  readonly leaderEpoch: LeaderEpoch
+}
+
+export interface FollowerNotifierOptions {
+  readonly clock: Pick<Clock, 'afterPendingIo'>
+  readonly connect: (nodeId: NodeId) => Promise<Connection>
+}
+
+export class FollowerNotifier {
+  readonly #options: FollowerNotifierOptions
+  /** By follower. An entry lasts until the connection is open or has failed. */
+  readonly #unsent = new Map<NodeId, Map<PartitionKey, AwaitedPartition>>()
+
+  constructor(options: FollowerNotifierOptions) {
+    this.#options = options
+  }
+
+  /** A notification may be lost; the leader repeats it while the commit waits. */
+  notify(followerId: NodeId, awaited: AwaitedPartition): void {
+    const unsent = this.#unsent.get(followerId) ?? this.#startBatch(followerId)
+    if (unsent.size < PARTITIONS_PER_REQUEST_MAX)
+      unsent.set(partitionKey(awaited.topicId, awaited.partition), awaited)
+  }
+
+  #startBatch(followerId: NodeId): Map<PartitionKey, AwaitedPartition> {
+    const { clock, connect } = this.#options
+    const unsent = new Map<PartitionKey, AwaitedPartition>()
+    this.#unsent.set(followerId, unsent)
+    clock.afterPendingIo(() => {
+      connect(followerId)
+        .finally(() => this.#unsent.delete(followerId))
+        .then((connection) => {
+          const partitions = [...unsent.values()].map((awaited) => ({ ...awaited, highWatermark: 0 }))
+          connection.notify(highWatermarkNote, { partitions })
+        })
+        .catch(() => {})
+    })
+    return unsent
+  }
+}

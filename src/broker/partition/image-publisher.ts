@@ -1,0 +1,115 @@
+// Decides when clients see a metadata image. A client that learns of a leader before the leader serves is refused and backs off, so
+// an image waits a moment for the role changes and the new logs that it caused. It never waits for a slow disk or a large topic.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
+import type { MetadataOffset } from '../../model/ids.ts'
+
+/** The longest time for which an image waits for its partitions. */
+const PUBLISH_WAIT_MAX_MS = 100
+/** The longest time for which the response to a command waits for the logs that the command creates or deletes. */
+const COMMAND_WAIT_MAX_MS = 1_000
+
+export interface ImagePublisherOptions {
+  readonly clock: Clock
+  readonly onPublished: (before: ClusterImage, after: ClusterImage) => void
+  /** `onPublished` threw. */
+  readonly onFailure: (error: unknown) => void
+}
+
+/** The images that will be published together, as the newest of them. */
+interface Batch {
+  /** The number of images whose work is unfinished. */
+  unfinished: number
+  /** null for the first batch after a start. */
+  readonly timer: Timer | null
+}
+
+/** The work for the metadata records after one offset, up to and including another. */
+interface RecentWork {
+  readonly afterOffset: MetadataOffset
+  readonly lastOffset: MetadataOffset
+  readonly done: Promise<void>
+}
+
+export class ImagePublisher {
+  readonly #options: ImagePublisherOptions
+  /** An entry goes after COMMAND_WAIT_MAX_MS at the latest. */
+  readonly #recent = new Set<RecentWork>()
+  #published: ClusterImage = EMPTY_IMAGE
+  #newest: ClusterImage = EMPTY_IMAGE
+  #batch: Batch | null = null
+  #isStopped = false
+
+  constructor(options: ImagePublisherOptions) {
+    this.#options = options
+  }
+
+  get published(): ClusterImage {
+    return this.#published
+  }
+
+  /** Whether no newer image waits. */
+  get isCurrent(): boolean {
+    return this.#batch === null
+  }
+
+  /**
+   * @param work the steps that the image caused; they never reject. The first image after a start waits for them without a time
+   *   limit, because the broker must know the state of its logs before it serves.
+   */
+  add(image: ClusterImage, work: readonly Promise<void>[]): void {
+    const { clock } = this.#options
+    const before = this.#newest
+    this.#newest = image
+    // It joins the first image, and must not prolong the start.
+    if (before !== EMPTY_IMAGE && this.#published === EMPTY_IMAGE) return
+    this.#batch ??= {
+      unfinished: 0,
+      timer: before === EMPTY_IMAGE ? null : clock.setTimer(PUBLISH_WAIT_MAX_MS, () => this.#publish()),
+    }
+    const batch = this.#batch
+    batch.unfinished++
+    const done = Promise.all(work)
+    done.then(() => {
+      if (--batch.unfinished === 0 && this.#batch === batch) this.#publish()
+    }, this.#options.onFailure)
+    if (work.length > 0 && before !== EMPTY_IMAGE) this.#remember({ before, after: image }, done)
+  }
+
+  /** Resolves when the work for a published offset is done, or has taken COMMAND_WAIT_MAX_MS; null when nothing is left to wait for. */
+  workFor(offset: MetadataOffset): Promise<void> | null {
+    for (const { afterOffset, lastOffset, done } of this.#recent)
+      if (afterOffset < offset && offset <= lastOffset) return done
+    return null
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#batch?.timer?.cancel()
+  }
+
+  #remember(images: Readonly<Record<'before' | 'after', ClusterImage>>, work: Promise<unknown>): void {
+    const recent: RecentWork = {
+      afterOffset: images.before.metadataOffset,
+      lastOffset: images.after.metadataOffset,
+      done: settledWithin(this.#options.clock, [work], COMMAND_WAIT_MAX_MS).then(() => {
+        this.#recent.delete(recent)
+      }),
+    }
+    this.#recent.add(recent)
+  }
+
+  #publish(): void {
+    if (this.#isStopped) return
+    this.#batch?.timer?.cancel()
+    this.#batch = null
+    const before = this.#published
+    this.#published = this.#newest
+    try {
+      this.#options.onPublished(before, this.#published)
+    } catch (error) {
+      this.#options.onFailure(error)
+    }
+  }
+}

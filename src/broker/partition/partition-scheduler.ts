@@ -1,0 +1,189 @@
+// Runs the steps that bring the partitions of a broker to the state in the metadata. The steps of one partition never overlap, and
+// each is chosen when it starts, so a creation, a deletion and a leader change of one partition cannot race. A role change starts
+// at once. Disk work waits in a queue, because thousands of fsyncs at once would delay those of the producers.
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type PartitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
+
+/** `role`: starts at once. `recover`: opens an existing log. `create`: creates a log. `cleanup`: any other disk work. */
+export type StepKind = 'role' | 'recover' | 'create' | 'cleanup'
+
+/** `write`: a produce request waits for the log. `read`: another request needed it. */
+export type Priority = 'write' | 'read' | 'background'
+
+type QueuedKind = Exclude<StepKind, 'role'>
+
+const PRIORITIES: readonly Priority[] = ['write', 'read', 'background']
+
+/** Steps in flight. Deletions change the directory one at a time anyway, and more of them would only delay creations. */
+const IN_FLIGHT_MAX: Readonly<Record<QueuedKind, number>> = { recover: 16, create: 8, cleanup: 1 }
+
+export interface Step {
+  readonly kind: StepKind
+  /** Resolves to false when the step failed and the caller will schedule the partition again. */
+  run(): Promise<boolean>
+}
+
+export interface PartitionSchedulerOptions {
+  /** The next step for a partition as things are now; null when it has reached its state. Must have no side effects. */
+  readonly nextStep: (key: PartitionKey) => Step | null
+  /** A step threw. No further step starts. */
+  readonly onFailure: (error: unknown) => void
+}
+
+/** A partition with unfinished steps. There is at most one for each partition. */
+interface Job {
+  readonly key: PartitionKey
+  readonly done: Deferred<void>
+  priority: Priority
+  /** The queue in which it waits; null while a step is in flight. */
+  queue: FairQueue | null
+  kind: QueuedKind | null
+}
+
+interface Lane {
+  readonly queues: Readonly<Record<Priority, FairQueue>>
+  inFlight: number
+}
+
+export class PartitionScheduler {
+  readonly #options: PartitionSchedulerOptions
+  readonly #jobs = new Map<PartitionKey, Job>()
+  readonly #lanes: Readonly<Record<QueuedKind, Lane>> = { recover: lane(), create: lane(), cleanup: lane() }
+  #isStopped = false
+
+  constructor(options: PartitionSchedulerOptions) {
+    this.#options = options
+  }
+
+  /** The number of partitions with unfinished steps. */
+  get size(): number {
+    return this.#jobs.size
+  }
+
+  has(key: PartitionKey): boolean {
+    return this.#jobs.has(key)
+  }
+
+  /**
+   * Call it whenever the next step of a partition may have changed.
+   * @returns resolves when no step is left, when one has failed, or when the scheduler stops. Never rejects.
+   */
+  schedule(key: PartitionKey): Promise<void> {
+    const known = this.#jobs.get(key)
+    const job = known ?? { key, done: deferred<void>(), priority: 'background', queue: null, kind: null }
+    this.#jobs.set(key, job)
+    // A step in flight is followed by a new choice anyway.
+    if (known === undefined || known.queue !== null) this.#advance(job)
+    return job.done.promise
+  }
+
+  /** Moves a waiting partition ahead of those with a lower priority. */
+  prioritize(key: PartitionKey, priority: Priority): void {
+    const job = this.#jobs.get(key)
+    if (job === undefined || PRIORITIES.indexOf(priority) >= PRIORITIES.indexOf(job.priority)) return
+    job.priority = priority
+    if (job.kind !== null) this.#enqueue(job, job.kind)
+  }
+
+  /** Drops the waiting steps, and resolves when those in flight have ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    for (const job of this.#jobs.values()) if (job.queue !== null) this.#finish(job)
+    await Promise.all([...this.#jobs.values()].map(({ done }) => done.promise))
+  }
+
+  #advance(job: Job): void {
+    const step = this.#isStopped ? null : this.#options.nextStep(job.key)
+    if (step === null) this.#finish(job)
+    else if (step.kind === 'role') this.#run(job, step, null)
+    else {
+      this.#enqueue(job, step.kind)
+      this.#drain(step.kind)
+    }
+  }
+
+  #enqueue(job: Job, kind: QueuedKind): void {
+    const queue = this.#lanes[kind].queues[job.priority]
+    if (job.queue === queue) return
+    job.queue?.delete(job)
+    queue.add(job)
+    job.queue = queue
+    job.kind = kind
+  }
+
+  #dequeue(job: Job): void {
+    job.queue?.delete(job)
+    job.queue = null
+    job.kind = null
+  }
+
+  #drain(kind: QueuedKind): void {
+    const lane = this.#lanes[kind]
+    while (lane.inFlight < IN_FLIGHT_MAX[kind] && !this.#isStopped) {
+      const { write, read, background } = lane.queues
+      const job = write.next() ?? read.next() ?? background.next()
+      if (job === null) return
+      const step = this.#options.nextStep(job.key)
+      if (step?.kind === kind) this.#run(job, step, kind)
+      else this.#advance(job)
+    }
+  }
+
+  #run(job: Job, step: Step, kind: QueuedKind | null): void {
+    this.#dequeue(job)
+    if (kind !== null) this.#lanes[kind].inFlight++
+    step
+      .run()
+      .then((hasSucceeded) => {
+        if (kind !== null) this.#lanes[kind].inFlight--
+        if (hasSucceeded) this.#advance(job)
+        else this.#finish(job)
+        if (kind !== null) this.#drain(kind)
+      })
+      .catch((error: unknown) => {
+        this.#isStopped = true
+        this.#finish(job)
+        this.#options.onFailure(error)
+      })
+  }
+
+  #finish(job: Job): void {
+    this.#dequeue(job)
+    this.#jobs.delete(job.key)
+    job.done.resolve()
+  }
+}
+
+function lane(): Lane {
+  return {
+    queues: { write: new FairQueue(), read: new FairQueue(), background: new FairQueue() },
+    inFlight: 0,
+  }
+}
+
+/** Topics take turns, so a small topic does not wait for a large one. Within a topic the order of arrival holds. */
+class FairQueue {
+  readonly #byTopic = new Map<TopicId, Set<Job>>()
+
+  add(job: Job): void {
+    const { topicId } = partitionOfKey(job.key)
+    this.#byTopic.set(topicId, (this.#byTopic.get(topicId) ?? new Set<Job>()).add(job))
+  }
+
+  delete(job: Job): void {
+    const { topicId } = partitionOfKey(job.key)
+    const jobs = this.#byTopic.get(topicId)
+    if (jobs?.delete(job) === true && jobs.size === 0) this.#byTopic.delete(topicId)
+  }
+
+  /** The job whose turn it is. It stays in the queue, and its topic moves to the end. */
+  next(): Job | null {
+    const [first] = this.#byTopic
+    if (first === undefined) return null
+    const [topicId, jobs] = first
+    this.#byTopic.delete(topicId)
+    this.#byTopic.set(topicId, jobs)
+    const [job] = jobs
+    return job!
+  }
+}
