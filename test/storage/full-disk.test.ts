@@ -292,6 +292,16 @@ describe('full disk', () => {
     expect([again.partitions(), again.hadLog(doomed)]).toEqual([[P0], false])
   })
 
+  it('no room to record a new log, and a second attempt succeeds -> a later loss of the log is known as one', async () => {
+    const gated = new GatedDisk()
+    const { directory } = await openDirectory(gated.disk)
+    gated.fail({ kind: 'write', path: 'recovery-points.tmp' }, posixError('ENOSPC', PATH))
+    await expect(directory.openPartition(P0, CREATE)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
+    await directory.openPartition(P0, CREATE)
+    const { directory: again } = await openDirectory(gated.disk.afterPowerLoss())
+    expect(again.hadLog(P0)).toBe(true)
+  })
+
   it('STO-16: a hard limit in the middle of a write -> cut back durably, DISK_FULL, the next one at the same offset', async () => {
     const disk = new MemoryFileSystem()
     const clock = new ManualClock()

@@ -216,6 +216,7 @@ describe('many partitions', () => {
     const { virtual, wait } = cluster
     await wait(send(cluster, 'a'))
     const [node] = virtual.cluster.nodes
+    await virtual.until(() => node!.server!.broker!.registry.pendingLogs === 0)
     node!.kill()
     node!.start()
     await virtual.until(() => [...(node!.server?.broker?.registry.hosted ?? [])].length > 100)
