@@ -31,6 +31,7 @@ import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerFlows } from './broker-flows.ts'
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
 import { type ControllerAddress, ControllerLink, controllersKnown } from './cluster/controller-link.ts'
+import type { ConnectVia } from './cluster/controller-relay.ts'
 import { followSettings } from './cluster/follow-settings.ts'
 import { FollowerContacts } from './cluster/follower-contacts.ts'
 import { FollowerNotifier } from './cluster/follower-notifier.ts'
@@ -82,6 +83,7 @@ export interface BrokerNodeOptions {
   /** The controllers this node was given. */
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
+  readonly connectVia: ConnectVia
   /**
    * Whether this role stores the cluster id in the directory. On a combined node only the controller does: a directory with a
    * cluster id but without its votes never votes again, and the broker would be the first to store the id.
@@ -139,6 +141,7 @@ export class BrokerNode {
     this.#link = new ControllerLink({
       environment,
       connectPeer,
+      connectVia: options.connectVia,
       voters: () => controllersKnown(options.voters, this.#metadata.image),
     })
     const proposer = new IsrProposer({
@@ -213,6 +216,11 @@ export class BrokerNode {
 
   get registry(): PartitionRegistry {
     return this.#registry
+  }
+
+  /** Whether this broker reaches the active controller through another voter. */
+  get isControllerRelayed(): boolean {
+    return this.#link.isRelayed
   }
 
   get fetchers(): ReplicaFetchers {

@@ -9,11 +9,11 @@ import { decideProducerIds } from '../metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../metadata/decisions/decide-register-broker.ts'
 import { checkReads } from '../metadata/readable-records.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { IncarnationId, NodeId } from '../model/ids.ts'
+import type { BrokerEpoch, IncarnationId, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
 import type { Call } from '../net/router.ts'
 import type { alterPartition } from '../protocol/alter-partition.ts'
-import type { ResponseOf } from '../protocol/api.ts'
+import type { RequestOf, ResponseOf } from '../protocol/api.ts'
 import type {
   brokerHeartbeat,
   fetchMetadata,
@@ -35,6 +35,8 @@ type Answer<A> = Promise<{ readonly body: ResponseOf<A> }>
 
 export class BrokerFlows {
   readonly #options: BrokerFlowsOptions
+  /** The newest alter-partition request of each broker. */
+  readonly #isrRequests = new Map<NodeId, { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }>()
 
   constructor(options: BrokerFlowsOptions) {
     this.#options = options
@@ -84,6 +86,7 @@ export class BrokerFlows {
 
   async alterPartition({ body, connection }: Call<typeof alterPartition>): Answer<typeof alterPartition> {
     const { nodeId: brokerId } = identityOf(connection)
+    this.#checkOrder(brokerId, body)
     const answers = await this.#options.controller.run((context) =>
       decideAlterPartition(context, { ...body, brokerId }),
     )
@@ -149,6 +152,20 @@ export class BrokerFlows {
       throw new VltavaError('POSITION_OUT_OF_RANGE', `Position ${position} of a snapshot of ${length} bytes.`)
     }
     return { body: { part: snapshot.data.subarray(position, position + maxBytes) } }
+  }
+
+  /**
+   * A request that was stuck on one route can arrive after its retry on another. If the retry was refused, the leader no longer
+   * waits for the proposed replica, so the old request would add a replica that lacks committed records to the ISR.
+   */
+  #checkOrder(brokerId: NodeId, { brokerEpoch, sequence }: RequestOf<typeof alterPartition>): void {
+    if (this.#options.controller.image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
+    const newest = this.#isrRequests.get(brokerId)
+    if (newest?.brokerEpoch === brokerEpoch && sequence < newest.sequence) {
+      const detail = `Request ${sequence} of broker ${brokerId} arrived after its request ${newest.sequence}.`
+      throw new VltavaError('REQUEST_TIMED_OUT', detail)
+    }
+    this.#isrRequests.set(brokerId, { brokerEpoch, sequence })
   }
 
   /**

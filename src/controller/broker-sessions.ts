@@ -11,6 +11,7 @@ import type { RunContact } from '../metadata/decisions/decide-broker-removal.ts'
 import { HandOvers } from '../metadata/decisions/decide-hand-over.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
+import { describeReplicas } from '../protocol/describe-replicas.ts'
 
 /** The shortest pause before a failed fencing is tried again. */
 const RETRY_PAUSE_MIN_MS = 50
@@ -26,8 +27,10 @@ export interface BrokerSessionsOptions {
 
 /** The last request of one run of a broker. The connection may be closed by now. */
 interface Contact {
-  readonly connection: Connection
+  connection: Connection
   heardAtMs: number
+  /** The connections of the run that have not closed. It has several while it changes between the direct link and a relay. */
+  readonly open: Set<Connection>
 }
 
 export class BrokerSessions {
@@ -92,21 +95,26 @@ export class BrokerSessions {
   }
 
   /** Records that a request of this run of a broker came in over the connection. */
-  noteContact({ nodeId, incarnationId }: PeerIdentity, connection: Connection): void {
+  noteContact(run: PeerIdentity, connection: Connection): void {
+    const { nodeId, incarnationId } = run
     const heardAtMs = this.#options.clock.monotonicMs()
-    const contact = this.#contacts.get(incarnationId)
-    if (contact?.connection === connection) {
-      contact.heardAtMs = heardAtMs
-      return
-    }
-    this.#contacts.set(incarnationId, { connection, heardAtMs })
+    const known = this.#contacts.get(incarnationId)
+    const contact = known ?? { connection, heardAtMs, open: new Set<Connection>() }
+    contact.heardAtMs = heardAtMs
+    if (known?.connection === connection) return
+    contact.connection = connection
+    this.#contacts.set(incarnationId, contact)
     if (this.#watched.get(nodeId)?.incarnationId === incarnationId) this.#liveness.linkRestored(nodeId)
+    if (contact.open.has(connection)) return
+    contact.open.add(connection)
     connection.onClose(() => {
+      contact.open.delete(connection)
       if (this.#stopped || this.#contacts.get(incarnationId)?.connection !== connection) return
       if (this.#registered.get(nodeId)?.incarnationId !== incarnationId) this.#contacts.delete(incarnationId)
       if (this.#watched.get(nodeId)?.incarnationId !== incarnationId) return
       this.#liveness.linkClosed(nodeId, this.#options.clock.monotonicMs())
       this.#schedule()
+      for (const other of contact.open) this.#probe(run, other)
     })
   }
 
@@ -149,6 +157,20 @@ export class BrokerSessions {
       if (other !== brokerId) lowest = Math.min(lowest, this.#liveness.appliedOffset(other))
     }
     return lowest
+  }
+
+  /**
+   * A link that heals may deliver old requests and then close, while the broker lives on a relay. An open connection proves nothing,
+   * because it may be the silent link of a dead broker. So only a response ends the grace.
+   */
+  #probe(run: PeerIdentity, connection: Connection): void {
+    const timeoutMs = this.#options.settings.sessionTimeoutMs
+    connection.request(describeReplicas, { partitions: [] }, { timeoutMs }).then(
+      () => {
+        if (!this.#stopped && connection.isOpen) this.noteContact(run, connection)
+      },
+      () => {},
+    )
   }
 
   #track(broker: BrokerImage): void {

@@ -133,6 +133,8 @@ export const SCRAM_SALT_MAX_BYTES = 128
 export const REPLICAS_MAX = 64
 /** Voters of the controller quorum. */
 export const VOTERS_MAX = 9
+/** Relays that one connection between nodes carries. A broker uses one, and keeps replaced ones for a few seconds. */
+export const RELAYS_PER_CONNECTION_MAX = 16
 /** Members of the controller quorum in one answer: voters, replaced disks of voters, and learners. */
 export const QUORUM_MEMBERS_MAX = 64
 /** Nodes of one cluster. */

@@ -7,7 +7,7 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX } from '../model/limits.ts'
-import { boolean, integer, list, nullable, struct, text } from '../schema/schema.ts'
+import { boolean, integer, list, nullable, struct, text, withFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { nodeListSchema } from './cluster-metadata.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
@@ -38,6 +38,8 @@ export const alterPartition = defineApi({
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
+    /** Grows with each request of a broker epoch; 0: not numbered. The controller refuses a request that a later one has overtaken. */
+    sequence: withFallback(integer(0, Number.MAX_SAFE_INTEGER), 0),
   }),
   response: struct({
     partitions: list(
@@ -65,5 +67,6 @@ export const alterPartition = defineApi({
     'INELIGIBLE_REPLICA',
     'OPERATION_NOT_ATTEMPTED',
     'NEW_LEADER_ELECTED',
+    'REQUEST_TIMED_OUT',
   ],
 })

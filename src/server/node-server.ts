@@ -372,6 +372,7 @@ function makeRoles(parts: {
         directory,
         voters: ordered,
         connectPeer,
+        connectVia: (id, viaNodeId) => parts.peers.connectVia(id, viaNodeId),
         adoptsClusterId: controller === null,
       })
     : null

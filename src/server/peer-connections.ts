@@ -3,9 +3,11 @@ import type { ClusterId, NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
 import { openConnection } from '../net/open-connection.ts'
 import { RefusedPeers } from '../net/refused-peers.ts'
+import { Relays } from '../net/relays.ts'
 import type { Router } from '../net/router.ts'
 import { StuckWatch } from '../net/stuck-watch.ts'
-import type { Transport } from '../net/transport.ts'
+import type { Channel, Transport } from '../net/transport.ts'
+import { openRelay } from '../protocol/relay.ts'
 import type { Environment } from './node-environment.ts'
 
 const CONNECT_TIMEOUT_MS = 2_000
@@ -24,7 +26,7 @@ export interface PeerConnectionsOptions {
   readonly urlOf: (nodeId: NodeId) => string | null
 }
 
-/** Holds one authenticated connection to each other node, opened at its first use and shared. */
+/** Holds one authenticated connection to each other node, opened at its first use and shared. It also opens and serves relays. */
 export class PeerConnections {
   readonly #options: PeerConnectionsOptions
   readonly #open = new Map<NodeId, Connection>()
@@ -33,11 +35,20 @@ export class PeerConnections {
   /** Also ends dials under way, whose timers would keep a stopped process alive. */
   readonly #closing = new AbortController()
   readonly #stuck: StuckWatch
+  readonly #relays: Relays
+  /** The address at which each connection was dialled. */
+  readonly #urls = new WeakMap<Connection, string>()
 
   constructor(options: PeerConnectionsOptions) {
     this.#options = options
     this.#refused = new RefusedPeers(options.environment.log)
     this.#stuck = new StuckWatch(options.environment)
+    const { environment, router } = options
+    this.#relays = new Relays({
+      clock: environment.clock,
+      router,
+      dial: (nodeId) => this.#dialForRelay(nodeId),
+    })
   }
 
   /**
@@ -60,8 +71,22 @@ export class PeerConnections {
     return dialling
   }
 
+  /**
+   * Opens a connection through another node, to which this one has an open connection. It is not shared; the caller closes it.
+   * @throws VltavaError CONNECTION_FAILED and the errors of the handshake.
+   */
+  async connectVia(nodeId: NodeId, viaNodeId: NodeId): Promise<Connection> {
+    const carrier = this.#open.get(viaNodeId)
+    if (carrier === undefined || [nodeId, viaNodeId].includes(this.#options.nodeId))
+      throw new VltavaError('CONNECTION_FAILED', `Node ${viaNodeId} cannot relay to node ${nodeId}.`)
+    const transport = this.#relays.transportTo(nodeId, carrier)
+    const url = `node ${nodeId} through node ${viaNodeId}`
+    return await this.#handshake({ nodeId, transport, url, signal: this.#closing.signal })
+  }
+
   close(): void {
     this.#closing.abort()
+    this.#relays.close()
     this.#stuck.stop()
     for (const connection of this.#open.values()) connection.close('SHUTTING_DOWN')
     this.#open.clear()
@@ -73,31 +98,63 @@ export class PeerConnections {
     readonly signal: AbortSignal
   }): Promise<Connection> {
     const { nodeId, signal } = target
-    const { environment, router, nodeId: ownId, incarnationId, secret, software, loopback } = this.#options
+    const { environment, nodeId: ownId, loopback } = this.#options
     const isSelf = nodeId === ownId
     // The connection is shared, so its address must not depend on the first caller. The configured address wins: the advertised
     // one may suit clients only (a proxy, another network).
     const url = isSelf ? loopback.url : (this.#options.urlOf(nodeId) ?? target.url)
     if (url === null)
       throw new VltavaError('CONNECTION_FAILED', `The address of node ${nodeId} is not known yet.`)
+    const transport = isSelf ? loopback.transport : environment.transport
+    const connection = await this.#handshake({ nodeId, transport, url, signal }).catch((error: unknown) => {
+      this.#refused.failed(nodeId, error, { peerId: nodeId, url })
+      throw error
+    })
+    this.#refused.succeeded(nodeId)
+    if (!isSelf) this.#urls.set(connection, url)
+    return connection
+  }
+
+  async #handshake(target: {
+    readonly nodeId: NodeId
+    readonly transport: Transport
+    readonly url: string
+    readonly signal: AbortSignal
+  }): Promise<Connection> {
+    const { nodeId: expectedNodeId, ...dialed } = target
+    const { environment, router, nodeId, incarnationId, secret, software } = this.#options
     const { clock, random, log, mac } = environment
     const { connection } = await openConnection({
-      transport: isSelf ? loopback.transport : environment.transport,
-      url,
+      ...dialed,
       router,
       clock,
       log,
       software,
       clusterId: this.#options.clusterId(),
-      asPeer: { nodeId: ownId, incarnationId, expectedNodeId: nodeId, secret, mac, random },
+      asPeer: { nodeId, incarnationId, expectedNodeId, secret, mac, random },
       timeoutMs: CONNECT_TIMEOUT_MS,
-      signal,
-    }).catch((error: unknown) => {
-      this.#refused.failed(nodeId, error, { peerId: nodeId, url })
-      throw error
     })
-    this.#refused.succeeded(nodeId)
     return connection
+  }
+
+  /** Dials only an address at which a node of the cluster has proved its identity, so a caller cannot use this node as a proxy. */
+  async #dialForRelay(nodeId: NodeId): Promise<Channel> {
+    const open = this.#open.get(nodeId)
+    const url = open === undefined ? undefined : this.#urls.get(open)
+    if (open === undefined || url === undefined)
+      throw new VltavaError(
+        'CONNECTION_FAILED',
+        `Node ${this.#options.nodeId} has no link to node ${nodeId}.`,
+      )
+    // An older controller would accept an ISR change that a newer one, sent on the other route, has overtaken.
+    if (!open.knows(openRelay))
+      throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
+    const { signal } = this.#closing
+    return await this.#options.environment.transport.connect(url, {
+      timeoutMs: CONNECT_TIMEOUT_MS,
+      isPeer: true,
+      signal,
+    })
   }
 
   #use(link: {

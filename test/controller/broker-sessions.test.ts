@@ -18,6 +18,8 @@ const SETTINGS = { sessionTimeoutMs: 3_000, disconnectGraceMs: 250 }
 /** As much of a connection as a session needs. */
 class FakeLink {
   isOpen = true
+  /** Whether requests get no response. */
+  isSilent = false
   readonly identity: { readonly nodeId: NodeId; readonly incarnationId: string }
   readonly #hooks: ((reason: CloseReason) => void)[] = []
 
@@ -27,6 +29,10 @@ class FakeLink {
 
   get connection(): Connection {
     return this as unknown as Connection
+  }
+
+  request(): Promise<unknown> {
+    return this.isSilent ? new Promise(() => {}) : Promise.resolve({})
   }
 
   onClose(hook: (reason: CloseReason) => void): void {
@@ -120,6 +126,22 @@ describe('the sessions of brokers', () => {
     first.close()
     clock.advance(1_000)
     expect(fenced).toEqual([])
+  })
+
+  it.each([
+    ['responds', false, []],
+    ['is silent', true, ['1 link-closed at 250']],
+  ])('the link that was used last closes, and another one is open and %s', async (_, isSilent, expected) => {
+    const clock = new ManualClock()
+    const { sessions, fenced } = sessionsOf(clock, image)
+    const [other, last] = [new FakeLink(1), new FakeLink(1)]
+    other.isSilent = isSilent
+    hear(sessions, other)
+    hear(sessions, last)
+    last.close()
+    await setImmediate()
+    clock.advance(1_000)
+    expect(fenced).toEqual(expected)
   })
 
   it('a link that closed before the broker was unfenced starts the grace when it is', () => {

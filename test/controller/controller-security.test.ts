@@ -41,7 +41,7 @@ describe('SEC-31: the controller serves its peers only', () => {
   it.each<[string, AnyApi, unknown]>([
     ['register-broker', registerBroker, REGISTRATION],
     ['broker-heartbeat', brokerHeartbeat, HEARTBEAT],
-    ['alter-partition', alterPartition, { brokerEpoch: 1, partitions: [] }],
+    ['alter-partition', alterPartition, { brokerEpoch: 1, partitions: [], sequence: 0 }],
     ['fetch-metadata', fetchMetadata, { fromOffset: 1, maxWaitMs: 0, maxBytes: 1 }],
     ['quorum-probe', quorumProbe, { directoryId: runId('client'), voters: [1] }],
     ['find-controller', findController, {}],

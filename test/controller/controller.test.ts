@@ -216,6 +216,21 @@ describe('a command', () => {
     expect(partition0(node.image, topicId)).toBe('epochs 0/1 isr 2')
   })
 
+  it('a proposal arrives after a later request of its leader -> refused, although its partition epoch is current', async () => {
+    const cluster = await cluster3()
+    const { leader, topic, brokers } = await withOrders(cluster)
+    const base = { topicId: topic.topicId, partitionEpoch: 0 }
+    await cluster.answer(leader.propose({ ...base, isr: brokers, sequence: 2 }))
+    const { node } = await cluster.active()
+    const before = partition0(node.image, topic.topicId)
+    expect(before).toMatch(/^epochs 0\/0 /)
+    const late = codeOf(leader.propose({ ...base, isr: [leader], sequence: 1 }))
+    expect(await cluster.answer(late)).toBe('REQUEST_TIMED_OUT')
+    expect(partition0(node.image, topic.topicId)).toBe(before)
+    const next = await cluster.answer(leader.propose({ ...base, isr: [leader], sequence: 3 }))
+    expect(next.partitions[0]).toMatchObject({ error: null, partitionEpoch: 1 })
+  })
+
   it('REP-26: a registration repeated before the first is committed -> the same epoch', async () => {
     const cluster = await cluster3()
     const broker = await new TestBroker(cluster, 11).connect()

@@ -95,9 +95,11 @@ export class TestBroker {
     readonly isr: readonly TestBroker[]
     readonly partitionEpoch: number
     readonly leaderEpoch?: number
+    readonly sequence?: number
   }): Promise<ResponseOf<typeof alterPartition>> {
-    const { topicId, isr, partitionEpoch, leaderEpoch = 0 } = proposal
+    const { topicId, isr, partitionEpoch, leaderEpoch = 0, sequence = 0 } = proposal
     return this.send(alterPartition, {
+      sequence,
       brokerEpoch: this.brokerEpoch,
       partitions: [
         {

@@ -96,13 +96,16 @@ export class BrokerLifecycle {
 
   /** Registers, however long that takes, then sends heartbeats until the sleeper stops. */
   async run(): Promise<void> {
-    const { settings, sleeper } = this.#options
+    const { environment, settings, sleeper } = this.#options
     await this.#register()
     while (!sleeper.isStopped) {
       this.#isHurried = false
+      const sentAtMs = environment.clock.monotonicMs()
       await this.#heartbeat()
+      // The wait for a heartbeat that failed counts as pause, so that another route is found well within the session.
+      const waitedMs = this.#answeredAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
       // A change during the heartbeat is reported at once.
-      if (!this.#isHurried) await sleeper.sleep(settings.heartbeatIntervalMs)
+      if (!this.#isHurried) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
     }
   }
 

@@ -1,3 +1,4 @@
+import { settledWithin } from '../../base/async/settled-within.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -8,17 +9,22 @@ import { isDelayedByLink } from '../../net/request-table.ts'
 import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { findController } from '../../protocol/quorum.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
+import { type ConnectVia, ControllerRelay, type Route } from './controller-relay.ts'
 
 const DISCOVERY_TIMEOUT_MS = 1_000
 /** Between rounds over all voters while none knows a leader: an election takes some hundred milliseconds. */
 const DISCOVERY_PAUSE_MS = 50
-
-interface ActiveController {
-  readonly controllerId: NodeId
-  readonly connection: Connection
-}
+/** The head start of the direct link over a relay. A relay must still open within broker.disconnect.grace.ms. */
+const DIRECT_HEAD_START_MS = 100
+/** After this wait for a relay the voters are asked again: the controller may be dead, and another one elected. */
+const RELAY_WAIT_MS = 500
+const RELAYED_ADVICE =
+  'check the network between this broker and the controller; it returns to the direct link by itself'
 
 type FindControllerAnswer = ResponseOf<typeof findController>
+
+/** The responses of all known controllers to one search; null without a response. */
+type Responses = ReadonlyMap<ControllerAddress, Promise<FindControllerAnswer | null>>
 
 interface FoundController {
   readonly controllerId: NodeId
@@ -28,6 +34,7 @@ interface FoundController {
 export interface ControllerLinkOptions {
   readonly environment: BrokerEnvironment
   readonly connectPeer: ConnectPeer
+  readonly connectVia: ConnectVia
   /** All known controllers. This node comes first if it is one, because its own answer needs no network. */
   readonly voters: () => readonly ControllerAddress[]
 }
@@ -58,16 +65,22 @@ export function controllersKnown(
   ]
 }
 
-/** Sends requests to the active controller, and finds the new one when it changes. */
+/** Sends requests to the active controller, directly or through another voter, and finds the new one when it changes. */
 export class ControllerLink {
   readonly #environment: BrokerEnvironment
   readonly #connectPeer: ConnectPeer
   readonly #voters: ControllerLinkOptions['voters']
-  #active: ActiveController | null = null
-  #discovery: Promise<ActiveController | null> | null = null
+  readonly #relay: ControllerRelay
+  #active: Route | null = null
+  /** The voter through which the last route led; null for a direct link. */
+  #lastViaNodeId: NodeId | null = null
+  #discovery: Promise<Route | null> | null = null
+  /** Removes the callback for the close of the last route. */
+  #stopWatching: () => void = () => {}
   #majorityAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: Sleeper
-  readonly #waiting = new Set<() => void>()
+  /** The requests in flight: how to give each up, and its route. */
+  readonly #waiting = new Map<(reason: string) => void, Route>()
   /** The errors of the voters that did not answer the last search. */
   readonly #silent = new Map<NodeId, string>()
 
@@ -76,6 +89,18 @@ export class ControllerLink {
     this.#connectPeer = options.connectPeer
     this.#voters = options.voters
     this.#sleeper = new Sleeper(options.environment.clock)
+    this.#relay = new ControllerRelay({
+      environment: options.environment,
+      connectVia: options.connectVia,
+      activeRoute: () => this.#active,
+      probeDirect: (controllerId) => this.#probeDirect(controllerId),
+      onDirect: (route) => this.#use(route),
+    })
+  }
+
+  /** Whether requests go through another voter. */
+  get isRelayed(): boolean {
+    return this.#active !== null && this.#active.viaNodeId !== null
   }
 
   /** The controller of the last successful discovery. */
@@ -113,7 +138,7 @@ export class ControllerLink {
           ...options,
           timeoutMs: Math.max(1, remainingMs),
         })
-        return (await this.#untilClosed(request)).body
+        return (await this.#untilGivenUp(request, active)).body
       } catch (thrown) {
         lastError = toVltavaError(thrown)
         if (isDelayedByLink(lastError)) throw lastError
@@ -121,6 +146,7 @@ export class ControllerLink {
         if (moved || lastError.code === 'CONNECTION_LOST' || lastError.code === 'REQUEST_TIMED_OUT') {
           this.#forget(active)
         }
+        if (lastError.code === 'REQUEST_TIMED_OUT' && active.viaNodeId !== null) this.#relay.discard(active)
         if (!moved || !lastError.definite) throw lastError
         await this.#sleeper.sleep(DISCOVERY_PAUSE_MS)
       }
@@ -147,31 +173,46 @@ export class ControllerLink {
   close(): void {
     this.#active = null
     this.#sleeper.stop()
-    for (const giveUp of [...this.#waiting]) giveUp()
+    this.#relay.stop()
+    for (const giveUp of [...this.#waiting.keys()]) giveUp('The broker is stopping')
   }
 
-  /** The promise, or CONNECTION_LOST as soon as the link closes: a parked request would keep a stopping node waiting. */
-  #untilClosed<T>(promise: Promise<T>): Promise<T> {
+  /** The promise, or CONNECTION_LOST as soon as the link closes or abandons the route: a parked request would wait in vain. */
+  #untilGivenUp<T>(promise: Promise<T>, route: Route): Promise<T> {
     return new Promise((resolve, reject) => {
-      // Not SHUTTING_DOWN, which says that nothing was done: the request is at the controller already.
-      const giveUp = (): void => {
-        reject(
-          new VltavaError(
-            'CONNECTION_LOST',
-            'The broker is stopping; the controller may still carry this out.',
-          ),
-        )
-      }
-      this.#waiting.add(giveUp)
+      // Not SHUTTING_DOWN, which says that nothing was done: the request may be at the controller already.
+      const giveUp = (reason: string): void =>
+        reject(new VltavaError('CONNECTION_LOST', `${reason}; the controller may still carry this out.`))
+      this.#waiting.set(giveUp, route)
       promise.then(resolve, reject).finally(() => this.#waiting.delete(giveUp))
     })
   }
 
-  #forget(active: ActiveController): void {
+  #forget(active: Route): void {
     if (this.#active === active) this.#active = null
   }
 
-  #discover(): Promise<ActiveController | null> {
+  /** @returns null after `close`. */
+  #use(route: Route): Route | null {
+    if (this.#sleeper.isStopped) return null
+    const { controllerId, viaNodeId, connection } = route
+    const { log } = this.#environment
+    if (viaNodeId !== this.#lastViaNodeId) {
+      if (viaNodeId === null) log.info('controller-link-direct', { controllerId })
+      else log.warn('controller-link-relayed', { controllerId, viaNodeId, advice: RELAYED_ADVICE })
+    }
+    this.#lastViaNodeId = viaNodeId
+    this.#active = route
+    this.#stopWatching()
+    this.#stopWatching = connection.onClose(() => this.#forget(route))
+    if (viaNodeId === null) return route
+    for (const [giveUp, old] of [...this.#waiting])
+      if (old.controllerId === controllerId && old.connection !== connection)
+        giveUp(`The link to controller ${controllerId} is silent`)
+    return route
+  }
+
+  #discover(): Promise<Route | null> {
     this.#discovery ??= this.#ask().finally(() => {
       this.#discovery = null
     })
@@ -182,15 +223,14 @@ export class ControllerLink {
    * Resolves when a majority has answered and one of them knows a controller. Any majority includes a voter that elected the
    * newest controller, so silent voters cause no delay. Without such a majority it waits for all answers.
    */
-  #newestAnswer(): Promise<FoundController | null> {
+  #newestAnswer(responses: Responses): Promise<FoundController | null> {
     return new Promise((resolve, reject) => {
       let best: FoundController | null = null
       let answered = 0
-      const voters = this.#voters()
-      const votersCount = voters.filter(({ isVoter }) => isVoter).length
-      let left = voters.length
-      for (const voter of voters) {
-        this.#askOne(voter).then((answer) => {
+      const votersCount = [...responses.keys()].filter(({ isVoter }) => isVoter).length
+      let left = responses.size
+      for (const [voter, response] of responses) {
+        response.then((answer) => {
           left--
           if (answer !== null && voter.isVoter) answered++
           if (answer !== null && answer.controllerId !== null && (best === null || answer.term > best.term))
@@ -216,23 +256,57 @@ export class ControllerLink {
     }
   }
 
-  /** Asks all voters at once, and takes the newest term's answer. */
-  async #ask(): Promise<ActiveController | null> {
-    const best = await this.#newestAnswer()
-    const voter = this.#voters().find(({ nodeId }) => nodeId === best?.controllerId)
-    if (best === null || voter === undefined) return null
+  async #probeDirect(controllerId: NodeId): Promise<Connection | null> {
+    const controller = this.#voters().find(({ nodeId }) => nodeId === controllerId)
+    if (controller === undefined || (await this.#askOne(controller)) === null) return null
+    return this.#connectDirectly(controller)
+  }
+
+  /** Asks all voters at once, takes the newest term's answer, and chooses a route to that controller. */
+  async #ask(): Promise<Route | null> {
+    const responses: Responses = new Map(this.#voters().map((voter) => [voter, this.#askOne(voter)]))
+    const best = await this.#newestAnswer(responses)
+    const isBest = ({ nodeId }: ControllerAddress): boolean => nodeId === best?.controllerId
+    const controller = this.#voters().find(isBest)
+    if (controller === undefined) return null
+    const route = await this.#relayIfSilent(controller.nodeId, responses)
+    if (route === 'undecided') return null
+    if (route !== 'direct') return this.#use(route)
+    const connection = await this.#connectDirectly(controller)
+    return connection === null
+      ? null
+      : this.#use({ controllerId: controller.nodeId, connection, viaNodeId: null })
+  }
+
+  /** `direct`: the controller has answered this search, or no voter can relay. `undecided`: neither is known yet. */
+  async #relayIfSilent(controllerId: NodeId, responses: Responses): Promise<Route | 'direct' | 'undecided'> {
+    const { clock } = this.#environment
+    const own = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]
+    if (own === undefined) return 'direct'
+    const chosen: { route: Route | 'direct' | 'undecided' } = { route: 'undecided' }
+    const direct = own.then((response) => {
+      if (response !== null) chosen.route = 'direct'
+    })
+    await settledWithin(clock, [direct], DIRECT_HEAD_START_MS)
+    if (chosen.route !== 'undecided' || this.#sleeper.isStopped) return chosen.route
+    const candidates = [...responses]
+      .filter(([{ nodeId }]) => nodeId !== controllerId)
+      .map(async ([{ nodeId }, response]) =>
+        (await response)?.controllerId === controllerId ? nodeId : null,
+      )
+    const relayed = this.#relay.open(controllerId, candidates).then((route) => {
+      if (chosen.route === 'undecided') chosen.route = route ?? 'direct'
+    })
+    const answered = direct.then(() => (chosen.route === 'undecided' ? relayed : undefined))
+    await settledWithin(clock, [Promise.race([relayed, answered])], RELAY_WAIT_MS)
+    return chosen.route
+  }
+
+  async #connectDirectly({ nodeId, url }: ControllerAddress): Promise<Connection | null> {
     try {
-      const connection = await this.#connectPeer(voter.nodeId, voter.url)
-      if (this.#sleeper.isStopped) return null
-      const active = { controllerId: voter.nodeId, connection }
-      this.#active = active
-      connection.onClose(() => this.#forget(active))
-      return active
+      return await this.#connectPeer(nodeId, url)
     } catch (thrown) {
-      this.#environment.log.debug('controller-unreachable', {
-        nodeId: voter.nodeId,
-        reason: messageWithCauses(toVltavaError(thrown)),
-      })
+      this.#environment.log.debug('controller-unreachable', { nodeId, reason: messageWithCauses(toVltavaError(thrown)) })
       return null
     }
   }

@@ -36,12 +36,13 @@ export interface IsrProposerOptions {
 
 /**
  * Sends all waiting proposals in one request, and one request at a time: the controller must decide a repeated proposal after its
- * first copy.
+ * first copy, or not decide the first copy at all. So the requests are numbered.
  */
 export class IsrProposer {
   readonly #options: IsrProposerOptions
   #waiting: Waiting[] = []
   #sending = false
+  #sequence = 0
 
   constructor(options: IsrProposerOptions) {
     this.#options = options
@@ -106,7 +107,7 @@ export class IsrProposer {
       }))
       const response = await link.request(
         alterPartition,
-        { brokerEpoch: epoch, partitions },
+        { brokerEpoch: epoch, partitions, sequence: ++this.#sequence },
         { timeoutMs: REQUEST_TIMEOUT_MS },
       )
       return sent.map((_, i): IsrAnswer => {

@@ -20,6 +20,7 @@ import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
 import { findController, quorumProbe, raftMessage } from '../quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
+import { closeRelay, openRelay, relayMessage } from '../relay.ts'
 import { flushedNote, highWatermarkNote, replicaFetch } from '../replica-fetch.ts'
 import { replicaRead } from '../replica-read.ts'
 import { changeReplicaRole } from '../replica-role.ts'
@@ -71,6 +72,9 @@ export const APIS: readonly AnyApi[] = [
   quorumProbe,
   findController,
   raftMessage,
+  openRelay,
+  relayMessage,
+  closeRelay,
   unregisterBroker,
   replicaRead,
   describeQuorum,

@@ -96,6 +96,13 @@ export const BROKER_METRICS: readonly MetricRow[] = [
   ofBroker('vltava_pending_logs', 'Logs that this broker has yet to create, open or delete.', {
     value: (broker) => broker.registry.pendingLogs,
   }),
+  ofBroker(
+    'vltava_controller_link_relayed',
+    '1 while this broker reaches the active controller through another voter.',
+    {
+      value: (broker) => Number(broker.isControllerRelayed),
+    },
+  ),
   ofBroker('kafka_server_replicamanager_isrshrinks_total', 'In-sync sets that a leader here made smaller.', {
     type: 'counter',
     value: ({ counters }) => counters.isrShrinks,

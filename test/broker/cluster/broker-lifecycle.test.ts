@@ -67,6 +67,7 @@ function lifecycleAt(
     link: new ControllerLink({
       environment,
       connectPeer: (nodeId) => controllers.connect(nodeId),
+      connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
       voters: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
     }),
     sleeper,

@@ -39,6 +39,7 @@ describe('whom a broker asks for the active controller', () => {
     const link = new ControllerLink({
       environment: { clock } as unknown as BrokerEnvironment,
       connectPeer: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
+      connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
       voters: () => controllersKnown(listed, { ...EMPTY_IMAGE, voters: [voter(2), voter(3)] }),
     })
     const text = 'No active controller was found within 0 ms (voters 2, 3); a majority of them must run.'

@@ -183,21 +183,6 @@ describe('lost links between brokers', () => {
     expect(virtual.failures).toEqual([])
   })
 
-  it('a broker and the active controller -> the broker is fenced until another voter is active', async () => {
-    const story = await castOfOne(11)
-    const { topic, virtual, followers } = story
-    const voters = virtual.cluster.nodes.slice(0, 3)
-    const active = voters.find(({ server }) => server?.controller?.isActive)!
-    separate(story, active, [followers[0]])
-    await virtual.pass(10_000)
-    expect(active.server!.controller!.image.brokers.get(followers[0].id)).toMatchObject({ fenced: true })
-    const { client } = virtual.cluster.client()
-    const nodeId = voters.find((voter) => voter !== active)!.id
-    await virtual.done(client.admin.quorum.transferController({ nodeId }))
-    await topic.untilFull()
-    expect(virtual.failures).toEqual([])
-  })
-
   it('a follower whose disk is slow still asks -> it stays in the in-sync set', async () => {
     const story = await cast(4)
     const { disk } = story.followers[0]

@@ -1,0 +1,134 @@
+// The connection of a broker to the active controller through another voter, for as long as the direct link fails.
+import { Sleeper } from '../../base/async/sleeper.ts'
+import { toVltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+
+const CHECK_INTERVAL_MS = 1_000
+/** The direct link must answer this many checks in a row, so that a flapping link is not used. */
+const DIRECT_ANSWERS_MIN = 2
+/**
+ * An unused relay stays open for this many checks. By then the controller has heard this broker on its new route, and does not take
+ * the close for the death of the broker.
+ */
+const UNUSED_CHECKS_MAX = 3
+
+/** Opens an authenticated connection to a node through another node, to which this one has a link. The caller closes it. */
+export type ConnectVia = (nodeId: NodeId, viaNodeId: NodeId) => Promise<Connection>
+
+export interface Route {
+  readonly controllerId: NodeId
+  readonly connection: Connection
+  /** The voter that relays the connection; null for the direct link. */
+  readonly viaNodeId: NodeId | null
+}
+
+export interface ControllerRelayOptions {
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
+  readonly connectVia: ConnectVia
+  /** The route on which new requests go. */
+  readonly activeRoute: () => Route | null
+  /** Sends a request on the direct link. @returns the link if it answered; otherwise null. */
+  readonly probeDirect: (controllerId: NodeId) => Promise<Connection | null>
+  /** The direct link works again while the relay is the active route. */
+  readonly onDirect: (route: Route) => void
+}
+
+interface Attempt {
+  readonly controllerId: NodeId
+  readonly opened: Promise<Route | null>
+  route: Route | null
+}
+
+export class ControllerRelay {
+  readonly #options: ControllerRelayOptions
+  readonly #sleeper: Sleeper
+  /** The relay that is opening or may be used. */
+  #attempt: Attempt | null = null
+  /** Relays on which a request has timed out. Their other requests are not waited for. */
+  readonly #suspect = new WeakSet<Route>()
+
+  constructor(options: ControllerRelayOptions) {
+    this.#options = options
+    this.#sleeper = new Sleeper(options.environment.clock)
+  }
+
+  /**
+   * Tries all candidates at once and takes the first that reaches the controller. A relay that is open or opening is shared.
+   * @param candidates each resolves to a voter that hears the controller, or to null.
+   * @returns null when all have failed. Never rejects.
+   */
+  open(controllerId: NodeId, candidates: readonly Promise<NodeId | null>[]): Promise<Route | null> {
+    const known = this.#attempt
+    if (known?.controllerId === controllerId && known.route?.connection.isOpen !== false) return known.opened
+    const opened = this.#firstToConnect(controllerId, candidates).then((route) => {
+      attempt.route = route
+      if (route !== null) this.#watch(route).catch(this.#fail)
+      else if (this.#attempt === attempt) this.#attempt = null
+      return route
+    })
+    const attempt: Attempt = { controllerId, opened, route: null }
+    this.#attempt = attempt
+    return opened
+  }
+
+  /** A request on the route has timed out. The relaying voter may be the cause, so the next search opens a new relay. */
+  discard(route: Route): void {
+    this.#suspect.add(route)
+    if (this.#attempt?.route === route) this.#attempt = null
+  }
+
+  /** Closes the relays. */
+  stop(): void {
+    this.#sleeper.stop()
+  }
+
+  #firstToConnect(
+    controllerId: NodeId,
+    candidates: readonly Promise<NodeId | null>[],
+  ): Promise<Route | null> {
+    const { connectVia, environment } = this.#options
+    return new Promise((resolve) => {
+      let hasWinner = false
+      const attempts = candidates.map(async (candidate) => {
+        const viaNodeId = await candidate
+        if (viaNodeId === null || hasWinner) return
+        try {
+          const connection = await connectVia(controllerId, viaNodeId)
+          if (hasWinner) connection.close()
+          else resolve({ controllerId, connection, viaNodeId })
+          hasWinner = true
+        } catch (thrown) {
+          const reason = toVltavaError(thrown).message
+          environment.log.debug('controller-relay-failed', { controllerId, viaNodeId, reason })
+        }
+      })
+      Promise.all(attempts).then(() => resolve(null), this.#fail)
+    })
+  }
+
+  /** Returns to the direct link when that works again, and closes the relay when it is no longer used. */
+  async #watch(route: Route): Promise<void> {
+    const { activeRoute, probeDirect, onDirect } = this.#options
+    const { controllerId, connection } = route
+    let directAnswers = 0
+    let unusedChecks = 0
+    const isNeeded = (): boolean =>
+      unusedChecks < UNUSED_CHECKS_MAX || (connection.requestsInFlight > 0 && !this.#suspect.has(route))
+    while (connection.isOpen && isNeeded()) {
+      await this.#sleeper.sleep(CHECK_INTERVAL_MS)
+      if (this.#sleeper.isStopped) break
+      const direct = activeRoute() === route ? await probeDirect(controllerId) : null
+      directAnswers = direct === null ? 0 : directAnswers + 1
+      unusedChecks = activeRoute() === route ? 0 : unusedChecks + 1
+      if (direct !== null && directAnswers >= DIRECT_ANSWERS_MIN && activeRoute() === route)
+        onDirect({ controllerId, connection: direct, viaNodeId: null })
+    }
+    connection.close()
+  }
+
+  readonly #fail = (error: unknown): void => {
+    this.#options.environment.process.fail('the relay to the controller stopped', error)
+  }
+}

@@ -1,0 +1,99 @@
+import { assert } from '../base/assert.ts'
+import type { Clock } from '../base/clock.ts'
+import { VltavaError } from '../model/errors.ts'
+import { MESSAGE_MAX_BYTES } from '../model/limits.ts'
+import { closeRelay, relayMessage } from '../protocol/relay.ts'
+import { CLOSE_CODES } from './close-codes.ts'
+import type { Connection } from './connection.ts'
+import type { Channel, ChannelHandlers, CloseReason } from './transport.ts'
+
+const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the relay ended' }
+
+export interface RelayChannelOptions {
+  readonly clock: Pick<Clock, 'afterPendingIo'>
+  /** The connection between the caller and the relaying node. */
+  readonly carrier: Connection
+  readonly relayId: number
+  readonly remoteAddress: string
+  /** Called once, as soon as the channel takes no more messages. */
+  readonly onEnded: () => void
+}
+
+/**
+ * One end of a channel whose messages travel inside a connection between two nodes. The dialer of a connection speaks first, so no
+ * message arrives before `start`. Close codes are not passed on: the other end always sees ABNORMAL.
+ */
+export class RelayChannel implements Channel {
+  readonly remoteAddress: string
+  readonly #options: RelayChannelOptions
+  #handlers: ChannelHandlers | null = null
+  #closeReason: CloseReason | null = null
+  #messageMaxBytes = MESSAGE_MAX_BYTES
+
+  constructor(options: RelayChannelOptions) {
+    this.#options = options
+    this.remoteAddress = options.remoteAddress
+  }
+
+  get isOpen(): boolean {
+    return this.#closeReason === null
+  }
+
+  get bufferedBytes(): number {
+    return this.#options.carrier.bufferedBytes
+  }
+
+  start(handlers: ChannelHandlers): void {
+    assert(this.#handlers === null, 'a channel is started once')
+    this.#handlers = handlers
+    this.#reportClose()
+  }
+
+  limitMessages(maxBytes: number): void {
+    this.#messageMaxBytes = maxBytes
+  }
+
+  send(parts: readonly Uint8Array[]): void {
+    if (!this.isOpen) return
+    const { carrier, relayId } = this.#options
+    try {
+      carrier.notify(relayMessage, { relayId }, parts)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, error.message)
+    }
+  }
+
+  close(code: number, reason: string): void {
+    this.abort({ code, reason })
+  }
+
+  abort(reason: CloseReason = ABNORMAL): void {
+    if (!this.isOpen) return
+    const { carrier, relayId } = this.#options
+    this.ended(reason)
+    carrier.notify(closeRelay, { relayId })
+  }
+
+  /** A message of the other end has arrived. */
+  receive(message: Uint8Array): void {
+    if (!this.isOpen) return
+    if (message.length <= this.#messageMaxBytes) this.#handlers?.onMessage(message)
+    else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${message.length} bytes`)
+  }
+
+  /** The other end has closed the relay, or the carrier has closed. */
+  ended(reason: CloseReason = ABNORMAL): void {
+    if (!this.isOpen) return
+    this.#closeReason = reason
+    this.#options.onEnded()
+    this.#reportClose()
+  }
+
+  #reportClose(): void {
+    const handlers = this.#handlers
+    const reason = this.#closeReason
+    if (handlers !== null && reason !== null)
+      this.#options.clock.afterPendingIo(() => handlers.onClose(reason))
+  }
+}

@@ -1,0 +1,118 @@
+// The relays of one node: those that it has opened through other nodes, and those that it serves. A relaying node dials the target
+// like any caller and copies the messages unread. When either side ends, it ends the other, so the target notices the death of the
+// caller as quickly as on a direct link.
+import type { Clock } from '../base/clock.ts'
+import { VltavaError } from '../model/errors.ts'
+import type { NodeId } from '../model/ids.ts'
+import { OUTPUT_BUFFER_MAX_BYTES, RELAYS_PER_CONNECTION_MAX } from '../model/limits.ts'
+import { closeRelay, openRelay, relayMessage } from '../protocol/relay.ts'
+import type { Connection } from './connection.ts'
+import { RelayChannel } from './relay-channel.ts'
+import type { Call, Router } from './router.ts'
+import type { Channel, Transport } from './transport.ts'
+
+export interface RelaysOptions {
+  readonly clock: Clock
+  readonly router: Pick<Router, 'handle'>
+  /** Opens a channel to another node, without a handshake. @throws VltavaError */
+  readonly dial: (nodeId: NodeId) => Promise<Channel>
+}
+
+export class Relays {
+  readonly #options: RelaysOptions
+  /** By carrier and relay id. An entry goes when its carrier closes. */
+  readonly #channels = new Map<Connection, Map<number, RelayChannel>>()
+  #nextRelayId = 0
+
+  /** Registers the handlers. The router lets only authenticated peers call them. */
+  constructor(options: RelaysOptions) {
+    this.#options = options
+    const { router } = options
+    router.handle(openRelay, async (call) => {
+      await this.#serve(call)
+      return { body: {} }
+    })
+    router.handle(relayMessage, ({ connection, body, payload }) => {
+      this.#channels.get(connection)?.get(body.relayId)?.receive(payload)
+      return null
+    })
+    router.handle(closeRelay, ({ connection, body }) => {
+      this.#channels.get(connection)?.get(body.relayId)?.ended()
+      return null
+    })
+  }
+
+  /** A transport whose channels lead to one node, through the node at the other end of the carrier. URLs only name the channels. */
+  transportTo(nodeId: NodeId, carrier: Connection): Transport {
+    return {
+      connect: async (url, { timeoutMs }) => {
+        if (!carrier.knows(openRelay))
+          throw new VltavaError(
+            'CONNECTION_FAILED',
+            `${carrier.remoteAddress} runs a release without relays.`,
+          )
+        const relayId = this.#nextRelayId++
+        const channel = this.#add(carrier, relayId, url)
+        try {
+          await carrier.request(openRelay, { relayId, nodeId }, { timeoutMs })
+          return channel
+        } catch (error) {
+          channel.abort()
+          if (!(error instanceof VltavaError)) throw error
+          throw new VltavaError('CONNECTION_FAILED', `No connection to ${url}: ${error.message}`, {
+            cause: error,
+          })
+        }
+      },
+    }
+  }
+
+  /** Ends all relays. */
+  close(): void {
+    for (const channels of this.#channels.values())
+      for (const channel of [...channels.values()]) channel.abort()
+  }
+
+  async #serve({ connection, body }: Call<typeof openRelay>): Promise<void> {
+    const caller = this.#add(connection, body.relayId, connection.remoteAddress)
+    let target: Channel
+    try {
+      target = await this.#options.dial(body.nodeId)
+    } catch (error) {
+      caller.ended()
+      throw error
+    }
+    caller.start({
+      onMessage: (message) => {
+        if (target.bufferedBytes > OUTPUT_BUFFER_MAX_BYTES) caller.abort()
+        else target.send([message])
+      },
+      onClose: () => target.abort(),
+    })
+    target.start({ onMessage: (message) => caller.send([message]), onClose: () => caller.abort() })
+  }
+
+  /** @throws VltavaError INVALID_REQUEST, SERVER_BUSY */
+  #add(carrier: Connection, relayId: number, remoteAddress: string): RelayChannel {
+    if (!carrier.isOpen)
+      throw new VltavaError('CONNECTION_FAILED', `The link to ${carrier.remoteAddress} is closed.`)
+    const channels = this.#channels.get(carrier) ?? this.#watch(carrier)
+    if (channels.has(relayId)) throw new VltavaError('INVALID_REQUEST', `Relay ${relayId} is open already.`)
+    if (channels.size >= RELAYS_PER_CONNECTION_MAX)
+      throw new VltavaError('SERVER_BUSY', `This connection carries ${channels.size} relays already.`)
+    const onEnded = (): void => void channels.delete(relayId)
+    const channel = new RelayChannel({ clock: this.#options.clock, carrier, relayId, remoteAddress, onEnded })
+    channels.set(relayId, channel)
+    return channel
+  }
+
+  #watch(carrier: Connection): Map<number, RelayChannel> {
+    const channels = new Map<number, RelayChannel>()
+    this.#channels.set(carrier, channels)
+    carrier.onClose(() => {
+      this.#channels.delete(carrier)
+      for (const channel of [...channels.values()]) channel.ended()
+    })
+    return channels
+  }
+}

@@ -1,0 +1,58 @@
+// A node that cannot reach another one directly opens a relay through a third. The relay carries an ordinary connection, with its
+// own hello and proofs, so the two ends authenticate each other as they do on a direct link.
+import { nodeIdSchema } from '../model/id-schemas.ts'
+import { integer, struct } from '../schema/schema.ts'
+import { defineApi } from './api.ts'
+
+const relayIdSchema = integer(0, Number.MAX_SAFE_INTEGER)
+
+export const openRelay = defineApi({
+  key: 61,
+  name: 'open-relay',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'node',
+  oneWay: false,
+  doc: 'Opens a channel to a node to which this node has a link, and passes its messages on. It ends with the connection of the caller.',
+  request: struct({
+    /** Chosen by the caller; unique on its connection. */
+    relayId: relayIdSchema,
+    /** The node to reach. The caller names no address. */
+    nodeId: nodeIdSchema,
+  }),
+  response: struct({}),
+  errors: ['CONNECTION_FAILED', 'INVALID_REQUEST', 'SERVER_BUSY', 'UNSUPPORTED_VERSION'],
+})
+
+export const relayMessage = defineApi({
+  key: 62,
+  name: 'relay-message',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'node',
+  oneWay: true,
+  doc: 'Carries one message of a relay, in either direction. It is dropped if the relay has ended.',
+  request: struct({
+    /** As in open-relay. */
+    relayId: relayIdSchema,
+  }),
+  response: struct({}),
+  payload: { request: 'The whole message, with its header.' },
+  errors: [],
+})
+
+export const closeRelay = defineApi({
+  key: 63,
+  name: 'close-relay',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'node',
+  oneWay: true,
+  doc: 'Ends a relay, from either side.',
+  request: struct({
+    /** As in open-relay. */
+    relayId: relayIdSchema,
+  }),
+  response: struct({}),
+  errors: [],
+})

@@ -1,0 +1,146 @@
+// A broker loses its link to the active controller, and no other link.
+import { describe, expect, it } from 'vitest'
+import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { VirtualCluster } from '../virtual-cluster.ts'
+import { VirtualTopic } from '../virtual-topic.ts'
+
+type Role = 'a pure broker' | 'a voter'
+type Failure = 'goes silent' | 'is reset' | 'loses one direction'
+
+/** Nodes 1 to 3 vote, and all four are brokers. */
+class Story {
+  readonly virtual: VirtualCluster
+  readonly active: SimulatedNode
+  readonly victim: SimulatedNode
+  /** The voters that can relay. */
+  readonly others: readonly SimulatedNode[]
+
+  private constructor(virtual: VirtualCluster, role: Role) {
+    const { nodes } = virtual.cluster
+    this.virtual = virtual
+    this.active = nodes.find(({ server }) => server?.controller?.isActive)!
+    const standbys = nodes.slice(0, 3).filter((node) => node !== this.active)
+    this.victim = role === 'a voter' ? standbys[0]! : nodes[3]!
+    this.others = standbys.filter((node) => node !== this.victim)
+  }
+
+  static async begin(seed: number, role: Role): Promise<Story> {
+    const virtual = new VirtualCluster({ seed, nodes: 4, voters: 3 })
+    for (const node of virtual.cluster.nodes) node.start()
+    await virtual.untilAllReady()
+    await virtual.pass(1_000)
+    virtual.events.length = 0
+    return new Story(virtual, role)
+  }
+
+  get isRelayed(): boolean {
+    return this.victim.server!.broker!.isControllerRelayed
+  }
+
+  get isFenced(): boolean {
+    return this.active.server!.controller!.image.brokers.get(this.victim.id)!.fenced
+  }
+
+  fail(failure: Failure, other: SimulatedNode = this.active): void {
+    const { network } = this.virtual
+    const [a, b] = [this.victim.name, other.name]
+    if (failure === 'goes silent') network.partition([[a], [b]])
+    else if (failure === 'loses one direction') network.cut(b, a)
+    else {
+      network.setLink(a, b, { refuseDials: true })
+      network.setLink(b, a, { refuseDials: true })
+      network.breakChannels(a, b)
+    }
+  }
+}
+
+const CASES = (['a pure broker', 'a voter'] as const).flatMap((role, r) =>
+  (['goes silent', 'is reset', 'loses one direction'] as const).map(
+    (failure, f) => [role, failure, 10 * r + f + 1] as const,
+  ),
+)
+
+describe('the link between a broker and the active controller', () => {
+  it.each(CASES)(
+    'of %s %s -> it is never fenced, follows the metadata, and returns to the direct link',
+    async (role, failure, seed) => {
+      const story = await Story.begin(seed, role)
+      const { virtual, victim } = story
+      story.fail(failure)
+      await virtual.pass(8_000)
+      expect(story.isRelayed).toBe(true)
+      // The victim forwards the command, and responds when it has the new topic.
+      const request = { name: 't', partitions: 1, replicationFactor: 1 }
+      const { client } = virtual.cluster.client({ name: 'near' })
+      virtual.network.partition([
+        ['near'],
+        virtual.cluster.nodes.filter((node) => node !== victim).map(({ name }) => name),
+      ])
+      await virtual.done(client.admin.createTopic(request))
+      expect(victim.server!.broker!.image.topicIds.has('t')).toBe(true)
+      await virtual.done(client.close())
+      virtual.network.heal()
+      await virtual.until(() => !story.isRelayed, 10_000)
+      await virtual.pass(8_000)
+      expect(story.isRelayed).toBe(false)
+      expect(victim.isReady).toBe(true)
+      expect(virtual.events).not.toContain('broker-fenced')
+      expect(virtual.failures).toEqual([])
+    },
+  )
+
+  it.each(CASES.filter(([, failure]) => failure !== 'loses one direction'))(
+    'of %s %s, and it is killed -> fenced after the grace; its next run registers through the relay',
+    async (role, failure, seed) => {
+      const story = await Story.begin(seed, role)
+      const { virtual, victim } = story
+      story.fail(failure)
+      await virtual.until(() => story.isRelayed)
+      await virtual.pass(600)
+      victim.kill()
+      expect(await virtual.until(() => story.isFenced)).toBeLessThan(400)
+      victim.start()
+      await virtual.untilAllReady()
+      expect(story.isRelayed).toBe(true)
+      expect(virtual.failures).toEqual([])
+    },
+  )
+
+  it('of a leader -> its changes of the ISR and its controlled shutdown reach the controller', async () => {
+    const story = await Story.begin(21, 'a pure broker')
+    const { virtual, victim, others } = story
+    const topic = await VirtualTopic.create(virtual, { name: 't' })
+    const { client } = virtual.cluster.client()
+    const replicas = [victim.id, ...others.map(({ id }) => id)]
+    await virtual.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas }]))
+    await virtual.until(() => topic.image.reassignment === null && topic.image.leader === victim.id, 600_000)
+    story.fail('goes silent')
+    await virtual.until(() => story.isRelayed)
+    others[0]!.stop()
+    await virtual.until(() => others[0]!.run === null)
+    others[0]!.start()
+    // Only the leader can propose that the replica joins again.
+    await topic.untilFull()
+    expect(topic.image.leader).toBe(victim.id)
+    expect((await topic.send(['a'])).acknowledged).toEqual(['a'])
+    victim.stop()
+    await virtual.until(() => topic.image.leader !== victim.id)
+    expect(story.isFenced).toBe(false)
+    expect(virtual.failures).toEqual([])
+  })
+
+  it.each([0, 1])(
+    'and then its link to voter %i of the two others -> the last voter relays',
+    async (index) => {
+      const story = await Story.begin(22, 'a pure broker')
+      const { virtual, others } = story
+      story.fail('goes silent')
+      await virtual.until(() => story.isRelayed)
+      story.fail('goes silent', others[index])
+      await virtual.pass(15_000)
+      expect(story.isRelayed).toBe(true)
+      expect(story.isFenced).toBe(false)
+      expect(virtual.failures).toEqual([])
+    },
+  )
+})
