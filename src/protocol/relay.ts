@@ -37,7 +37,7 @@ export const relayMessage = defineApi({
     relayId: relayIdSchema,
   }),
   response: struct({}),
-  payload: { request: 'The whole message, with its header.' },
+  payload: { request: 'The whole message, with its header' },
   errors: [],
 })
 

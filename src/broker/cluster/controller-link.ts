@@ -306,7 +306,10 @@ export class ControllerLink {
     try {
       return await this.#connectPeer(nodeId, url)
     } catch (thrown) {
-      this.#environment.log.debug('controller-unreachable', { nodeId, reason: messageWithCauses(toVltavaError(thrown)) })
+      this.#environment.log.debug('controller-unreachable', {
+        nodeId,
+        reason: messageWithCauses(toVltavaError(thrown)),
+      })
       return null
     }
   }

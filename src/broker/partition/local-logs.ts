@@ -114,7 +114,11 @@ export class LocalLogs {
     } catch (thrown) {
       if (!(thrown instanceof CorruptLogError)) throw thrown
       this.#offline.set(key, target)
-      environment.log.error('log-damaged', { topic: topic.name, ...target, reason: messageWithCauses(thrown) })
+      environment.log.error('log-damaged', {
+        topic: topic.name,
+        ...target,
+        reason: messageWithCauses(thrown),
+      })
       return null
     }
   }
