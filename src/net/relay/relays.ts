@@ -1,15 +1,15 @@
 // The relays of one node: those that it has opened through other nodes, and those that it serves. A relaying node dials the target
 // like any caller and copies the messages unread. When either side ends, it ends the other, so the target notices the death of the
 // caller as quickly as on a direct link.
-import type { Clock } from '../base/clock.ts'
-import { VltavaError } from '../model/errors.ts'
-import type { NodeId } from '../model/ids.ts'
-import { OUTPUT_BUFFER_MAX_BYTES, RELAYS_PER_CONNECTION_MAX } from '../model/limits.ts'
-import { closeRelay, openRelay, relayMessage } from '../protocol/relay.ts'
-import type { Connection } from './connection.ts'
+import type { Clock } from '../../base/clock.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { OUTPUT_BUFFER_MAX_BYTES, RELAYS_PER_CONNECTION_MAX } from '../../model/limits.ts'
+import { closeRelay, openRelay, relayMessage } from '../../protocol/relay.ts'
+import type { Connection } from '../connection.ts'
+import type { Call, Router } from '../router.ts'
+import type { Channel, Transport } from '../transport.ts'
 import { RelayChannel } from './relay-channel.ts'
-import type { Call, Router } from './router.ts'
-import type { Channel, Transport } from './transport.ts'
 
 export interface RelaysOptions {
   readonly clock: Clock

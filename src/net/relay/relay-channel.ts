@@ -1,11 +1,11 @@
-import { assert } from '../base/assert.ts'
-import type { Clock } from '../base/clock.ts'
-import { VltavaError } from '../model/errors.ts'
-import { MESSAGE_MAX_BYTES } from '../model/limits.ts'
-import { closeRelay, relayMessage } from '../protocol/relay.ts'
-import { CLOSE_CODES } from './close-codes.ts'
-import type { Connection } from './connection.ts'
-import type { Channel, ChannelHandlers, CloseReason } from './transport.ts'
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { closeRelay, relayMessage } from '../../protocol/relay.ts'
+import { CLOSE_CODES } from '../close-codes.ts'
+import type { Connection } from '../connection.ts'
+import type { Channel, ChannelHandlers, CloseReason } from '../transport.ts'
 
 const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the relay ended' }
 
