@@ -44,8 +44,10 @@ describe('producer: compression', () => {
       const harness = await makeHarness()
       const { cluster, client, clock } = harness
       const partition = cluster.addTopic('orders', [1]).partitions[0]!
-      cluster.broker(1).onProduce = ({ payload }) =>
-        void validateBatches(payload, { cpu, maxBytes: MAX_MESSAGE_BYTES_DEFAULT, origin: 'producer' })
+      cluster.broker(1).onProduce = ({ payload }) => {
+        validateBatches(payload, { cpu, maxBytes: MAX_MESSAGE_BYTES_DEFAULT, origin: 'producer' })
+        return undefined
+      }
       const producer = client.producer({ compression })
       const large = 'large'.padEnd(2_000_000)
       const noise = createHash('shake256', { outputLength: 1_100_000 }).digest()
