@@ -106,7 +106,7 @@ export const surveyTopics = defineApi({
       ),
     ),
   }),
-  errors: [],
+  errors: ['BROKER_FENCED'],
 })
 
 export const surveyLogs = defineApi({

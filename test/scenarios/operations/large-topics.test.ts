@@ -137,16 +137,17 @@ describe('the logs of a new topic are being created', () => {
     },
   )
 
-  it('a broker crashes and loses a log that has records -> only that one counts as lost', async () => {
+  it('all nodes crash and one loses a log that has records -> only that one counts as lost', async () => {
     const at = await stage(5)
     const { virtual } = at
     slowDown(at)
     const large = await createLarge(at)
     expect((await large.send(['a'])).acknowledged).toEqual(['a'])
     const node = large.leaders[0]!
-    node.kill()
+    // All at once, so that the broker is still eligible when it returns.
+    for (const one of at.nodes) one.kill()
     slowDown(at, 1)
-    node.start()
+    for (const one of at.nodes) one.start()
     const path = `/data/topics/${large.id}`
     await virtual.done(node.disk.fileSystem.rename(`${path}/0`, `${path}/lost`))
     await virtual.untilAllReady()
@@ -197,4 +198,14 @@ it('a broker restarts -> until it has its metadata it says so, and never that a 
     return node.isReady
   })
   expect([...codes]).toEqual(['BROKER_FENCED', 'NOT_LEADER_OR_FOLLOWER'])
+})
+
+it('a broker restarts without a controller -> a survey fails, and does not report a cluster without topics', async () => {
+  const { virtual, nodes, admin } = await stage(7)
+  await VirtualTopic.create(virtual, { name: 't' })
+  for (const node of nodes) node.kill()
+  nodes[0]!.start()
+  await expect(virtual.done(admin.surveys.topics())).rejects.toMatchObject({ code: 'BROKER_FENCED' })
+  const fresh = virtual.cluster.client().client.admin
+  await expect(virtual.done(fresh.surveys.topics())).rejects.toMatchObject({ code: 'BROKER_FENCED' })
 })
