@@ -56,7 +56,8 @@ export async function hostedPartition(
   }
   await log.flush()
   const clock = new ManualClock()
-  const environment = { clock, cpu, log: silentLog } as unknown as BrokerEnvironment
+  const process = { memoryMaxBytes: Infinity }
+  const environment = { clock, cpu, log: silentLog, process } as unknown as BrokerEnvironment
   const contacts = new FollowerContacts({ clock, fetchWaitMaxMs: () => 500, onSilent: () => {} })
   let isUnsettled = false
   const ignore = (): void => {}

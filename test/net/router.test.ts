@@ -351,6 +351,9 @@ describe('router', () => {
         'quorum-probe': peer,
         'find-controller': peer,
         'raft-message': peer,
+        'open-relay': peer,
+        'relay-message': peer,
+        'close-relay': peer,
       }
       expect(APIS.map(({ name }) => name).sort()).toEqual(Object.keys(sessionsOf).sort())
       const called = serveEverything()
