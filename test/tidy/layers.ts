@@ -58,7 +58,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * rooms. A folder that is not here has no rooms.
  */
 export const ROOMS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['net', ['link', '.', 'node', 'web']],
+  ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
   ['protocol', ['.', 'groups', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],

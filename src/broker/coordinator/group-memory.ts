@@ -1,9 +1,10 @@
 // The two memory budgets of all groups at one coordinator. They only refuse growth: groups in the log load whatever their size,
 // members stay, and a commit that replaces an offset is accepted unless its metadata grows much.
+
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { Group } from '../../groups/group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryBudgetName, type MemoryUse } from '../../model/memory-budgets.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /**

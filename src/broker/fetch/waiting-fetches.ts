@@ -1,7 +1,8 @@
 // The memory budget of consumers' fetches that wait for records without a session, as all of Kafka's do. Each holds a few objects
 // for every partition that it names, so their memory grows with consumers times partitions.
+
+import { LimitedLog } from '../../base/limited-log.ts'
 import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /** A fetch of so few partitions always waits: it takes less than its connection, and would otherwise be repeated very fast. */

@@ -1,12 +1,12 @@
 // Counts the connections of clients of both protocols. Peers share the port and often an address with clients, so a connection
 // counts only once it is known to be no peer.
 import { shareOf } from '../../access/quota-shares.ts'
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
 import type { SettingsOf } from '../../metadata/settings/node-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
 import type { AccountOptions } from './account.ts'
 
 export interface ConnectionLimitsOptions extends AccountOptions {

@@ -2,7 +2,7 @@
 // the debt as a throttle time. The next request waits at the node until that debt is paid (KIP-219).
 import { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { QuotaUsers } from '../../access/quota-users.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
+import { LimitedLog } from '../../base/limited-log.ts'
 import { Account } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
 import { type Line, type Waiter, WaitingRoom } from './waiting-room.ts'

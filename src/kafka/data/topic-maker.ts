@@ -1,8 +1,8 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_TOPICS_IN_THE_MAKING_MAX } from '../../model/limits.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
 import { createTopic } from '../../protocol/topics.ts'
 import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
 

@@ -1,10 +1,11 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. The group keeps copies of the members' bytes, because a view holds its whole frame.
+
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { GenerationClaim, Join } from '../../groups/classic-requests.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/limits.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
 import type { heartbeatApi, joinGroupApi, leaveGroupApi, syncGroupApi } from '../apis/classic-groups.ts'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import type { KafkaCall } from '../serving/call.ts'

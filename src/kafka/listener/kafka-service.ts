@@ -1,11 +1,11 @@
 // This room serves the connections of Kafka's clients: it keeps their order and their bounds, and finds the handler of each request.
 
 import { Sleeper } from '../../base/async/sleeper.ts'
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { canonicalIp } from '../../model/ip-address.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
 import { allHandlers } from './all-handlers.ts'
 import type { Dispatch } from './dispatch.ts'
 import { KafkaConnection } from './kafka-connection.ts'

@@ -1,7 +1,7 @@
 import { createServer, type Socket } from 'node:net'
+import { LimitedLog } from '../../base/limited-log.ts'
 import { KEEPALIVE_TIMEOUT_MS } from '../../model/limits.ts'
 import type { FrameListenerFactory, FrameListenOptions } from '../frame-stream.ts'
-import { LimitedLog } from '../limited-log.ts'
 import type { Listener } from '../transport.ts'
 import { FrameSocket } from './frame-socket.ts'
 import { capacityOf, type ListenerSettings, listenOn } from './listening.ts'

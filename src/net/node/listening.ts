@@ -1,10 +1,10 @@
 // The parts that the listeners of both protocols have in common.
 import type { AddressInfo, Server } from 'node:net'
 import type { Clock } from '../../base/clock.ts'
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CONNECTIONS_MAX } from '../../model/limits.ts'
-import { LimitedLog } from '../limited-log.ts'
 import { Intake } from './intake.ts'
 import { OutputBuffers } from './output-buffers.ts'
 import { Places } from './places.ts'

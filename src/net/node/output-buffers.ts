@@ -1,8 +1,9 @@
 // Limits the unsent responses to all clients together. OUTPUT_BUFFER_MAX_BYTES limits only one connection, so a few clients that
 // request metadata and stop reading would fill a small container. Record batches do not count here: they belong to the budget of
 // fetch responses, and many connections may share one.
+
+import type { LimitedLog } from '../../base/limited-log.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
-import type { LimitedLog } from '../limited-log.ts'
 
 /** The objects with which Node queues a write. */
 const WRITE_OVERHEAD_BYTES = 256

@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import {
   CLOSE_TIMEOUT_MS,
@@ -13,7 +14,6 @@ import {
   HTTP_REQUEST_TIMEOUT_MS,
 } from '../../model/limits.ts'
 import { CLOSE_CODES } from '../close-codes.ts'
-import { LimitedLog } from '../limited-log.ts'
 import { guessProtocol } from '../protocol-guess.ts'
 import { type ListenerTls, TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Listener, type ListenerFactory, type ListenOptions, SUBPROTOCOL } from '../transport.ts'

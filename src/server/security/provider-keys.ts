@@ -4,9 +4,9 @@ import type { JWTVerifyGetKey } from 'jose'
 import { loginRefused } from '../../access/sasl-messages.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock } from '../../base/clock.ts'
+import { LimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { LimitedLog } from '../../net/limited-log.ts'
 import { requestJwks } from './jwks-request.ts'
 
 export type Jose = typeof import('jose')

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { LimitedLog } from '../../src/net/limited-log.ts'
+import { LimitedLog } from '../../src/base/limited-log.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 

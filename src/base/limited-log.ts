@@ -1,5 +1,5 @@
-import type { Clock } from '../base/clock.ts'
-import type { Log, LogFields } from '../base/log.ts'
+import type { Clock } from './clock.ts'
+import type { Log, LogFields } from './log.ts'
 
 const INTERVAL_MS = 10_000
 

@@ -1,19 +1,19 @@
 // One end of the exchange of pings, progress reports and chunks (protocol/wire/link-control.ts).
-import type { Clock } from '../../base/clock.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { KEEPALIVE_INTERVAL_MS } from '../../model/limits.ts'
-import { decodeWire, encodeBody } from '../../protocol/wire/codec.ts'
-import { encodeFrame, FRAME_KIND, type Frame } from '../../protocol/wire/frame.ts'
+import type { Clock } from '../base/clock.ts'
+import { VltavaError } from '../model/errors.ts'
+import { KEEPALIVE_INTERVAL_MS } from '../model/limits.ts'
+import { decodeWire, encodeBody } from '../protocol/wire/codec.ts'
+import { encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import {
   chunksFollowSchema,
   LINK_CONTROL_KEY,
   pingSchema,
   progressReportSchema,
-} from '../../protocol/wire/link-control.ts'
-import type { Wire } from '../../schema/schema.ts'
-import type { Channel, Pulse } from '../transport.ts'
-import { LinkMonitor, PROGRESS_BYTES } from './link-monitor.ts'
-import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './message-chunks.ts'
+} from '../protocol/wire/link-control.ts'
+import type { Wire } from '../schema/schema.ts'
+import { LinkMonitor, PROGRESS_BYTES } from './link/link-monitor.ts'
+import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
+import type { Channel, Pulse } from './transport.ts'
 
 /** Well below the half second after which a sender suspects its connection (net/stuck-watch.ts). */
 const REPORT_INTERVAL_MS = 200
