@@ -24,8 +24,10 @@ const withoutApiDocs: Plugin = {
 }
 
 /** Imports of the client that the page never uses. */
-const LEFT_OUT =
-  /^\.\/(group\/group-(consumer|options)|session\/session|causal-runs|drain-plan|(acl|quota|token|user)-admin)\.ts$/
+const LEFT_OUT = [
+  /^\.\/(group\/group-(consumer|options)|session\/session|causal-runs|drain-plan|(acl|quota|token|user)-admin)\.ts$/,
+  /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-fields)\.ts$/,
+]
 
 export default defineConfig({
   // Relative addresses also work behind a proxy that adds a path.
@@ -36,7 +38,7 @@ export default defineConfig({
     alias: [
       // The same part of msgpackr as in scripts/vendor.mjs.
       { find: /^msgpackr$/, replacement: 'msgpackr/pack' },
-      { find: LEFT_OUT, replacement: '/app/left-out.ts' },
+      ...LEFT_OUT.map((find) => ({ find, replacement: '/app/left-out.ts' })),
     ],
   },
   build: {

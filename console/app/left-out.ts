@@ -1,5 +1,6 @@
-// The page joins no group, has no session or causal order, drains no broker and manages no access. vite.config.ts puts this file
-// in place of those parts of the client, which keeps the page below 150 KB.
+// The page joins no group, has no session or causal order, drains no broker, manages no access and keeps no log. vite.config.ts
+// puts this file in place of those parts of the client, which keeps the page below 150 KB.
+import { type Log, silentLog } from '../../src/base/log.ts'
 
 function leftOut(): never {
   throw new Error('The console is built without this part of the client; see console/vite.config.ts.')
@@ -12,7 +13,18 @@ export function causalRunsOf(_environment: unknown, { causal }: { readonly causa
   return causal ? leftOut() : null
 }
 
+export function createDefaultLog(): Log {
+  return silentLog
+}
+
+/** Its warnings would go to the log. */
+export class UnknownFields {
+  check(): void {}
+}
+
 export {
+  leftOut as isLogger,
+  leftOut as toLog,
   leftOut as drainPlan,
   leftOut as GroupConsumer,
   leftOut as resolveGroupOptions,

@@ -87,7 +87,7 @@ describe('toLog', () => {
     const error = runInNewContext('const error = new Error("far"); error.cause = error; error')
     toLog(withMethods(method, {})).warn('odd', { error, big: 1n, nested: { big: 1n } })
     expect(method.mock.calls[0]![0]).toMatch(
-      /^vltava: odd error="Error: far; caused by .*" big=1 nested=\[not/,
+      /^vltava: odd error="Error: far" big=1 nested=\[not/,
     )
   })
 
