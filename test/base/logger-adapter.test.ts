@@ -86,9 +86,7 @@ describe('toLog', () => {
     const method = vi.fn()
     const error = runInNewContext('const error = new Error("far"); error.cause = error; error')
     toLog(withMethods(method, {})).warn('odd', { error, big: 1n, nested: { big: 1n } })
-    expect(method.mock.calls[0]![0]).toMatch(
-      /^vltava: odd error="Error: far" big=1 nested=\[not/,
-    )
+    expect(method.mock.calls[0]![0]).toMatch(/^vltava: odd error="Error: far" big=1 nested=\[not/)
   })
 
   it('a Log -> gets the event, the fields of its children and the error itself', () => {

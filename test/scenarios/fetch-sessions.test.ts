@@ -8,8 +8,9 @@ const PARTITIONS = 12
 
 async function running(
   seed: number,
+  voters = 3,
 ): Promise<{ readonly virtual: VirtualCluster; readonly topic: VirtualTopic }> {
-  const virtual = new VirtualCluster({ seed, nodes: 3 })
+  const virtual = new VirtualCluster({ seed, nodes: 3, voters })
   for (const node of virtual.cluster.nodes) node.start()
   await virtual.untilAllReady()
   const topic = await VirtualTopic.create(virtual, { name: 't', partitions: PARTITIONS })
@@ -54,7 +55,8 @@ describe('fetch sessions of whole nodes', () => {
   })
 
   it('REP-39: an idle follower is cut off from the controller alone and comes back -> in every in-sync set again', async () => {
-    const { virtual, topic } = await running(72)
+    // Another voter would relay the heartbeats, and the follower would not be fenced.
+    const { virtual, topic } = await running(72, 1)
     const { nodes } = virtual.cluster
     const controller = nodes.find(({ server }) => server?.controller?.isActive)!
     const led = Array.from({ length: PARTITIONS }, (_, partition) => partition).filter((partition) => {

@@ -11,6 +11,7 @@ import { VltavaError } from '../../../src/model/errors.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import { fetchMetadata, fetchSnapshot } from '../../../src/protocol/broker-lifecycle.ts'
 import { encodeWire } from '../../../src/protocol/wire/codec.ts'
+import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { id128 } from '../../metadata/cluster-fixture.ts'
 import { obey, startingImage } from '../../metadata/random-cluster.ts'
@@ -54,7 +55,7 @@ async function follow(
     },
   }
   const follower: MetadataFollower = new MetadataFollower({
-    environment: { cpu, log: silentLog, process } as unknown as BrokerEnvironment,
+    environment: { clock: new ManualClock(), cpu, log: silentLog, process } as unknown as BrokerEnvironment,
     link: link as unknown as ControllerLink,
     onImage: (change) => {
       changes.push(change)

@@ -73,7 +73,7 @@ describe('runSimulation', () => {
 
   it('SIM-3: onLine -> every line of the trace, the plan first, in the order of time', async () => {
     const lines: string[] = []
-    const { plan } = await someOf(6, { onLine: (line) => lines.push(line) })
+    const { plan } = await someOf(6, { faults: [], onLine: (line) => lines.push(line) })
     expect(lines[0]).toBe(`0.000 seed 6 ${JSON.stringify(plan)}`)
     const times = lines.map((line) => Number(line.split(' ')[0]))
     expect(times).toEqual([...times].sort((a, b) => a - b))
