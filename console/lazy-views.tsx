@@ -3,12 +3,10 @@ import type { FunctionComponent } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { Empty } from './ui/states.tsx'
 
-const loadTopic = async () => (await import('./topics/topic-page.tsx')).TopicPage
 const loadRecords = async () => (await import('./records/records-view.tsx')).RecordsView
 const loadGroups = async () => (await import('./groups/groups-view.tsx')).GroupsView
 const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupView
 
-export const TopicPage = lazy(loadTopic)
 export const RecordsView = lazy(loadRecords)
 export const GroupsView = lazy(loadGroups)
 export const GroupView = lazy(loadGroup)
@@ -20,7 +18,7 @@ const PRELOAD_AFTER_MS = 1_500
 export function preloadViews(): void {
   setTimeout(() => {
     // A view tells of its failure when it is shown.
-    for (const load of [loadTopic, loadRecords, loadGroups, loadGroup]) load().catch(() => {})
+    for (const load of [loadRecords, loadGroups, loadGroup]) load().catch(() => {})
   }, PRELOAD_AFTER_MS)
 }
 

@@ -1,6 +1,13 @@
 // The page joins no group, has no session or causal order, drains no broker, manages no access and keeps no log. vite.config.ts
 // puts this file in place of those parts of the client, which keeps the page below 150 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
+import type { AnyApi } from '../../src/protocol/api.ts'
+import { metadataChanged } from '../../src/protocol/cluster-metadata.ts'
+import { groupChanged } from '../../src/protocol/groups/membership.ts'
+
+/** The only messages that a client serves. The whole table would bring in the schemas of the requests between nodes. */
+const APIS: readonly AnyApi[] = [metadataChanged, groupChanged]
+export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))
 
 function leftOut(): never {
   throw new Error('The console is built without this part of the client; see console/vite.config.ts.')
