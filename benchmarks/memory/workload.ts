@@ -142,7 +142,8 @@ function runGroup(stage: Stage, group: string): Promise<void> {
 }
 
 async function withClient<T>({ cluster }: Stage, task: (client: Client) => Promise<T>): Promise<T> {
-  const client = createClient({ bootstrap: cluster.bootstrap })
+  // Each short-lived group starts at the end on purpose, and would warn of it.
+  const client = createClient({ bootstrap: cluster.bootstrap, log: null })
   try {
     return await task(client)
   } finally {
