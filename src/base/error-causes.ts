@@ -17,10 +17,21 @@ export function messageWithCauses(thrown: unknown): string {
 /** The stack trace, followed by one line for each cause and its frames. */
 export function stackWithCauses(error: Error): string {
   const causes = causesOf(error).map((cause) => {
-    const frames = isErrorLike(cause) ? (cause.stack?.match(/(?:\n {4}at .*)+$/)?.[0] ?? '') : ''
-    return `\nCaused by: ${summary(cause)}${frames}`
+    const frames = isErrorLike(cause) ? stackFrames(cause) : []
+    return [`\nCaused by: ${summary(cause)}`, ...frames].join('\n    ')
   })
   return (error.stack ?? error.message) + causes.join('')
+}
+
+/** The frames without the message that V8 puts before them, in which a line can look like a frame. */
+export function stackFrames({ stack, message }: Error): string[] {
+  if (typeof stack !== 'string' || typeof message !== 'string') return []
+  const messageAt = stack.indexOf(`: ${message}`)
+  const hasHeader = messageAt >= 0 && messageAt < stack.indexOf('\n')
+  return (hasHeader ? stack.slice(messageAt + 2 + message.length) : stack)
+    .split('\n')
+    .filter((line) => /^\s+at |@.*:\d+$/.test(line))
+    .map((line) => line.trim())
 }
 
 /** Includes the members of an AggregateError, by which Node reports a host with several addresses. */

@@ -1,6 +1,6 @@
 // Log events as text, and errors as plain data. Values may come from records and handlers, so nothing here throws, and no value can
 // begin a line of its own or send a command to a terminal.
-import { causesOf } from './error-causes.ts'
+import { causesOf, stackFrames } from './error-causes.ts'
 import type { LogFields } from './log.ts'
 import { printableLine } from './printable.ts'
 import { isError } from './type-checks.ts'
@@ -45,17 +45,6 @@ export function errorFields(error: Error): LogFields {
     }
   }, null)
   return plain as LogFields
-}
-
-/** The frames without the message that V8 puts before them, in which a line can look like a frame. */
-export function stackFrames({ stack, message }: Error): string[] {
-  if (typeof stack !== 'string' || typeof message !== 'string') return []
-  const messageAt = stack.indexOf(`: ${message}`)
-  const hasHeader = messageAt >= 0 && messageAt < stack.indexOf('\n')
-  return (hasHeader ? stack.slice(messageAt + 2 + message.length) : stack)
-    .split('\n')
-    .filter((line) => /^\s+at |@.*:\d+$/.test(line))
-    .map((line) => line.trim())
 }
 
 function causeChain(error: Error): unknown[] {

@@ -1,7 +1,8 @@
 // The log of a client that was given no logger: warnings and errors as lines of text, at a limited rate.
 import type { Clock } from '../../base/clock.ts'
+import { stackFrames } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
-import { eventLine, stackFrames } from '../../base/log-text.ts'
+import { eventLine } from '../../base/log-text.ts'
 import { logWriting } from '../../base/logger-adapter.ts'
 import { isError } from '../../base/type-checks.ts'
 
