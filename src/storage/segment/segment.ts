@@ -231,7 +231,9 @@ export class Segment implements Cached, FileOwner {
     await noteBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRetired)
     // `retire` waits for this, and another segment may need the names of the index files.
     if (this.#isRetired) throw new SegmentRetiredError(this.path)
-    this.#context.log.warn('index-rebuilt', { path: this.files.offsetIndex, entries: open.offsetIndex.count })
+    // A segment that is too small for an entry has no offset index file, so nothing was lost.
+    const entries = open.offsetIndex.count
+    if (entries > 0) this.#context.log.warn('index-rebuilt', { path: this.files.offsetIndex, entries })
     try {
       await open.sealIndexes(this.endOffset)
     } catch (error) {

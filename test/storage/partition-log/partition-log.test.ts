@@ -168,20 +168,23 @@ describe.each(DISKS)('partition log on %s', (_name, makeDisk) => {
     expect(await textsOf(log)).toEqual(texts)
   })
 
-  it('sealed segments -> their indexes are complete, and nothing is rebuilt to read them', async () => {
-    const disk = await makeDisk()
-    const settings = { segmentBytes: 500, indexIntervalBytes: 100 }
-    const log = await open(disk, { settings })
-    for (let i = 0; i < 30; i++) {
-      await log.appendAsLeader(batchOf({ text: `${i}`, timestampMs: i < 15 ? 500 : 400 }), 0).written
-    }
-    await log.close()
-    const recording = new RecordingLog()
-    const again = await open(disk, { settings, recoveryPoint: 30, tailCacheBytes: 0, log: recording })
-    expect((await textsOf(again)).length).toBe(30)
-    expect(await again.offsetForTimestamp({ timestampMs: 501, endOffset: 30 })).toBeNull()
-    expect(recording.events).toEqual([])
-  })
+  it.each([100, 4_096])(
+    'sealed segments, an index entry every %i bytes -> no rebuilt index is reported',
+    async (indexIntervalBytes) => {
+      const disk = await makeDisk()
+      const settings = { segmentBytes: 500, indexIntervalBytes }
+      const log = await open(disk, { settings })
+      for (let i = 0; i < 30; i++) {
+        await log.appendAsLeader(batchOf({ text: `${i}`, timestampMs: i < 15 ? 500 : 400 }), 0).written
+      }
+      await log.close()
+      const recording = new RecordingLog()
+      const again = await open(disk, { settings, recoveryPoint: 30, tailCacheBytes: 0, log: recording })
+      expect((await textsOf(again)).length).toBe(30)
+      expect(await again.offsetForTimestamp({ timestampMs: 501, endOffset: 30 })).toBeNull()
+      expect(recording.events).toEqual([])
+    },
+  )
 
   it('files of others in the directory -> left alone', async () => {
     const disk = await makeDisk()
