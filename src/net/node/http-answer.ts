@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Log } from '../../base/log.ts'
 import type { TlsInfo } from '../tls.ts'
 import { type HttpAnswer, type HttpHandler, SUBPROTOCOL } from '../transport.ts'
+import type { OutputBuffers } from './output-buffers.ts'
 import { pathOf } from './upgrade-check.ts'
 
 /** A weight of 0 refuses the coding (RFC 9110, 12.4.2). */
@@ -13,6 +14,7 @@ interface HttpExchange {
   readonly handler: HttpHandler | undefined
   readonly tls: TlsInfo | null
   readonly log: Log
+  readonly outputBuffers: OutputBuffers
 }
 
 /** Answers a plain HTTP request. Only GET and HEAD exist, and bodies are not read. */
@@ -65,7 +67,11 @@ function text(status: number, body: string): HttpAnswer {
 }
 
 function send(exchange: HttpExchange, answer: HttpAnswer): void {
-  const { request, response } = exchange
+  const { request, response, outputBuffers } = exchange
+  const { socket } = request
+  const body = request.method === 'HEAD' ? '' : answer.body
+  // The response to a pipelined request reaches the socket only after those before it.
+  response.once('prefinish', () => outputBuffers.add(socket, [body]))
   response.writeHead(answer.status, {
     'Content-Type': answer.contentType,
     'Content-Length': Buffer.byteLength(answer.body),
@@ -73,5 +79,5 @@ function send(exchange: HttpExchange, answer: HttpAnswer): void {
     'X-Content-Type-Options': 'nosniff',
     ...answer.headers,
   })
-  response.end(request.method === 'HEAD' ? undefined : answer.body)
+  response.end(body)
 }

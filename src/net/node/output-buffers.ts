@@ -9,6 +9,8 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 const WRITE_OVERHEAD_BYTES = 256
 /** Connections are closed until this part of the limit is left in use, so that the next check is many writes away. */
 const SHRINK_TO = 0.75
+/** One response counts at most as this part of the limit, or a very large one could never be sent. */
+const RESPONSE_PART_MAX = 0.5
 
 export interface SendingSocket {
   readonly writableLength: number
@@ -49,7 +51,7 @@ export class OutputBuffers {
   add(socket: SendingSocket, parts: readonly { readonly length: number }[]): void {
     if (socket.destroyed) return
     const queue = this.#queues.get(socket) ?? this.#open(socket)
-    const bytes = WRITE_OVERHEAD_BYTES + (parts[0]?.length ?? 0)
+    const bytes = WRITE_OVERHEAD_BYTES + Math.min(parts[0]?.length ?? 0, this.#limitBytes * RESPONSE_PART_MAX)
     queue.countedBytes += bytes
     for (const { length } of parts) queue.totalBytes += length
     this.#countedBytes += bytes

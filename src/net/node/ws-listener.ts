@@ -91,7 +91,7 @@ class WsListener implements Listener {
       const tls = this.#secured.get(request.socket)?.tls ?? null
       if (refusal !== null)
         response.writeHead(refusal.status, { Connection: 'close' }).end(`${refusal.problem}\n`)
-      else answerHttp({ request, response, tls, handler: options.httpHandler, log: this.#log })
+      else answerHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
     })
     this.#server.on('upgrade', (request, socket, head) => this.#upgrade({ request, socket, head }))
   }

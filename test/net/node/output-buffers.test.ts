@@ -70,6 +70,15 @@ describe('unsent responses of all connections', () => {
     expect([socket.destroyed, unsent.memory.usedBytes]).toEqual([false, 300])
   })
 
+  it('a response that is larger than the limit -> is sent, but not two of them at once', () => {
+    const { unsent } = setUp()
+    const sockets = [new FakeSocket(unsent), new FakeSocket(unsent)]
+    sockets[0]!.send(2 * LIMIT_BYTES)
+    expect(sockets[0]!.destroyed).toBe(false)
+    sockets[1]!.send(2 * LIMIT_BYTES)
+    expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, false])
+  })
+
   it('tiny responses that are not read -> their objects count', () => {
     const socket = new FakeSocket(setUp().unsent)
     for (let i = 0; i < 400; i++) socket.send(10)

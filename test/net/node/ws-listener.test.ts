@@ -472,6 +472,23 @@ describe('ws listener', () => {
       expect((await get('/healthz')).status).toBe(404)
     })
 
+    it('SEC-08: two clients do not read their large responses -> one is disconnected, the other gets all of it', async () => {
+      // Far more than the buffers of the kernel take.
+      const body = 'x'.repeat(32 * 1024 * 1024)
+      const httpHandler: HttpHandler = () => ({ status: 200, body, contentType: 'text/plain' })
+      await listen({ httpHandler }, { outputBuffersMaxBytes: 1024 * 1024 })
+      const url = `http://127.0.0.1:${listener.port}/metrics`
+      const responses = [await fetch(url), await fetch(url)]
+      expect(log.named('connection-output-overflow')).toHaveLength(1)
+      const lengths = responses.map((response) =>
+        response.text().then(
+          ({ length }) => length,
+          () => 0,
+        ),
+      )
+      expect(await Promise.all(lengths)).toEqual([0, body.length])
+    })
+
     it('SEC-37: a handler that fails -> 500 without the reason, which is logged', async () => {
       for (const path of ['/throws', '/rejects']) {
         const failed = await get(path)
