@@ -147,7 +147,7 @@ export const PARTITIONS_PER_REQUEST_MAX = 10_000
 export const FETCH_SESSIONS_PER_CONNECTION_MAX = 64
 /** Partitions of one fetch session, as many as a broker hosts. Readers of more partitions fetch without a session. */
 export const FETCH_SESSION_PARTITIONS_MAX = 10_000
-/** Partitions in all fetch sessions of clients at one broker, fewer with little memory. Further clients fetch without a session. */
+/** Partitions in all fetch sessions of clients at one broker, fewer with many sessions or little memory. Further clients fetch without a session. */
 export const FETCH_SESSION_PARTITIONS_PER_BROKER_MAX = 200_000
 /** Requests of one fetch session that wait for their turn; a reader has at most two in flight. */
 export const FETCH_SESSION_REQUESTS_MAX = 4

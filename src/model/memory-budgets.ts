@@ -1,5 +1,5 @@
-// How a node divides its memory limit. Everything that grows with connections, partitions, groups, producers or batches has a
-// budget here. docs/operations.md says what happens at each budget, and `npm run bench -- memory` tests them together.
+// How a node divides its memory limit among the structures that grow with connections, partitions, groups, producers or batches.
+// docs/operations.md says what happens at each budget, and `npm run bench -- memory` tests them together.
 import {
   CONNECTIONS_MAX,
   FETCH_SESSION_PARTITIONS_PER_BROKER_MAX,
@@ -17,9 +17,13 @@ export const ITEM_BYTES = {
   replica: 24 * KIB,
   /** The promises and timers of one partition in a produce request, beside its batches. */
   append: 2 * KIB,
+  /** A fetch session with its waiting fetch, without the partitions. */
+  session: 6 * KIB,
   /** One partition in a fetch session. */
   sessionPartition: 768,
-  /** One partition in a waiting fetch without a session. */
+  /** A waiting fetch without a session, and without its partitions. */
+  waitingFetch: 4 * KIB,
+  /** One partition in such a fetch. */
   waitingPartition: 512,
 } as const
 

@@ -223,6 +223,18 @@ describe('the memory of replicas', () => {
   })
 })
 
+it('segments, which have no budget -> counted over all logs', async () => {
+  const { client, server } = await LimitedNode.start(64)
+  await client.admin.createTopic({ name: 'orders', partitions: 2, configs: { 'segment.bytes': String(MIB) } })
+  const producer = client.producer()
+  for (let i = 0; i < 3; i++)
+    await producer.send({ topic: 'orders', partition: 0, value: new Uint8Array(0.75 * MIB) })
+  await producer.send({ topic: 'orders', partition: 1, value: 'apples' })
+  expect(await (await fetch(`http://127.0.0.1:${server.port}/metrics`)).text()).toMatch(
+    /^vltava_log_segments 4$/m,
+  )
+})
+
 describe('the memory of connections', () => {
   it('SEC-52: more clients than fit -> the next one is disconnected', async () => {
     const node = await LimitedNode.start(2)
@@ -293,6 +305,25 @@ describe('the memory of fetches', () => {
     await node.client.producer().send({ topic: 'orders', partition: 0, value: 'apples' })
     await Promise.all(waiting.map(({ response }) => response))
     expect(await node.metric('used', 'waiting_fetches')).toBe(0)
+  })
+
+  it('one client with many consumers of one partition -> sessions and waiting fetches stay within their budgets', async () => {
+    const node = await LimitedNode.start(2)
+    await node.client.admin.createTopic({ name: 'orders', partitions: 1 })
+    const { sessions, waitingFetches } = node.server.broker!.flows.fetch
+    const serve = vi.spyOn(waitingFetches, 'serve')
+    const options = { topic: 'orders', from: 'beginning', maxWaitMs: 300_000 } as const
+    const batches = Array.from({ length: 60 }, () => node.client.consumer(options).batches().next())
+    await until(() => serve.mock.calls.length >= batches.length)
+    const sessionBytes = ITEM_BYTES.session + ITEM_BYTES.sessionPartition
+    expect(sessions.count).toBe(Math.floor(budgetBytes('fetch_sessions', 2 * MIB) / sessionBytes))
+    const { usedBytes, limitBytes } = waitingFetches.memory
+    expect(usedBytes).toBeLessThan(limitBytes + ITEM_BYTES.waitingFetch + ITEM_BYTES.waitingPartition)
+
+    await node.client.producer().send({ topic: 'orders', value: 'apples' })
+    for (const { value } of await Promise.all(batches)) expect(value).toMatchObject({ partition: 0 })
+    await node.client.close()
+    await until(() => sessions.memory.usedBytes + waitingFetches.memory.usedBytes === 0)
   })
 
   it('more consumers than sessions fit -> all of them read', async () => {

@@ -1,7 +1,7 @@
 import type { GuardedPosition } from '../../guard/rules/native-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
-import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
+import { budgetBytes } from '../../model/memory-budgets.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { fetch } from '../../protocol/fetch.ts'
@@ -46,7 +46,6 @@ export interface ConsumerFetchOptions {
 export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, FetchReader> {
   readonly sessions: FetchSessions<Request, ConsumerPosition, FetchReader>
   readonly waitingFetches: WaitingFetches
-  readonly #sessionsMaxBytes: number
   readonly #registry: PartitionRegistry
   readonly #counters: BrokerCounters
 
@@ -54,13 +53,12 @@ export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, 
     this.#registry = registry
     this.#counters = counters
     this.waitingFetches = new WaitingFetches(environment)
-    this.#sessionsMaxBytes = budgetBytes('fetch_sessions', environment.process.memoryMaxBytes)
     this.sessions = new FetchSessions({
       clock: environment.clock,
       reads: this,
       budget,
       servesFollowers: false,
-      partitionsMax: this.#sessionsMaxBytes / ITEM_BYTES.sessionPartition,
+      maxBytes: budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
     })
   }
 
@@ -69,14 +67,9 @@ export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, 
     connection: FetchReader,
     response?: PendingResponse,
   ): FetchAnswer | Promise<FetchAnswer> {
-    return this.waitingFetches.serve(request, (bounded) =>
+    return this.waitingFetches.serve(request, connection, (bounded) =>
       this.sessions.answer(bounded, connection, response),
     )
-  }
-
-  get sessionsMemory(): MemoryUse {
-    const usedBytes = this.sessions.partitions * ITEM_BYTES.sessionPartition
-    return { usedBytes, limitBytes: this.#sessionsMaxBytes }
   }
 
   takePosition(partition: ConsumerPosition): ConsumerPosition {

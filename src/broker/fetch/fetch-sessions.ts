@@ -6,6 +6,7 @@ import {
   FETCH_SESSION_REQUESTS_MAX,
   FETCH_SESSIONS_PER_CONNECTION_MAX,
 } from '../../model/limits.ts'
+import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import { endsStatement } from '../../protocol/fetch-session.ts'
 import { FetchSession, type SessionPartition } from '../../replication/fetch-session.ts'
@@ -32,8 +33,8 @@ export interface FetchSessionsOptions<
   readonly reads: PartitionReads<Request, Position, Reader>
   readonly budget: ResponseBudget
   readonly servesFollowers: boolean
-  /** The limit for the partitions of all sessions together. */
-  readonly partitionsMax: number
+  /** The memory for all sessions and their partitions. */
+  readonly maxBytes: number
 }
 
 /**
@@ -48,7 +49,8 @@ export class FetchSessions<
   readonly #options: FetchSessionsOptions<Request, Position, Reader>
   readonly #byConnection = new Map<Reader, Map<number, ServedSession<Request, Position, Reader>>>()
   readonly #sessionlessPriorities = new WeakMap<Reader, ReaderPriority>()
-  /** Kept as a running sum: after a failover thousands of sessions begin at once, and each asks for room. */
+  /** Both are running sums: after a failover thousands of sessions begin at once, and each checks the budget. */
+  #count = 0
   #partitions = 0
 
   constructor(options: FetchSessionsOptions<Request, Position, Reader>) {
@@ -56,13 +58,16 @@ export class FetchSessions<
   }
 
   get count(): number {
-    let count = 0
-    for (const sessions of this.#byConnection.values()) count += sessions.size
-    return count
+    return this.#count
   }
 
   get partitions(): number {
     return this.#partitions
+  }
+
+  get memory(): MemoryUse {
+    const usedBytes = this.#count * ITEM_BYTES.session + this.#partitions * ITEM_BYTES.sessionPartition
+    return { usedBytes, limitBytes: this.#options.maxBytes }
   }
 
   /** Fetches that wait for a partition to move. */
@@ -107,12 +112,12 @@ export class FetchSessions<
       throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
     }
     found?.end()
-    sessions?.delete(id)
+    if (sessions?.delete(id)) this.#count--
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
-    if (isFull || !connection.isOpen || !this.#hasRoomFor(partitions.length)) return null
+    if (isFull || !connection.isOpen || !this.#fits(1, partitions.length)) return null
     const { clock, reads, budget, servesFollowers } = this.#options
     const priority = new ReaderPriority(servesFollowers)
-    const hasRoomFor = (more: number): boolean => this.#hasRoomFor(more)
+    const hasRoomFor = (more: number): boolean => more === 0 || this.#fits(0, more)
     const onResized = (more: number): void => {
       this.#partitions += more
     }
@@ -126,11 +131,14 @@ export class FetchSessions<
       onResized,
     })
     this.#sessionsOf(connection).set(id, session)
+    this.#count++
     return session
   }
 
-  #hasRoomFor(partitions: number): boolean {
-    return partitions === 0 || this.partitions + partitions <= this.#options.partitionsMax
+  #fits(moreSessions: number, morePartitions: number): boolean {
+    const { usedBytes, limitBytes } = this.memory
+    const moreBytes = moreSessions * ITEM_BYTES.session + morePartitions * ITEM_BYTES.sessionPartition
+    return usedBytes + moreBytes <= limitBytes
   }
 
   #sessionsOf(connection: Reader): Map<number, ServedSession<Request, Position, Reader>> {
@@ -139,7 +147,10 @@ export class FetchSessions<
       sessions = new Map()
       this.#byConnection.set(connection, sessions)
       connection.onClose(() => {
-        for (const session of this.#byConnection.get(connection)?.values() ?? []) session.end()
+        for (const session of this.#byConnection.get(connection)?.values() ?? []) {
+          session.end()
+          this.#count--
+        }
         this.#byConnection.delete(connection)
       })
     }

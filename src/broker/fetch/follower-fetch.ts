@@ -68,7 +68,7 @@ export class FollowerFetch implements PartitionReads<Request, FollowerPosition, 
       reads: this,
       budget: options.budget,
       servesFollowers: true,
-      partitionsMax: Number.POSITIVE_INFINITY,
+      maxBytes: Number.POSITIVE_INFINITY,
     })
   }
 

@@ -4,8 +4,9 @@
 import { LimitedLog } from '../../base/limited-log.ts'
 import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { FetchReader } from './response-budget.ts'
 
-/** A fetch of so few partitions always waits: it takes less than its connection, and would otherwise be repeated very fast. */
+/** Each connection may always have one waiting fetch of so few partitions: it takes less memory than the connection itself. */
 const SMALL_FETCH_PARTITIONS = 16
 const EXHAUSTED =
   'Fetches return without waiting for records, which costs processor time. Add brokers, or give them more memory.'
@@ -19,6 +20,7 @@ interface WaitingFetch {
 export class WaitingFetches {
   readonly #limitBytes: number
   readonly #warnings: LimitedLog
+  readonly #waitingByConnection = new WeakMap<FetchReader, number>()
   #usedBytes = 0
 
   constructor(environment: BrokerEnvironment) {
@@ -33,21 +35,24 @@ export class WaitingFetches {
   /** Counts a fetch while it waits. Beyond the budget it returns the records that there are now, so its consumer polls. */
   serve<Request extends WaitingFetch, Response>(
     request: Request,
+    connection: FetchReader,
     respond: (request: Request) => Response | Promise<Response>,
   ): Response | Promise<Response> {
     // A request for a new session counts, because it is served without one when the sessions have used up their own budget.
     if ((request.session?.epoch ?? 0) > 0) return respond(request)
     const partitions = request.partitions.length
-    const mayWait = partitions <= SMALL_FETCH_PARTITIONS || this.#usedBytes < this.#limitBytes
+    const isExempt = partitions <= SMALL_FETCH_PARTITIONS && !this.#waitingByConnection.get(connection)
+    const mayWait = isExempt || this.#usedBytes < this.#limitBytes
     if (!mayWait)
       this.#warnings.warn('memory-budget-exhausted', { budget: 'waiting_fetches', reason: EXHAUSTED })
     const response = respond(mayWait ? request : { ...request, minBytes: 0 })
     if (!(response instanceof Promise)) return response
-    const bytes = partitions * ITEM_BYTES.waitingPartition
-    const release = (): void => {
-      this.#usedBytes -= bytes
+    const count = (change: 1 | -1): void => {
+      this.#usedBytes += change * (ITEM_BYTES.waitingFetch + partitions * ITEM_BYTES.waitingPartition)
+      this.#waitingByConnection.set(connection, (this.#waitingByConnection.get(connection) ?? 0) + change)
     }
-    this.#usedBytes += bytes
+    const release = (): void => count(-1)
+    count(1)
     response.then(release, release)
     return response
   }

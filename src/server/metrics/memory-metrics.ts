@@ -33,7 +33,7 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
   connections: ({ capacity }) => capacity?.places.memory,
   groups: ({ broker }) => broker?.groups.memory.groups,
   group_members: ({ broker }) => broker?.groups.memory.members,
-  fetch_sessions: ({ broker }) => broker?.flows.fetch.sessionsMemory,
+  fetch_sessions: ({ broker }) => broker?.flows.fetch.sessions.memory,
   waiting_fetches: ({ broker }) => broker?.flows.fetch.waitingFetches.memory,
 }
 
@@ -63,6 +63,13 @@ export const MEMORY_METRICS: readonly MetricRow[] = [
     'vltava_memory_limit_bytes',
     "The size of a budget, which follows the node's memory limit.",
     'limitBytes',
+  ),
+  ofBroker(
+    'vltava_log_segments',
+    'Segments of all logs on this broker. Each takes memory outside of the budgets.',
+    {
+      value: ({ registry }) => [...registry.hosted].reduce((sum, { log }) => sum + log.segmentCount, 0),
+    },
   ),
   ofBroker('vltava_fetch_response_waiting', 'Fetches that wait for the budget fetch_responses now.', {
     value: ({ responseBudget }) => responseBudget.waiting,

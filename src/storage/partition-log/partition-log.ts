@@ -167,6 +167,10 @@ export class PartitionLog {
     return this.#trim.readableFrom
   }
 
+  get segmentCount(): number {
+    return this.#segments.all.length
+  }
+
   get settings(): LogSettings {
     return this.#writer.settings
   }

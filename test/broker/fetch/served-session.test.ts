@@ -60,7 +60,7 @@ class Leader {
     reads: this.#reads(),
     budget: new ResponseBudget({ clock: this.clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     servesFollowers: true,
-    partitionsMax: 1_000,
+    maxBytes: 2 ** 20,
   })
   /** Reads that wait for the disk. */
   readonly cold: (() => void)[] = []
