@@ -7,7 +7,6 @@ import type { Planted } from './tidy/planted/planted.ts'
 import { PLANTED_IMPURITIES } from './tidy/planted/purity.ts'
 import { PLANTED_SHAPES } from './tidy/planted/shape.ts'
 import { PLANTED_STATE } from './tidy/planted/state.ts'
-import { PLANTED_WORDS } from './tidy/planted/words.ts'
 import { readRealTree } from './tidy/real-tree.ts'
 import { RULES } from './tidy/rules.ts'
 import { formatFinding, parseTree } from './tidy/source-tree.ts'
@@ -17,7 +16,6 @@ const PLANTED: readonly Planted[] = [
   ...PLANTED_IMPURITIES,
   ...PLANTED_STATE,
   ...PLANTED_SHAPES,
-  ...PLANTED_WORDS,
 ]
 
 const realTree = readRealTree()

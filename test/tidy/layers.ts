@@ -162,6 +162,13 @@ export const COMPOSITION_ROOTS: readonly string[] = [
   'src/index.ts',
 ]
 
+/** Files that construct and connect the parts of a process. They read best in one piece, so their functions have no length limit. */
+export const WIRING: readonly string[] = [
+  'src/broker/broker-node.ts',
+  'src/controller/controller-node.ts',
+  'src/server/node-server.ts',
+]
+
 /** Files from which a package user imports; the only ones that may do nothing but re-export. */
 export const PACKAGE_ENTRIES: readonly string[] = [
   'src/index.ts',

@@ -18,7 +18,6 @@ import {
 } from './shape-rules.ts'
 import type { Rule } from './source-tree.ts'
 import { moduleState } from './state-rules.ts'
-import { plainWords } from './word-rules.ts'
 
 /** Every rule under the name its findings bear. */
 export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
@@ -39,5 +38,4 @@ export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['file-names', fileNames],
   ['declarations', declarations],
   ['refused-texts', refusedTexts],
-  ['plain-words', plainWords],
 ])

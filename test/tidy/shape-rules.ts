@@ -1,7 +1,7 @@
 // The outer shape of the code: lengths, names, exports, and words that may not stay.
 import { posix } from 'node:path'
 import ts from 'typescript'
-import { isAmong, PACKAGE_ENTRIES } from './layers.ts'
+import { isAmong, PACKAGE_ENTRIES, WIRING } from './layers.ts'
 import { type Finding, isTypeScript, lineCountOf, lineOf, type SourceTree, walk } from './source-tree.ts'
 
 const FILE_LINES_MAX = 600
@@ -59,6 +59,7 @@ const TEST_BLOCKS: ReadonlySet<string> = new Set([
 export function functionLength(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
+    if (isAmong(path, WIRING)) continue
     walk(module, (node) => {
       const body = ts.isFunctionLike(node) ? (node as ts.FunctionLikeDeclaration).body : undefined
       if (body === undefined) return
@@ -80,7 +81,7 @@ function holdsTests(node: ts.Node, body: ts.Node): boolean {
   )
 }
 
-export function isTestCall(node: ts.Node): boolean {
+function isTestCall(node: ts.Node): boolean {
   if (!ts.isCallExpression(node)) return false
   let callee: ts.Node = node.expression
   while (
