@@ -64,12 +64,13 @@ const REQUIRED: readonly string[] = [
   ]),
 ]
 
-const files = filesByHazard(readRealTree())
+const tree = readRealTree()
+const files = filesByHazard(tree)
 const isHazard = (name: string): boolean => /^(?:REP|TXN|RAFT|STO|SEC)-/.test(name)
 
 /** The hazards to which the page gives a reason why they have no test. */
 function explainedHazards(): ReadonlySet<string> {
-  const [reasons] = readDocument(PAGE).split('<!-- generated')
+  const [reasons] = readDocument(PAGE).split('\n## ')
   return new Set([...reasons!.matchAll(/^\| ([A-Z]+-\d+) \|/gm)].map(([, hazard]) => hazard!))
 }
 
@@ -105,6 +106,15 @@ describe('hazards', () => {
   it('hazards that SECURITY.md names for its threats: each has a test', () => {
     const named = readDocument('SECURITY.md').match(/SEC-\d+/g)!
     expect(named.filter((hazard) => !files.has(hazard))).toEqual([])
+  })
+
+  it('numbers that src cites: each has a row on the page', () => {
+    const numbersIn = (text: string) => text.match(/\b(?:CHK|INV|JEP|RAFT|REP|SEC|SIM|STO|TXN)-\d+/g) ?? []
+    const firstCells = readDocument(PAGE).match(/^\|[^|]+/gm)!
+    const explained = new Set(firstCells.flatMap(numbersIn))
+    const cited = tree.files.flatMap(({ path, text }) => (path.startsWith('src/') ? numbersIn(text) : []))
+    expect(cited.length).toBeGreaterThan(0)
+    expect(cited.filter((number) => !explained.has(number))).toEqual([])
   })
 
   it('hazards with a reason why they have no test: have none', () => {
