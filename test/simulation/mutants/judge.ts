@@ -1,4 +1,5 @@
 // Finds out whether a mutant is noticed.
+import { PLAIN, Worker } from '../worker-pool.ts'
 import type { Mutant, SimulationKiller } from './mutant.ts'
 import { RECORDED_MAX, type RecordedKill } from './recorded-seeds.ts'
 import { runSeeds } from './seed-runner.ts'
@@ -24,6 +25,9 @@ export class Judge {
   /** Whether the product as it is passes a seed; one on which it fails proves nothing. */
   readonly #controls = new Map<number, Promise<string | null>>()
   readonly #controlsTwice = new Map<number, Promise<string | null>>()
+  /** Runs the controls one after the other: a seed takes less than half the time in a process that is warm. */
+  readonly #controlWorker = new Worker({ execArgv: PLAIN })
+  #lastControl: Promise<unknown> = Promise.resolve()
 
   /** Runs the seeds that are recorded, or the tests; the first that notices is enough. */
   async confirm(mutant: Mutant, recorded: RecordedKill | undefined): Promise<Verdict> {
@@ -106,17 +110,17 @@ export class Judge {
     const controls = rule === 'twice' ? this.#controlsTwice : this.#controls
     let control = controls.get(seed)
     if (control === undefined) {
-      control = rule === 'twice' ? controlTwice(seed) : controlOnce(seed)
+      control = rule === 'twice' ? controlTwice(seed) : this.#controlOnce(seed)
       controls.set(seed, control)
     }
     return control
   }
-}
 
-async function controlOnce(seed: number): Promise<string | null> {
-  const { reports } = await runSeeds({ mutantId: null, seeds: [seed] })
-  const [report] = reports
-  return report === undefined ? 'it does not end' : report.failure
+  async #controlOnce(seed: number): Promise<string | null> {
+    const report = this.#lastControl.then(() => this.#controlWorker.run({ seed, invariants: true }))
+    this.#lastControl = report
+    return (await report).failure?.what ?? null
+  }
 }
 
 async function controlTwice(seed: number): Promise<string | null> {

@@ -2,7 +2,9 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { MUTANT_VARIABLE } from './paths.ts'
+import { mutatedModule } from './apply-mutant.ts'
+import { mutantOf } from './mutants.ts'
+import { compiledUrl, MODULE_VARIABLE } from './paths.ts'
 import type { SeedReport } from './run-seeds.ts'
 
 /** Seconds of processor time: a run takes about one, and a mutant can make one that never ends. */
@@ -42,7 +44,7 @@ export async function runSeeds({ mutantId, seeds, isReal = false }: SeedRunOptio
   // The limit holds also when this process is gone, so that nothing a mutant keeps busy is left behind.
   const child = spawn('/bin/sh', ['-c', 'ulimit -t "$1"; shift; exec "$@"', 'sh', cpuLimit(seeds), ...node], {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, [MUTANT_VARIABLE]: mutantId ?? undefined },
+    env: { ...process.env, [MODULE_VARIABLE]: mutantId === null ? undefined : compileMutant(mutantId) },
   })
   let errors = ''
   child.stderr.on('data', (text: Buffer) => {
@@ -59,6 +61,13 @@ export async function runSeeds({ mutantId, seeds, isReal = false }: SeedRunOptio
   // Out of processor time, or of memory.
   if (signal === 'SIGXCPU' || signal === 'SIGKILL' || signal === 'SIGABRT') return { reports, end: 'hung' }
   throw new Error(`The run of mutant ${mutantId ?? 'none'} ended with ${signal ?? code}:\n${errors}`)
+}
+
+/** Runs in this process, because loading the compiler in each child would cost as much as a seed. */
+function compileMutant(mutantId: string): string {
+  const mutant = mutantOf(mutantId)
+  const url = new URL(mutant.edit.file.replace(/\.ts$/, '.js'), compiledUrl).href
+  return JSON.stringify({ url, source: mutatedModule(mutant) })
 }
 
 function cpuLimit(seeds: readonly number[]): string {

@@ -17,12 +17,26 @@ interface VitestReport {
   }[]
 }
 
-/** @returns the titles of the tests that failed. @throws Error when they could not be run. */
-export async function failedTests({ id }: Mutant, { files }: TestKiller): Promise<readonly string[]> {
+/**
+ * Runs the tests that are expected to kill the mutant.
+ * @returns the titles of those that failed.
+ * @throws Error when they could not be run.
+ */
+export async function failedTests(
+  { id }: Mutant,
+  { files, expected }: TestKiller,
+): Promise<readonly string[]> {
   const directory = mkdtempSync(join(tmpdir(), 'vltava-mutant-'))
   try {
     const output = join(directory, 'report.json')
-    await runVitest(id, ['--reporter=json', `--outputFile=${output}`, ...files])
+    // Vitest matches the pattern against the full name, which begins with the names of the suites.
+    const pattern = expected.source.replace(/^\^/, '')
+    await runVitest(id, [
+      '--reporter=json',
+      `--outputFile=${output}`,
+      `--testNamePattern=${pattern}`,
+      ...files,
+    ])
     const { testResults } = JSON.parse(readFileSync(output, 'utf8')) as VitestReport
     for (const { message, assertionResults } of testResults)
       if (assertionResults.length === 0)
