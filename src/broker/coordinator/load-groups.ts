@@ -30,7 +30,8 @@ export async function loadGroups(
   const endOffset = log.logEndOffset
   let offset = log.logStartOffset
   while (offset < endOffset && !role.hasEnded) {
-    const parts = await log.read({ offset, endOffset, maxBytes: READ_BYTES, atLeastOneBatch: true })
+    const range = { offset, endOffset, maxBytes: READ_BYTES, atLeastOneBatch: true }
+    const { batches: parts } = await role.read({ ...range, isolation: 'logEndOffset' })
     if (parts.length === 0)
       throw new VltavaError('STORAGE_ERROR', `The log has no batch at offset ${offset}.`)
     for (const bytes of parts) {

@@ -1,6 +1,6 @@
 import type { GuardedPosition } from '../../guard/rules/native-table.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type Offset, partitionKey } from '../../model/ids.ts'
+import { partitionKey } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -12,26 +12,19 @@ import { partitionErrorOf } from '../common/partition-error.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
-import {
-  type FetchAnswer,
-  NO_BOUNDS,
-  type PartitionData,
-  type PartitionReads,
-  type PartitionResponse,
-  type ReadLimit,
-  recordsIn,
-  recordsOf,
-  refusalOf,
-} from './answer-fetch.ts'
-import { FetchSessions } from './fetch-sessions.ts'
-import type { FetchReader, ResponseBudget } from './response-budget.ts'
+import { describeBounds, type ReadLimit } from '../partition/replica-read.ts'
+import { FetchHandler, type FetchResult } from './fetch-handler.ts'
+import type { FetchSessions } from './fetch-sessions.ts'
+import type { FetchStrategy } from './fetch-strategy.ts'
+import { countRecords, fetched, NO_BOUNDS, type PartitionData, rejected } from './partition-data.ts'
+import type { FetchConnection, ResponseBudget } from './response-budget.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
 
 type Request = RequestOf<typeof fetch>
 
 export type ConsumerPosition = Request['partitions'][number] &
   GuardedPosition & {
-    /** Whether a reader beyond the high watermark waits for it, as in Kafka, instead of getting OFFSET_NOT_AVAILABLE. */
+    /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
     readonly awaitsCommit?: boolean
   }
 
@@ -42,42 +35,49 @@ export interface ConsumerFetchOptions {
   readonly budget: ResponseBudget
 }
 
-/** Serves consumers: committed records only, from the leader, or from a follower where the consumer says so. */
-export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, FetchReader> {
-  readonly sessions: FetchSessions<Request, ConsumerPosition, FetchReader>
+/** Serves committed records to consumers: from the leader, or from a follower if the consumer asks for that. */
+export class ConsumerFetch {
+  readonly sessions: FetchSessions<ConsumerPosition>
   readonly waitingFetches: WaitingFetches
-  readonly #registry: PartitionRegistry
-  readonly #counters: BrokerCounters
+  readonly #handler: FetchHandler<Request, ConsumerPosition>
 
   constructor({ environment, registry, counters, budget }: ConsumerFetchOptions) {
-    this.#registry = registry
-    this.#counters = counters
     this.waitingFetches = new WaitingFetches(environment)
-    this.sessions = new FetchSessions({
+    this.#handler = new FetchHandler({
       clock: environment.clock,
-      reads: this,
+      strategy: new ConsumerStrategy(registry, counters),
       budget,
       servesFollowers: false,
-      maxBytes: budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
+      sessionsMaxBytes: budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
     })
+    this.sessions = this.#handler.sessions
   }
 
   handle(
     request: Request,
-    connection: FetchReader,
+    connection: FetchConnection,
     response?: PendingResponse,
-  ): FetchAnswer | Promise<FetchAnswer> {
+  ): FetchResult | Promise<FetchResult> {
     return this.waitingFetches.serve(request, connection, (bounded) =>
-      this.sessions.answer(bounded, connection, response),
+      this.#handler.handle(bounded, connection, response),
     )
   }
+}
 
-  takePosition(partition: ConsumerPosition): ConsumerPosition {
+class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
+  readonly #registry: PartitionRegistry
+  readonly #counters: BrokerCounters
+
+  constructor(registry: PartitionRegistry, counters: BrokerCounters) {
+    this.#registry = registry
+    this.#counters = counters
+  }
+
+  resolve(partition: ConsumerPosition): ConsumerPosition {
     return partition
   }
 
-  /** null where this broker does not serve the partition. */
-  roleOf({ topicId, partition, fromReplica }: ConsumerPosition): ReadableReplica | null {
+  servingRole({ topicId, partition, fromReplica }: ConsumerPosition): ReadableReplica | null {
     return this.#registry.find(partitionKey(topicId, partition))?.readsOf(fromReplica) ?? null
   }
 
@@ -86,71 +86,53 @@ export class ConsumerFetch implements PartitionReads<Request, ConsumerPosition, 
     return hosted === null ? [] : [hosted.committedFetches]
   }
 
-  hasRecords(position: ConsumerPosition): boolean {
-    return position.fetchOffset < (this.roleOf(position)?.highWatermark ?? 0)
-  }
-
-  endsEarly(batches: readonly Uint8Array[], { highWatermark }: PartitionResponse): boolean {
-    const last = batches.at(-1)!
-    let at = 0
-    while (at + batchSizeOf(last, at) < last.length) at += batchSizeOf(last, at)
-    return nextOffsetOf(last, at) < highWatermark
-  }
-
-  answered(
-    { topicId, partition }: ConsumerPosition,
-    { error, batchesBytes }: PartitionResponse,
-    batches: readonly Uint8Array[],
-  ): void {
-    // Partitions that are not hosted here must not make counters grow.
-    if (this.#registry.find(partitionKey(topicId, partition)) === null) return
-    const counted = this.#counters.topic(topicId)
-    counted.fetchRequests++
-    counted.messagesOut += recordsIn(batches)
-    counted.bytesOut += batchesBytes
-    if (error !== null) counted.failedFetchRequests++
-  }
-
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
-    const { fetchOffset } = position
+    const { fetchOffset: offset } = position
     let bounds = NO_BOUNDS
-    const failed = (thrown: unknown): PartitionData => refusalOf({ error: partitionErrorOf(thrown) }, bounds)
+    const failed = (thrown: unknown): PartitionData => rejected({ error: partitionErrorOf(thrown) }, bounds)
     try {
       const error = position.refusal?.() ?? null
-      if (error !== null) return refusalOf({ error }, bounds)
+      if (error !== null) return rejected({ error })
       const partition = this.#registry.require(partitionKey(position.topicId, position.partition))
       const replica = partition.readsOf(position.fromReplica) ?? partition.requireLeader()
       replica.checkEpoch(position.currentLeaderEpoch)
-      const { log, truncations, highWatermark } = replica
-      bounds = { highWatermark, logStartOffset: log.logStartOffset, compactedBelow: 0 }
-      const refused = replica.readCheck(position)
-      if (refused === 'OFFSET_NOT_AVAILABLE' && position.awaitsCommit === true) return recordsOf([], bounds)
-      if (typeof refused === 'string')
-        throw new VltavaError(refused, describeBounds(fetchOffset, highWatermark, log))
-      if (refused !== null) {
-        return refusalOf({ diverging: { epoch: refused.epoch, endOffset: refused.endOffset } }, bounds)
-      }
+      bounds = replica.bounds
+      const check = replica.readCheck(position)
+      if (check === 'OFFSET_NOT_AVAILABLE' && position.awaitsCommit === true)
+        return fetched({ batches: [], bounds })
+      if (typeof check === 'string')
+        throw new VltavaError(check, `Offset ${offset} cannot be read: ${describeBounds(bounds)}.`)
+      if (check !== null)
+        return rejected({ diverging: { epoch: check.epoch, endOffset: check.endOffset } }, bounds)
       const { maxBytes, atLeastOneBatch } = limit
-      if (fetchOffset >= highWatermark || maxBytes <= 0) return recordsOf([], bounds)
-      const batches = log.read({ offset: fetchOffset, endOffset: highWatermark, maxBytes, atLeastOneBatch })
-      if (!(batches instanceof Promise)) return recordsOf(batches, bounds)
-      // While the files were read the role may have ended, and another leader may have put other records there.
-      return batches.then((cold) => {
-        if (replica.hasEnded) return failed(new VltavaError('NOT_LEADER_OR_FOLLOWER'))
-        return replica.truncations === truncations
-          ? recordsOf(cold, bounds)
-          : failed(new VltavaError('OFFSET_NOT_AVAILABLE'))
-      }, failed)
+      const result = replica.read({ offset, isolation: 'highWatermark', maxBytes, atLeastOneBatch })
+      return result instanceof Promise ? result.then(fetched, failed) : fetched(result)
     } catch (thrown) {
       return failed(thrown)
     }
   }
-}
 
-export function describeBounds(
-  offset: Offset,
-  highWatermark: Offset,
-  log: { readonly logStartOffset: Offset; readonly logEndOffset: Offset },
-): string {
-  return `Offset ${offset} cannot be read: the log goes from ${log.logStartOffset} to ${log.logEndOffset}, committed up to ${highWatermark}.`
+  hasRecords(position: ConsumerPosition): boolean {
+    return position.fetchOffset < (this.servingRole(position)?.highWatermark ?? 0)
+  }
+
+  hasMoreAfter({ batches, bounds }: PartitionData): boolean {
+    const last = batches.at(-1)!
+    let at = 0
+    while (at + batchSizeOf(last, at) < last.length) at += batchSizeOf(last, at)
+    return nextOffsetOf(last, at) < bounds.highWatermark
+  }
+
+  onResponse(
+    { topicId, partition }: ConsumerPosition,
+    { error, batches, batchesBytes }: PartitionData,
+  ): void {
+    // Requests for partitions that are not hosted here must not create counters.
+    if (this.#registry.find(partitionKey(topicId, partition)) === null) return
+    const counters = this.#counters.topic(topicId)
+    counters.fetchRequests++
+    counters.messagesOut += countRecords(batches)
+    counters.bytesOut += batchesBytes
+    if (error !== null) counters.failedFetchRequests++
+  }
 }

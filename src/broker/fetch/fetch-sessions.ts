@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.ts'
+// The broker's state of fetch sessions (KIP-227): the position of a client in each partition, and which partitions changed.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
 import {
@@ -7,54 +7,42 @@ import {
   FETCH_SESSIONS_PER_CONNECTION_MAX,
 } from '../../model/limits.ts'
 import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
-import type { PendingResponse } from '../../net/pending-response.ts'
 import { endsStatement } from '../../protocol/fetch-session.ts'
 import { FetchSession, type SessionPartition } from '../../replication/fetch-session.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
-import {
-  Fetch,
-  type FetchAnswer,
-  type FetchContext,
-  type FetchOptions,
-  type FetchRequest,
-  type PartitionReads,
-  type PartitionResponse,
-  type ReadPosition,
-} from './answer-fetch.ts'
+import type { FetchRequest } from './fetch-strategy.ts'
+import type { PartitionData } from './partition-data.ts'
 import { ReaderPriority } from './reader-priority.ts'
-import type { FetchReader, ResponseBudget } from './response-budget.ts'
+import type { FetchConnection } from './response-budget.ts'
 
-export interface FetchSessionsOptions<
-  Request extends FetchRequest,
-  Position extends ReadPosition,
-  Reader extends FetchReader,
-> {
-  readonly clock: Clock
-  readonly reads: PartitionReads<Request, Position, Reader>
-  readonly budget: ResponseBudget
-  readonly servesFollowers: boolean
-  /** The memory for all sessions and their partitions. */
-  readonly maxBytes: number
+/** The partitions of a fetch: those that its request names, or those of its session that may have changed. */
+export interface FetchContext<Position> {
+  /** The session id; null without a session. */
+  readonly id: number | null
+  readonly priority: ReaderPriority
+  readonly parkOn: readonly ParkedFetches[]
+  /** Whether the fetch must complete now, because its session has ended or has another request waiting. */
+  readonly mustComplete: boolean
+  /** The partitions to read now. A session returns each only once, until it changes or is requeued. */
+  takePartitions(): Iterable<SessionPartition<Position>>
+  requeue(keys: readonly PartitionKey[]): void
+  /** Records a high watermark that was pushed to the client outside of a response. */
+  highWatermarkSent(partition: SessionPartition<Position>, highWatermark: number): void
+  responded(partition: SessionPartition<Position>, data: PartitionData): void
 }
 
-/**
- * The fetch sessions of all connections. A session lives as long as its connection, so none is evicted to make room: a fetch that
- * finds no room is answered without a session.
- */
-export class FetchSessions<
-  Request extends FetchRequest,
-  Position extends ReadPosition,
-  Reader extends FetchReader,
-> {
-  readonly #options: FetchSessionsOptions<Request, Position, Reader>
-  readonly #byConnection = new Map<Reader, Map<number, ServedSession<Request, Position, Reader>>>()
-  readonly #sessionlessPriorities = new WeakMap<Reader, ReaderPriority>()
-  /** Both are running sums: after a failover thousands of sessions begin at once, and each checks the budget. */
+/** The session cache. A session lives as long as its connection and is never evicted. */
+export class FetchSessions<Position> {
+  readonly #limitBytes: number
+  readonly #servesFollowers: boolean
+  readonly #byConnection = new Map<FetchConnection, Map<number, ServedSession<Position>>>()
+  /** Running totals: after a failover thousands of sessions start at once, and each checks the memory limit. */
   #count = 0
   #partitions = 0
 
-  constructor(options: FetchSessionsOptions<Request, Position, Reader>) {
-    this.#options = options
+  constructor(limitBytes: number, servesFollowers: boolean) {
+    this.#limitBytes = limitBytes
+    this.#servesFollowers = servesFollowers
   }
 
   get count(): number {
@@ -67,44 +55,27 @@ export class FetchSessions<
 
   get memory(): MemoryUse {
     const usedBytes = this.#count * ITEM_BYTES.session + this.#partitions * ITEM_BYTES.sessionPartition
-    return { usedBytes, limitBytes: this.#options.maxBytes }
+    return { usedBytes, limitBytes: this.#limitBytes }
   }
 
-  /** Fetches that wait for a partition to move. */
+  /** The number of parked fetches in all sessions. */
   get parked(): number {
-    return this.#sum((session) => session.parked)
+    let parked = 0
+    for (const sessions of this.#byConnection.values())
+      for (const session of sessions.values()) parked += session.parked
+    return parked
   }
 
   /**
-   * Answers a fetch in its session, or without one.
-   * @param response the memory of the records stays in the budget until it is sent; null: only until the answer
-   * @throws VltavaError FETCH_SESSION_ID_NOT_FOUND, and what `ServedSession.answer` throws
+   * Finds the session of a request, or creates it at epoch 0.
+   * @returns null if the request has no session, or the cache is full
    */
-  answer(
-    request: Request,
-    connection: Reader,
-    response: PendingResponse | null = null,
-  ): FetchAnswer | Promise<FetchAnswer> {
-    const session = request.session === null ? null : this.#resolve(request.session, request, connection)
-    if (session !== null) return session.answer(request, response)
-    const { clock, reads, budget, servesFollowers } = this.#options
-    const priority = this.#sessionlessPriorities.get(connection) ?? new ReaderPriority(servesFollowers)
-    this.#sessionlessPriorities.set(connection, priority)
-    const positions = request.partitions.map((partition) => ({
-      key: partitionKey(partition.topicId, partition.partition),
-      position: reads.takePosition(partition, request, connection),
-    }))
-    const parkOn = positions.flatMap(({ position }) => reads.parkOn(position))
-    const options = { clock, reads, budget, priority, connection }
-    return new Fetch(request, new SessionlessFetch(positions, parkOn), options).answer(response)
-  }
-
-  /** Finds the session of a request; epoch 0 begins it anew. @returns null if there is no room for one */
-  #resolve(
-    { id, epoch }: NonNullable<Request['session']>,
-    { partitions }: Request,
-    connection: Reader,
-  ): ServedSession<Request, Position, Reader> | null {
+  resolve(
+    { session, partitions }: FetchRequest,
+    connection: FetchConnection,
+  ): ServedSession<Position> | null {
+    if (session === null) return null
+    const { id, epoch } = session
     const sessions = this.#byConnection.get(connection)
     const found = sessions?.get(id)
     if (epoch > 0) {
@@ -115,271 +86,225 @@ export class FetchSessions<
     if (sessions?.delete(id)) this.#count--
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
     if (isFull || !connection.isOpen || !this.#fits(1, partitions.length)) return null
-    const { clock, reads, budget, servesFollowers } = this.#options
-    const priority = new ReaderPriority(servesFollowers)
-    const hasRoomFor = (more: number): boolean => more === 0 || this.#fits(0, more)
-    const onResized = (more: number): void => {
-      this.#partitions += more
-    }
-    const session = new ServedSession(id, {
-      clock,
-      reads,
-      budget,
-      priority,
-      connection,
-      hasRoomFor,
-      onResized,
+    const created = new ServedSession<Position>(id, new ReaderPriority(this.#servesFollowers), {
+      canGrowBy: (added) => added === 0 || this.#fits(0, added),
+      onResized: (added) => {
+        this.#partitions += added
+      },
     })
-    this.#sessionsOf(connection).set(id, session)
+    const connectionSessions = sessions ?? this.#addConnection(connection)
+    connectionSessions.set(id, created)
     this.#count++
-    return session
+    return created
   }
 
   #fits(moreSessions: number, morePartitions: number): boolean {
-    const { usedBytes, limitBytes } = this.memory
     const moreBytes = moreSessions * ITEM_BYTES.session + morePartitions * ITEM_BYTES.sessionPartition
-    return usedBytes + moreBytes <= limitBytes
+    return this.memory.usedBytes + moreBytes <= this.#limitBytes
   }
 
-  #sessionsOf(connection: Reader): Map<number, ServedSession<Request, Position, Reader>> {
-    let sessions = this.#byConnection.get(connection)
-    if (sessions === undefined) {
-      sessions = new Map()
-      this.#byConnection.set(connection, sessions)
-      connection.onClose(() => {
-        for (const session of this.#byConnection.get(connection)?.values() ?? []) {
-          session.end()
-          this.#count--
-        }
-        this.#byConnection.delete(connection)
-      })
-    }
+  #addConnection(connection: FetchConnection): Map<number, ServedSession<Position>> {
+    const sessions = new Map<number, ServedSession<Position>>()
+    this.#byConnection.set(connection, sessions)
+    connection.onClose(() => {
+      for (const session of sessions.values()) {
+        session.end()
+        this.#count--
+      }
+      this.#byConnection.delete(connection)
+    })
     return sessions
-  }
-
-  #sum(count: (session: ServedSession<Request, Position, Reader>) => number): number {
-    let sum = 0
-    for (const sessions of this.#byConnection.values())
-      for (const session of sessions.values()) sum += count(session)
-    return sum
   }
 }
 
-/** Reads all partitions of the request at each look, and answers about all of them in their order. */
-class SessionlessFetch<Position> implements FetchContext<Position> {
-  readonly id = null
-  readonly isOver = false
-  readonly parkOn: readonly ParkedFetches[]
-  readonly #partitions: readonly SessionPartition<Position>[]
+type Mutable<T> = { -readonly [Key in keyof T]: T[Key] }
 
-  constructor(
-    positions: readonly { readonly key: string; readonly position: Position }[],
-    parkOn: readonly ParkedFetches[],
-  ) {
-    this.#partitions = positions.map(({ key, position }) => ({
-      key,
-      statement: position,
-      isAnswered: false,
-      told: null,
-      isWatched: true,
-    }))
-    this.parkOn = parkOn
+/** Reads and reports every partition of the request, in request order. */
+export class SessionlessContext<Position> implements FetchContext<Position> {
+  readonly id = null
+  readonly priority: ReaderPriority
+  readonly parkOn: ParkedFetches[] = []
+  readonly mustComplete = false
+  readonly #partitions: SessionPartition<Position>[] = []
+
+  constructor(priority: ReaderPriority) {
+    this.priority = priority
   }
 
-  look(): readonly SessionPartition<Position>[] {
+  add(key: PartitionKey, position: Position, parkOn: readonly ParkedFetches[]): void {
+    this.#partitions.push({ key, statement: position, isAnswered: false, told: null, isWatched: true })
+    this.parkOn.push(...parkOn)
+  }
+
+  takePartitions(): readonly SessionPartition<Position>[] {
     return this.#partitions
   }
 
-  keep(): void {}
+  requeue(): void {}
 
-  /** Remembers the high watermark, so that the reader is told once. The answer has every partition, whatever was told before. */
-  noted(partition: SessionPartition<Position>, highWatermark: number): void {
-    Object.assign(partition, { told: { highWatermark, logStartOffset: -1 } })
+  highWatermarkSent(partition: Mutable<SessionPartition<Position>>, highWatermark: number): void {
+    partition.told = { highWatermark, logStartOffset: -1 }
   }
 
-  answered(): void {}
+  responded(): void {}
 }
 
-export interface ServedSessionOptions<
-  Request extends FetchRequest,
-  Position extends ReadPosition,
-  Reader extends FetchReader,
-> extends FetchOptions<Request, Position, Reader> {
-  /** Whether the broker has room for this many more partitions in sessions. */
-  readonly hasRoomFor: (partitions: number) => boolean
-  readonly onResized: (morePartitions: number) => void
+/** The accounting of the session cache, in partitions. */
+interface SessionQuota {
+  canGrowBy(partitions: number): boolean
+  onResized(addedPartitions: number): void
 }
 
-interface Watched {
+interface Subscription {
   readonly watcher: PartitionWatcher
-  readonly at: readonly ParkedFetches[]
+  readonly waitLists: readonly ParkedFetches[]
 }
 
-/**
- * One fetch session at the broker. It answers its requests one after the other, remembers where the reader stands in each
- * partition, and has a fetch look at the partitions with news alone.
- */
-export class ServedSession<
-  Request extends FetchRequest,
-  Position extends ReadPosition,
-  Reader extends FetchReader,
-> implements FetchContext<Position>
-{
+/** One fetch session. It watches its partitions, so that a fetch reads only those that changed. */
+export class ServedSession<Position> implements FetchContext<Position> {
   readonly id: number
-  readonly #options: ServedSessionOptions<Request, Position, Reader>
+  readonly priority: ReaderPriority
+  readonly #quota: SessionQuota
   readonly #core = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
-  readonly #watched = new Map<PartitionKey, Watched>()
+  readonly #subscriptions = new Map<PartitionKey, Subscription>()
   readonly #parked = new ParkedFetches()
   readonly parkOn = [this.#parked]
-  /** Resolves when the last request is answered; null while none is under way. */
-  #lastAnswer: Promise<void> | null = null
-  /** Requests that wait for the last answer. */
-  #waiting = 0
+  /** Resolves when the latest request has completed; null while none is in flight. */
+  #lastRequest: Promise<void> | null = null
+  #queuedRequests = 0
   #isEnded = false
   #reportedSize = 0
 
-  constructor(id: number, options: ServedSessionOptions<Request, Position, Reader>) {
+  constructor(id: number, priority: ReaderPriority, quota: SessionQuota) {
     this.id = id
-    this.#options = options
+    this.priority = priority
+    this.#quota = quota
   }
 
-  /** Partitions that the session remembers. */
+  /** The number of partitions in the session. */
   get size(): number {
     return this.#isEnded ? 0 : this.#core.size
   }
 
-  /** Fetches that wait for a partition to move: 0 or 1. */
+  /** The number of parked fetches: 0 or 1. */
   get parked(): number {
     return this.#parked.size
   }
 
-  /**
-   * Answers the next request. One that is parked is answered first, so that both ends agree on the order.
-   * @throws VltavaError INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_ID_NOT_FOUND, INVALID_REQUEST; then the session is over.
-   */
-  answer(request: Request, response: PendingResponse | null): FetchAnswer | Promise<FetchAnswer> {
-    const lastAnswer = this.#lastAnswer
-    if (lastAnswer === null) return this.#holdNext(this.#serve(request, response))
-    if (this.#waiting >= FETCH_SESSION_REQUESTS_MAX) {
-      this.end()
-      const detail = `${FETCH_SESSION_REQUESTS_MAX} requests of the fetch session wait for their turn already.`
-      throw new VltavaError('INVALID_REQUEST', detail)
+  get mustComplete(): boolean {
+    return this.#queuedRequests > 0 || this.#isEnded
+  }
+
+  /** Serves requests one at a time, so that both ends agree on their order. A new request completes a parked one at once. */
+  enqueue<Result>(serve: () => Result | Promise<Result>): Result | Promise<Result> {
+    const result = this.#lastRequest === null ? serve() : this.#serveAfter(this.#lastRequest, serve)
+    if (!(result instanceof Promise)) return result
+    const onSettled = (): void => {
+      if (this.#lastRequest === settled) this.#lastRequest = null
     }
-    this.#waiting++
-    const answer = lastAnswer.then(() => {
-      this.#waiting--
-      return this.#serve(request, response)
-    })
-    this.#parked.wakeAll()
-    return this.#holdNext(answer)
+    const settled: Promise<void> = result.then(onSettled, onSettled)
+    this.#lastRequest = settled
+    return result
   }
 
-  /** Forgets all partitions, and answers a parked fetch. */
-  end(): void {
-    if (this.#isEnded) return
-    this.#isEnded = true
-    this.#reportSize()
-    for (const key of [...this.#watched.keys()]) this.#unwatch(key)
-    this.#parked.wakeAll()
-  }
-
-  get isOver(): boolean {
-    return this.#waiting > 0 || this.#isEnded
-  }
-
-  look(): Iterable<SessionPartition<Position>> {
-    return this.#isEnded ? [] : this.#core.look()
-  }
-
-  keep(keys: readonly PartitionKey[]): void {
-    this.#core.keep(keys)
-  }
-
-  noted({ key }: SessionPartition<Position>, highWatermark: number): void {
-    this.#core.noted(key, highWatermark)
-  }
-
-  answered({ key }: SessionPartition<Position>, response: PartitionResponse): void {
-    const { error, highWatermark, logStartOffset } = response
-    const ends = endsStatement(response)
-    this.#core.answered(key, { told: error === null ? { highWatermark, logStartOffset } : null, ends })
-    if (ends) this.#unwatch(key)
-  }
-
-  /** The next request waits for this answer. */
-  #holdNext<A extends FetchAnswer>(answer: A | Promise<A>): A | Promise<A> {
-    if (!(answer instanceof Promise)) return answer
-    const settled = (): void => {
-      if (this.#lastAnswer === done) this.#lastAnswer = null
-    }
-    const done: Promise<void> = answer.then(settled, settled)
-    this.#lastAnswer = done
-    return answer
-  }
-
-  #serve(request: Request, response: PendingResponse | null): FetchAnswer | Promise<FetchAnswer> {
-    this.#check(request)
-    this.#take(request)
-    this.#reportSize()
-    return new Fetch(request, this, this.#options).answer(response)
-  }
-
-  #reportSize(): void {
-    this.#options.onResized(this.size - this.#reportedSize)
-    this.#reportedSize = this.size
-  }
-
-  #check({ session, partitions }: Request): void {
+  /** Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session. */
+  beginRequest({ session, partitions, forgotten }: FetchRequest): void {
     if (this.#isEnded) throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
-    if (!this.#core.advance(session!.epoch)) {
-      this.end()
-      throw new VltavaError('INVALID_FETCH_SESSION_EPOCH')
-    }
-    const more = this.#core.countNew(
+    if (!this.#core.advance(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
+    const added = this.#core.countNew(
       partitions.map(({ topicId, partition }) => partitionKey(topicId, partition)),
     )
-    if (this.#core.size + more > FETCH_SESSION_PARTITIONS_MAX) {
-      this.end()
+    if (this.#core.size + added > FETCH_SESSION_PARTITIONS_MAX) {
       const detail = `A fetch session has at most ${FETCH_SESSION_PARTITIONS_MAX} partitions; fetch without one.`
-      throw new VltavaError('INVALID_REQUEST', detail)
+      this.#abort(new VltavaError('INVALID_REQUEST', detail))
     }
-    if (this.#options.hasRoomFor(more)) return
-    this.end()
-    const detail = 'The broker has no room for more partitions in sessions.'
-    throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND', detail)
-  }
-
-  #take(request: Request): void {
-    const { reads, connection } = this.#options
-    for (const { topicId, partition } of request.forgotten) {
+    if (!this.#quota.canGrowBy(added)) {
+      const detail = 'The broker has no room for more partitions in sessions.'
+      this.#abort(new VltavaError('FETCH_SESSION_ID_NOT_FOUND', detail))
+    }
+    for (const { topicId, partition } of forgotten) {
       const key = partitionKey(topicId, partition)
       if (this.#core.forget(key) !== null) this.#unwatch(key)
     }
-    for (const partition of request.partitions) {
-      const key = partitionKey(partition.topicId, partition.partition)
-      const position = reads.takePosition(partition, request, connection)
-      this.#unwatch(key)
-      this.#core.state(key, { statement: position, source: reads.roleOf(position) })
-      this.#watch(key, reads.parkOn(position))
-    }
-    for (const { statement } of this.#core.heard()) reads.heardAgain?.(statement)
+    this.#reportSize()
   }
 
-  #watch(key: PartitionKey, at: readonly ParkedFetches[]): void {
+  /** Adds a partition to the session, or replaces its position. */
+  update(key: PartitionKey, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
+    this.#unwatch(key)
+    this.#core.state(key, { statement: position, source: role })
     const watcher = {
       moved: (): void => {
         this.#core.moved(key)
         this.#parked.wakeAll()
       },
     }
-    for (const parked of at) parked.watch(watcher)
-    this.#watched.set(key, { watcher, at })
+    for (const waitList of waitLists) waitList.watch(watcher)
+    this.#subscriptions.set(key, { watcher, waitLists })
+    this.#reportSize()
+  }
+
+  /** The partitions that changed since the previous request, and whose position the current request does not replace. */
+  takeUnconfirmed(): readonly SessionPartition<Position>[] {
+    return this.#core.heard()
+  }
+
+  takePartitions(): Iterable<SessionPartition<Position>> {
+    return this.#isEnded ? [] : this.#core.look()
+  }
+
+  requeue(keys: readonly PartitionKey[]): void {
+    this.#core.keep(keys)
+  }
+
+  highWatermarkSent({ key }: SessionPartition<Position>, highWatermark: number): void {
+    this.#core.noted(key, highWatermark)
+  }
+
+  responded({ key }: SessionPartition<Position>, data: PartitionData): void {
+    const { highWatermark, logStartOffset } = data.bounds
+    const ends = endsStatement(data)
+    this.#core.answered(key, { told: data.error === null ? { highWatermark, logStartOffset } : null, ends })
+    if (ends) this.#unwatch(key)
+  }
+
+  /** Drops all partitions and completes a parked fetch. */
+  end(): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.#reportSize()
+    for (const key of [...this.#subscriptions.keys()]) this.#unwatch(key)
+    this.#parked.wakeAll()
+  }
+
+  #serveAfter<Result>(previous: Promise<void>, serve: () => Result | Promise<Result>): Promise<Result> {
+    if (this.#queuedRequests >= FETCH_SESSION_REQUESTS_MAX) {
+      const detail = `${FETCH_SESSION_REQUESTS_MAX} requests of the fetch session wait for their turn already.`
+      this.#abort(new VltavaError('INVALID_REQUEST', detail))
+    }
+    this.#queuedRequests++
+    const result = previous.then(() => {
+      this.#queuedRequests--
+      return serve()
+    })
+    this.#parked.wakeAll()
+    return result
+  }
+
+  #abort(error: VltavaError): never {
+    this.end()
+    throw error
+  }
+
+  #reportSize(): void {
+    this.#quota.onResized(this.size - this.#reportedSize)
+    this.#reportedSize = this.size
   }
 
   #unwatch(key: PartitionKey): void {
-    const watched = this.#watched.get(key)
-    if (watched === undefined) return
-    this.#watched.delete(key)
-    for (const parked of watched.at) parked.unwatch(watched.watcher)
+    const subscription = this.#subscriptions.get(key)
+    if (subscription === undefined) return
+    this.#subscriptions.delete(key)
+    for (const waitList of subscription.waitLists) waitList.unwatch(subscription.watcher)
   }
 }

@@ -3,119 +3,99 @@ import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.
 import type { Connection } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import { wireErrorOf } from '../../protocol/error-schema.ts'
 import { type flushedNote, highWatermarkNote, type replicaFetch } from '../../protocol/replica-fetch.ts'
 import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { FollowerContacts } from '../cluster/follower-contacts.ts'
-import type { BrokerCounters } from '../common/broker-counters.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
 import type { MovingThrottle } from '../following/moving-throttle.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import {
-  type FetchAnswer,
-  NO_BOUNDS,
-  type PartitionBounds,
-  type PartitionData,
-  type PartitionReads,
-  type PartitionResponse,
-  type ReadLimit,
-  type ReadPosition,
-  recordsOf,
-  refusalOf,
-} from './answer-fetch.ts'
-import { FetchSessions } from './fetch-sessions.ts'
-import type { ResponseBudget } from './response-budget.ts'
+import type { ReadLimit, ReadResult } from '../partition/replica-read.ts'
+import type { ConsumerFetchOptions } from './consumer-fetch.ts'
+import { FetchHandler, type FetchResult } from './fetch-handler.ts'
+import type { FetchSessions } from './fetch-sessions.ts'
+import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
+import { fetched, type PartitionData, rejected } from './partition-data.ts'
 
 type Request = RequestOf<typeof replicaFetch> & { readonly minBytes: number }
 type PartitionRequest = Request['partitions'][number]
 
-/** Where a follower stands in a partition, as it stated once. */
 interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly replicaId: NodeId
   readonly brokerEpoch: number
-  readonly stated: PartitionRequest
-  /** null where this broker does not lead, or refused the position: then `refusal` is the answer. */
+  readonly request: PartitionRequest
+  /** null if this broker is not the leader, or rejected the position. Then `rejection` is the response. */
   readonly role: LeaderRole | null
-  readonly refusal: PartitionData | null
-  /** A follower serves no reads until its first position in a leader epoch is accepted, so that answer does not wait. */
+  readonly rejection: PartitionData | null
+  /** A follower serves no reads until its first fetch in a leader epoch is accepted, so that fetch never parks. */
   readonly isFirst: boolean
 }
 
-export interface FollowerFetchOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: PartitionRegistry
-  readonly counters: BrokerCounters
-  readonly budget: ResponseBudget
+export interface FollowerFetchOptions extends ConsumerFetchOptions {
   readonly contacts: FollowerContacts
-  /** Limits what this broker sends to replicas that a reassignment adds. */
+  /** Limits the bytes sent to replicas that a reassignment adds. */
   readonly throttle: MovingThrottle
 }
 
-/** Serves followers. The connection proves which node fetches; a message never says it (SEC-30). */
-export class FollowerFetch implements PartitionReads<Request, FollowerPosition, Connection> {
-  readonly sessions: FetchSessions<Request, FollowerPosition, Connection>
+/** Serves followers. The replica id comes from the authenticated connection, never from the request (SEC-30). */
+export class FollowerFetch {
+  readonly sessions: FetchSessions<FollowerPosition>
   readonly #options: FollowerFetchOptions
+  readonly #handler: FetchHandler<Request, FollowerPosition, Connection>
 
   constructor(options: FollowerFetchOptions) {
     this.#options = options
-    const { clock } = options.environment
-    // Peers are few and trusted, and each has one session.
-    this.sessions = new FetchSessions({
-      clock,
-      reads: this,
+    this.#handler = new FetchHandler({
+      clock: options.environment.clock,
+      strategy: new FollowerStrategy(options),
       budget: options.budget,
       servesFollowers: true,
-      maxBytes: Number.POSITIVE_INFINITY,
+      // Peers are few and trusted, and each has one session.
+      sessionsMaxBytes: Number.POSITIVE_INFINITY,
     })
+    this.sessions = this.#handler.sessions
   }
 
   handle(
     request: RequestOf<typeof replicaFetch>,
     connection: Connection,
     response?: PendingResponse,
-  ): FetchAnswer | Promise<FetchAnswer> {
+  ): FetchResult | Promise<FetchResult> {
     this.#options.contacts.heard(connection.identity!.nodeId, request.diskFull)
-    return this.sessions.answer({ ...request, minBytes: 1 }, connection, response)
+    return this.#handler.handle({ ...request, minBytes: 1 }, connection, response)
   }
 
-  flushed(note: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
+  /** Handles a follower's notification that it has fsynced. */
+  flushed(message: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
     const { contacts, registry } = this.#options
-    contacts.heard(replicaId, note.diskFull)
-    for (const { topicId, partition, leaderEpoch, flushedOffset } of note.partitions) {
+    contacts.heard(replicaId, message.diskFull)
+    for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
       const role = registry.find(partitionKey(topicId, partition))?.leader ?? null
-      role?.followerFlushed({ replicaId, brokerEpoch: note.brokerEpoch, leaderEpoch, flushedOffset })
+      role?.followerFlushed({ replicaId, brokerEpoch: message.brokerEpoch, leaderEpoch, flushedOffset })
     }
   }
+}
 
-  /** Tells the leader role what the follower holds. It counts once, when it arrives, however long the fetch parks. */
-  takePosition(stated: PartitionRequest, { brokerEpoch }: Request, connection: Connection): FollowerPosition {
-    const { topicId, partition, maxBytes } = stated
+class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Connection> {
+  readonly #options: FollowerFetchOptions
+
+  constructor(options: FollowerFetchOptions) {
+    this.#options = options
+  }
+
+  /** Reports the follower's progress to the leader: once, on arrival, however long the fetch then parks. */
+  resolve(request: PartitionRequest, { brokerEpoch }: Request, connection: Connection): FollowerPosition {
+    const { topicId, partition, maxBytes } = request
     const replicaId = connection.identity!.nodeId
-    const taken = (
-      role: LeaderRole | null,
-      refusal: PartitionData | null,
-      isFirst = false,
-    ): FollowerPosition => ({
-      topicId,
-      partition,
-      maxBytes,
-      replicaId,
-      brokerEpoch,
-      stated,
-      role,
-      refusal,
-      isFirst,
-    })
+    let role: LeaderRole | null = null
+    let rejection: PartitionData | null = null
+    let isFirst = false
     try {
-      const role = this.#options.registry
-        .require(partitionKey(topicId, partition), 'background')
-        .requireLeader()
-      const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = stated
-      const isFirst = role.core.logStartOf(replicaId) === UNKNOWN
-      const result = role.followerFetched({
+      const hosted = this.#options.registry.require(partitionKey(topicId, partition), 'background')
+      const leader = hosted.requireLeader()
+      const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
+      isFirst = leader.core.logStartOf(replicaId) === UNKNOWN
+      const result = leader.followerFetched({
         replicaId,
         brokerEpoch,
         fetchOffset,
@@ -123,20 +103,26 @@ export class FollowerFetch implements PartitionReads<Request, FollowerPosition, 
         lastFetchedEpoch,
         currentLeaderEpoch,
         logStartOffset,
-        isDamaged: stated.damaged,
+        isDamaged: request.damaged,
       })
-      if (result.kind === 'accepted') return taken(role, null, isFirst)
-      if (result.kind === 'error') {
-        return taken(null, refusalOf({ error: wireErrorOf(new VltavaError(result.code)) }, boundsOf(role)))
+      if (result.kind === 'accepted') role = leader
+      else if (result.kind === 'error') rejection = readFailed(leader, new VltavaError(result.code))
+      else {
+        const diverging = { epoch: result.epoch, endOffset: result.endOffset }
+        rejection = rejected({ diverging }, leader.bounds, leader.log.compaction.compactedBelow)
       }
-      const diverging = { epoch: result.epoch, endOffset: result.endOffset }
-      return taken(null, refusalOf({ diverging }, boundsOf(role)))
     } catch (thrown) {
-      return taken(null, refusalOf({ error: partitionErrorOf(thrown) }, NO_BOUNDS))
+      rejection = rejected({ error: partitionErrorOf(thrown) })
     }
+    return { topicId, partition, maxBytes, replicaId, brokerEpoch, request, role, rejection, isFirst }
   }
 
-  roleOf({ role }: FollowerPosition): LeaderRole | null {
+  /** The follower is alive and still at its position, so a replica that left the ISR may rejoin it (REP-39). */
+  confirm({ role, replicaId, brokerEpoch, request: { flushedOffset } }: FollowerPosition): void {
+    role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset })
+  }
+
+  servingRole({ role }: FollowerPosition): LeaderRole | null {
     return role
   }
 
@@ -145,76 +131,64 @@ export class FollowerFetch implements PartitionReads<Request, FollowerPosition, 
     return hosted === null ? [] : [hosted.writtenFetches, hosted.committedFetches]
   }
 
-  hasRecords({ role, stated }: FollowerPosition): boolean {
-    return role !== null && stated.fetchOffset < role.log.logEndOffset
-  }
-
-  /** The follower is alive and holds what it held, so a replica that left the ISR may rejoin it (REP-39). */
-  heardAgain({ role, replicaId, brokerEpoch, stated }: FollowerPosition): void {
-    if (role === null) return
-    const { leaderEpoch } = role
-    role.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset: stated.flushedOffset })
-  }
-
-  noteHighWatermarks(
-    moved: readonly { readonly position: FollowerPosition; readonly highWatermark: number }[],
-    connection: Connection,
-  ): void {
-    if (!connection.isOpen) return
-    const partitions = moved.map(({ position: { topicId, partition, stated }, highWatermark }) => ({
-      topicId,
-      partition,
-      leaderEpoch: stated.currentLeaderEpoch,
-      highWatermark,
-    }))
-    connection.notify(highWatermarkNote, { partitions })
-  }
-
-  answered(position: FollowerPosition, { batchesBytes }: PartitionResponse): void {
-    const { throttle, registry, counters } = this.#options
-    const { topicId, partition } = position
-    if (throttle.isOn) throttle.charge(position, batchesBytes)
-    // Partitions that are not hosted here must not make counters grow.
-    if (registry.find(partitionKey(topicId, partition)) === null) return
-    counters.topic(topicId).replicationBytesOut += batchesBytes
-  }
-
   read(position: FollowerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
-    const { role, refusal, stated } = position
-    if (role === null) return refusal!
-    if (role.hasEnded) return ended()
-    const { log } = role
-    const found = (batches: readonly Uint8Array[]): PartitionData => {
-      if (role.hasEnded) return ended()
-      // A request to delete records waits until the follower has deleted them too.
-      const mustDelete = stated.logStartOffset < log.logStartOffset
-      return recordsOf(batches, boundsOf(role), mustDelete || position.isFirst)
+    const { role, rejection, request } = position
+    if (role === null) return rejection!
+    if (role.hasEnded) return rejected({ error: partitionErrorOf(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
+    const found = ({ batches }: ReadResult): PartitionData => {
+      // The bounds after the read, because retention or compaction may have removed records during it.
+      const { bounds, log } = role
+      // DeleteRecords waits until the follower has deleted the records too.
+      const mustDelete = request.logStartOffset < bounds.logStartOffset
+      return fetched({ batches, bounds }, log.compaction.compactedBelow, mustDelete || position.isFirst)
     }
-    // With the bounds, because the records at this offset may just have been deleted.
-    const failed = (thrown: unknown): PartitionData =>
-      refusalOf({ error: partitionErrorOf(thrown) }, boundsOf(role))
-    const maxBytes = this.#throttled(position, role, limit.maxBytes)
-    if (stated.fetchOffset >= log.logEndOffset || maxBytes <= 0) return found([])
+    const failed = (thrown: unknown): PartitionData => readFailed(role, thrown)
+    const maxBytes = this.#throttledBytes(position, role, limit.maxBytes)
+    const { atLeastOneBatch } = limit
     try {
-      const batches = log.read({
-        offset: stated.fetchOffset,
-        endOffset: log.logEndOffset,
+      const result = role.read({
+        offset: request.fetchOffset,
+        isolation: 'logEndOffset',
         maxBytes,
-        atLeastOneBatch: limit.atLeastOneBatch,
+        atLeastOneBatch,
       })
-      return batches instanceof Promise ? batches.then(found, failed) : found(batches)
+      return result instanceof Promise ? result.then(found, failed) : found(result)
     } catch (thrown) {
       return failed(thrown)
     }
   }
 
-  /**
-   * How many of these bytes a replica that a reassignment adds may get now. Without budget it gets the bounds alone, and the
-   * throttle wakes its fetch later.
-   */
-  #throttled(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
+  hasRecords({ role, request }: FollowerPosition): boolean {
+    return role !== null && request.fetchOffset < role.log.logEndOffset
+  }
+
+  sendHighWatermarks(
+    updates: readonly HighWatermarkUpdate<FollowerPosition>[],
+    connection: Connection,
+  ): void {
+    if (!connection.isOpen) return
+    const partitions = updates.map(({ position: { topicId, partition, request }, highWatermark }) => ({
+      topicId,
+      partition,
+      leaderEpoch: request.currentLeaderEpoch,
+      highWatermark,
+    }))
+    connection.notify(highWatermarkNote, { partitions })
+  }
+
+  onResponse(position: FollowerPosition, { batchesBytes }: PartitionData): void {
+    const { throttle, registry, counters } = this.#options
+    const { topicId, partition } = position
+    if (throttle.isOn) throttle.charge(position, batchesBytes)
+    // Requests for partitions that are not hosted here must not create counters.
+    if (registry.find(partitionKey(topicId, partition)) === null) return
+    counters.topic(topicId).replicationBytesOut += batchesBytes
+  }
+
+  /** Caps `maxBytes` for a replica that a reassignment adds. If the result is 0, the throttle wakes the fetch later. */
+  #throttledBytes(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
     const { throttle, registry } = this.#options
-    // Produces already wait for a replica that is about to join the ISR; the image shows it a moment later.
+    // Produce requests already wait for a replica that is joining the ISR, before the metadata image shows it there.
     if (!throttle.isOn || role.core.isr.maximalIsr.includes(position.replicaId)) return maxBytes
     if (throttle.waitMs(position) === 0) return throttle.limitBytes(position, maxBytes)
     const hosted = registry.find(partitionKey(position.topicId, position.partition))
@@ -223,11 +197,7 @@ export class FollowerFetch implements PartitionReads<Request, FollowerPosition, 
   }
 }
 
-function boundsOf({ log, highWatermark }: LeaderRole): PartitionBounds {
-  const { logStartOffset, compaction } = log
-  return { highWatermark, logStartOffset, compactedBelow: compaction.compactedBelow }
-}
-
-function ended(): PartitionData {
-  return refusalOf({ error: partitionErrorOf(new VltavaError('NOT_LEADER_OR_FOLLOWER')) }, NO_BOUNDS)
+/** Includes the bounds, because after OFFSET_OUT_OF_RANGE the follower needs the leader's log start offset. */
+function readFailed({ bounds, log }: LeaderRole, thrown: unknown): PartitionData {
+  return rejected({ error: partitionErrorOf(thrown) }, bounds, log.compaction.compactedBelow)
 }

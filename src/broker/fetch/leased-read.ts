@@ -1,7 +1,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import {
-  type FetchReader,
+  type FetchConnection,
   MEMORY_WAIT_MIN_MS,
   type ReadPriority,
   type ResponseBudget,
@@ -10,7 +10,7 @@ import { type ResponseLease, retainedBytes } from './response-lease.ts'
 
 export interface LeasedReadOptions {
   readonly budget: ResponseBudget
-  readonly connection: FetchReader
+  readonly connection: FetchConnection
   readonly response: PendingResponse
   readonly priority: ReadPriority
   /** The most that the read returns, unless its first batch is larger. */

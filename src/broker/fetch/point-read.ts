@@ -11,10 +11,11 @@ import { checkToken, type TokenVerdict } from '../../replication/token-check.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
-import { bytesOf, recordsIn } from './answer-fetch.ts'
-import { type ConsumerFetchOptions, describeBounds } from './consumer-fetch.ts'
+import { describeBounds } from '../partition/replica-read.ts'
+import type { ConsumerFetchOptions } from './consumer-fetch.ts'
+import { DelayedFetch } from './delayed-fetch.ts'
 import { readWithLease } from './leased-read.ts'
-import { readOrPark } from './parked-fetch.ts'
+import { countRecords, totalBytes } from './partition-data.ts'
 import type { ReadPriority } from './response-budget.ts'
 
 type Request = RequestOf<typeof read>
@@ -47,18 +48,12 @@ export class PointRead {
   }
 
   async handle(request: Request, connection: Connection, response: PendingResponse): Promise<Answer> {
-    const { environment, registry, counters, budget } = this.#options
+    const { registry, counters, budget } = this.#options
     const partition = registry.require(partitionKey(request.topicId, request.partition))
     const counted = counters.topic(request.topicId)
     counted.fetchRequests++
     try {
-      await readOrPark({
-        clock: environment.clock,
-        reader: connection,
-        maxWaitMs: request.maxWaitMs,
-        parkOn: [partition.committedFetches],
-        attempt: () => ({ satisfied: typeof readiness(partition, request) !== 'string', answer: null }),
-      })
+      await this.#whenReady(partition, request, connection)
       const read = (): Promise<Answer> => answerNow(partition, request)
       const leased = {
         budget,
@@ -71,13 +66,24 @@ export class PointRead {
         connection,
         request.limit === 0 ? read : () => readWithLease(leased, read),
       )
-      counted.messagesOut += recordsIn(answer.payload)
-      counted.bytesOut += bytesOf(answer.payload)
+      counted.messagesOut += countRecords(answer.payload)
+      counted.bytesOut += totalBytes(answer.payload)
       return answer
     } catch (error) {
       counted.failedFetchRequests++
       throw error
     }
+  }
+
+  /** Parks the request until the replica can serve it, or `maxWaitMs` is over. Returns null if it need not wait. */
+  #whenReady(partition: Partition, request: Request, connection: Connection): Promise<null> | null {
+    const isReady = (): boolean => typeof readiness(partition, request) !== 'string'
+    if (isReady()) return null
+    const { clock } = this.#options.environment
+    const options = { clock, connection, maxWaitMs: request.maxWaitMs, parkOn: [partition.committedFetches] }
+    return new DelayedFetch<null>(options, (delayed) => {
+      if (isReady() || delayed.isExpired) delayed.complete(() => null)
+    }).result
   }
 
   #inTurn(connection: Connection, task: () => Promise<Answer>): Promise<Answer> {
@@ -102,19 +108,19 @@ function priorityOf({ from, after }: Request): ReadPriority {
  */
 function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Request): Ready | string {
   const replica = partition.readsOf(true) ?? partition.requireLeader()
-  const { log, highWatermark, leaderEpoch } = replica
+  const { log, bounds, leaderEpoch } = replica
   const places = from.type === 'place' ? [...after, from] : after
   const newestEpoch = Math.max(currentLeaderEpoch, ...places.map((place) => place.leaderEpoch))
   if (newestEpoch > leaderEpoch) return `It has not heard of leader epoch ${newestEpoch}.`
   replica.checkEpoch(currentLeaderEpoch)
-  const { logStartOffset, logEndOffset, epochs } = log
+  const { logStartOffset, highWatermark, logEndOffset } = bounds
   const start = from.type === 'place' ? from : { offset: logStartOffset, leaderEpoch: -1 }
   // A point read tells where the log ends, which a follower with a silent leader does not know.
   const refusal = partition.follower?.reads.refusalAt(highWatermark) ?? null
   if (refusal !== null) return refusal.message
   const leader = partition.leader?.core ?? null
-  const bounds = { logStartOffset, logEndOffset, epochs, highWatermark, leaderEpoch, leader }
-  const verdicts = after.map((mark) => checkToken(mark, bounds))
+  const state = { logStartOffset, logEndOffset, epochs: log.epochs, highWatermark, leaderEpoch, leader }
+  const verdicts = after.map((mark) => checkToken(mark, state))
   const ready = { replica, verdicts, divergence: null }
   if (verdicts.includes('lost') || verdicts.includes('unwritten')) return ready
   if (verdicts.includes('behind'))
@@ -127,7 +133,7 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
   const check = replica.readCheck({ fetchOffset: start.offset, lastFetchedEpoch: start.leaderEpoch })
   if (check === null) return ready
   if (check === 'OFFSET_OUT_OF_RANGE')
-    throw new VltavaError(check, describeBounds(start.offset, highWatermark, log))
+    throw new VltavaError(check, `Offset ${start.offset} cannot be read: ${describeBounds(bounds)}.`)
   if (typeof check === 'string') return `The read begins at offset ${start.offset}.`
   return {
     ...ready,
@@ -150,9 +156,15 @@ async function answerNow(partition: Partition, request: Request): Promise<Answer
   }
   const located = locate(log, request.from, highWatermark)
   const firstOffset = typeof located === 'number' ? located : await located
-  const payload = await readBatches(log, { ...request, firstOffset, highWatermark, requireSameLog })
-  requireSameLog()
-  return { body: { ...body, firstOffset }, payload }
+  try {
+    const payload = await readBatches(replica, { ...request, firstOffset, highWatermark, requireSameLog })
+    requireSameLog()
+    return { body: { ...body, firstOffset }, payload }
+  } catch (error) {
+    // A point read takes several reads of the log. A leader change during any of them is reported with the same error.
+    if (error instanceof VltavaError) requireSameLog()
+    throw error
+  }
 }
 
 function behind({ highWatermark }: Partition, { after }: Request, reason: string): VltavaError {
@@ -175,7 +187,7 @@ function locate(log: PartitionLog, start: Request['from'], endOffset: Offset): O
 
 /** Reads on across segments until it has `limit` records, `maxBytes`, or all. */
 async function readBatches(
-  log: PartitionLog,
+  replica: ReadableReplica,
   wanted: Pick<Request, 'from' | 'limit' | 'maxBytes'> & {
     readonly firstOffset: Offset
     readonly highWatermark: Offset
@@ -194,13 +206,10 @@ async function readBatches(
     const maxBytes = Math.min(stepBytes, bytesLeft)
     // A damaged length looks like a batch that does not fit, and the last records have no next page that would report it.
     const verifies = wanted.from.type === 'last' && maxBytes === bytesLeft
-    const chunks = await log.read({
-      offset,
-      endOffset,
-      maxBytes,
-      atLeastOneBatch: parts.length === 0 || verifies,
-    })
-    if (parts.length > 0 && bytesOf(chunks) > bytesLeft) break
+    const atLeastOneBatch = parts.length === 0 || verifies
+    const request = { offset, endOffset, isolation: 'highWatermark', maxBytes, atLeastOneBatch } as const
+    const { batches: chunks } = await replica.read(request)
+    if (parts.length > 0 && totalBytes(chunks) > bytesLeft) break
     if (chunks.length === 0 && maxBytes === bytesLeft) break
     for (const chunk of chunks) {
       let end = 0

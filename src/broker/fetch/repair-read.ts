@@ -1,13 +1,12 @@
 import { VltavaError } from '../../model/errors.ts'
-import { type Offset, partitionKey } from '../../model/ids.ts'
+import { partitionKey } from '../../model/ids.ts'
 import type { Call } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { replicaRead } from '../../protocol/replica-read.ts'
-import type { ReadRange } from '../../storage/segment/hot-tail.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { bytesOf } from './answer-fetch.ts'
 import { readWithLease } from './leased-read.ts'
+import { totalBytes } from './partition-data.ts'
 import type { ResponseBudget } from './response-budget.ts'
 
 interface Answer {
@@ -31,26 +30,22 @@ export class RepairRead {
   }
 
   async #read(request: RequestOf<typeof replicaRead>): Promise<Answer> {
-    const { topicId, partition, offset, maxBytes } = request
+    const { topicId, partition, offset, endOffset, maxBytes } = request
     try {
-      const { log } = this.#registry.require(partitionKey(topicId, partition))
+      const replica = this.#registry.require(partitionKey(topicId, partition))
+      const { log } = replica
       if (offset >= log.logEndOffset) {
         throw new VltavaError('OFFSET_OUT_OF_RANGE', `The log of this replica ends at ${log.logEndOffset}.`)
       }
-      const endOffset = Math.min(request.endOffset, log.logEndOffset)
-      const within = await log.read({ offset, endOffset, maxBytes, atLeastOneBatch: true })
+      const read = { offset, isolation: 'logEndOffset', atLeastOneBatch: true } as const
+      const inRange = await replica.read({ ...read, endOffset, maxBytes })
       // Compaction may have replaced several batches by an empty one that reaches beyond the end of the damage.
-      const batches =
-        within.length > 0 ? within : await log.read(firstBatch({ offset, endOffset: log.logEndOffset }))
+      const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
       // Read after the batches, because a compaction may have ended meanwhile.
       const { compactedBelow } = log.compaction
-      return { body: { error: null, batchesBytes: bytesOf(batches), compactedBelow }, payload: batches }
+      return { body: { error: null, batchesBytes: totalBytes(batches), compactedBelow }, payload: batches }
     } catch (thrown) {
       return { body: { error: partitionErrorOf(thrown), batchesBytes: 0, compactedBelow: 0 }, payload: [] }
     }
   }
-}
-
-function firstBatch(range: { readonly offset: Offset; readonly endOffset: Offset }): ReadRange {
-  return { ...range, maxBytes: 1, atLeastOneBatch: true }
 }

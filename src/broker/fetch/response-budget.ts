@@ -15,7 +15,7 @@ import { ResponseLease } from './response-lease.ts'
 import { UnsentResponses } from './slow-readers.ts'
 
 /** The connection of a reader, in any protocol. */
-export interface FetchReader {
+export interface FetchConnection {
   readonly isOpen: boolean
   onClose(callback: () => void): () => void
 }
@@ -38,7 +38,7 @@ interface Pool {
   readonly priority: ReadPriority
   readonly reservedBytes: number
   usedBytes: number
-  readonly accounts: Map<FetchReader, Account>
+  readonly accounts: Map<FetchConnection, Account>
   /** The accounts with `heldBytes`. */
   readonly holders: Set<Account>
   /** The accounts that wait for memory of others, the longest waiting first. */
@@ -47,7 +47,7 @@ interface Pool {
 
 /** One connection in one pool. */
 interface Account {
-  readonly reader: FetchReader
+  readonly reader: FetchConnection
   readonly pool: Pool
   heldBytes: number
   readonly unsent: UnsentResponses
@@ -73,7 +73,7 @@ export class ResponseBudget {
   #disconnects = 0
   #isAdmitting = false
   /** The readers that got less than they asked for since the last check. */
-  readonly #contenders = new Set<FetchReader>()
+  readonly #contenders = new Set<FetchConnection>()
   #checkTimer: Timer | null = null
 
   constructor({ clock, log, maxBytes }: ResponseBudgetOptions) {
@@ -107,7 +107,7 @@ export class ResponseBudget {
   }
 
   /** The lease holds nothing yet. The caller must start its reads and call `hold` before it yields. */
-  lease(reader: FetchReader, priority: ReadPriority, wantedBytes: number): ResponseLease {
+  lease(reader: FetchConnection, priority: ReadPriority, wantedBytes: number): ResponseLease {
     const account = this.#accountOf(reader, priority)
     const { pool } = account
     const maxBytes = this.#allowance(account)
@@ -129,7 +129,7 @@ export class ResponseBudget {
    * @returns ends the wait early, with the callback
    */
   wait(
-    reader: FetchReader,
+    reader: FetchConnection,
     { priority, timeoutMs }: { readonly priority: ReadPriority; readonly timeoutMs: number },
     callback: () => void,
   ): () => void {
@@ -149,7 +149,7 @@ export class ResponseBudget {
     return end
   }
 
-  #accountOf(reader: FetchReader, priority: ReadPriority): Account {
+  #accountOf(reader: FetchConnection, priority: ReadPriority): Account {
     const pool = this.#pools.find((one) => one.priority === priority)!
     const known = pool.accounts.get(reader)
     if (known !== undefined) return known
@@ -231,7 +231,7 @@ export class ResponseBudget {
     }
   }
 
-  #noteContention(reader: FetchReader): void {
+  #noteContention(reader: FetchConnection): void {
     if (!reader.isOpen) return
     this.#contenders.add(reader)
     // After a stall of this process the sockets get their turn first, or every reader would look stalled.

@@ -4,7 +4,7 @@
 import { LimitedLog } from '../../base/limited-log.ts'
 import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { FetchReader } from './response-budget.ts'
+import type { FetchConnection } from './response-budget.ts'
 
 /** Each connection may always have one waiting fetch of so few partitions: it takes less memory than the connection itself. */
 const SMALL_FETCH_PARTITIONS = 16
@@ -20,7 +20,7 @@ interface WaitingFetch {
 export class WaitingFetches {
   readonly #limitBytes: number
   readonly #warnings: LimitedLog
-  readonly #waitingByConnection = new WeakMap<FetchReader, number>()
+  readonly #waitingByConnection = new WeakMap<FetchConnection, number>()
   #usedBytes = 0
 
   constructor(environment: BrokerEnvironment) {
@@ -35,7 +35,7 @@ export class WaitingFetches {
   /** Counts a fetch while it waits. Beyond the budget it returns the records that there are now, so its consumer polls. */
   serve<Request extends WaitingFetch, Response>(
     request: Request,
-    connection: FetchReader,
+    connection: FetchConnection,
     respond: (request: Request) => Response | Promise<Response>,
   ): Response | Promise<Response> {
     // A request for a new session counts, because it is served without one when the sessions have used up their own budget.

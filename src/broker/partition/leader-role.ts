@@ -20,6 +20,13 @@ import { type ParkedFetches, PendingAcks, PendingDeletions } from './delayed-req
 import type { IsrProposer } from './isr-proposer.ts'
 import type { Aging, LagCheck } from './lag-check.ts'
 import { type ReadableReplica, requireLeaderEpoch } from './readable-replica.ts'
+import {
+  type ReadRequest,
+  type ReadResult,
+  type ReplicaBounds,
+  readReplica,
+  replicaBounds,
+} from './replica-read.ts'
 
 /** The settings of the topic that a leader obeys. */
 export interface TopicLimits {
@@ -85,8 +92,16 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.core.highWatermark
   }
 
+  get bounds(): ReplicaBounds {
+    return replicaBounds(this.log, this.highWatermark)
+  }
+
   readCheck({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | Diverging | null {
     return this.core.readCheck(fetchOffset, lastFetchedEpoch)
+  }
+
+  read(request: ReadRequest): ReadResult | Promise<ReadResult> {
+    return readReplica(this, request)
   }
 
   /** After an `await`, code must check this before it acts for the leader. */

@@ -28,6 +28,7 @@ import type { IsrProposer } from './isr-proposer.ts'
 import type { Aging, LagCheck } from './lag-check.ts'
 import { LeaderRole, type TopicLimits } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
+import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
 
 /** The state that metadata gives a partition, and the settings and brokers that go with it. */
 export interface PartitionTarget {
@@ -118,6 +119,15 @@ export class Partition implements TopicPartition, Aging {
   /** The role that serves consumers; null without one. @param fromReplica whether the consumer reads from followers. */
   readsOf(fromReplica: boolean): ReadableReplica | null {
     return fromReplica && this.#role?.kind === 'follower' ? this.#role.reads : this.leader
+  }
+
+  /** `Replica.read` for repairs. It ignores role changes and truncations, because the receiver validates the batches. */
+  read(request: ReadRequest): ReadResult | Promise<ReadResult> {
+    const { log, highWatermark } = this
+    return readReplica(
+      { log, bounds: replicaBounds(log, highWatermark), hasEnded: false, truncations: 0 },
+      request,
+    )
   }
 
   /** @throws VltavaError NOT_LEADER_OR_FOLLOWER, definite. */

@@ -13,17 +13,19 @@ import type { PartitionFollower } from '../../replication/partition-follower.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
+import {
+  type ReadRequest,
+  type ReadResult,
+  type Replica,
+  type ReplicaBounds,
+  readReplica,
+  replicaBounds,
+} from './replica-read.ts'
 
 /** A replica that serves consumers in one leader epoch. */
-export interface ReadableReplica {
-  readonly log: PartitionLog
+export interface ReadableReplica extends Replica {
   readonly leaderEpoch: LeaderEpoch
-  /** Consumers get the records below it. */
   readonly highWatermark: Offset
-  /** Records that were read before this became true may come from another leader's log. */
-  readonly hasEnded: boolean
-  /** How often the end of the log was truncated. A read that began under another number is void. */
-  readonly truncations: number
   /** @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH. -1 skips the check. */
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void
   /**
@@ -103,6 +105,10 @@ export class ReadableFollower implements ReadableReplica {
     return Math.min(core.highWatermark, core.logEndOffset, log.logEndOffset)
   }
 
+  get bounds(): ReplicaBounds {
+    return replicaBounds(this.log, this.highWatermark)
+  }
+
   get hasEnded(): boolean {
     return this.#hasEnded
   }
@@ -143,6 +149,10 @@ export class ReadableFollower implements ReadableReplica {
     const { highWatermark, leaderEpoch } = this
     const bounds = { logStartOffset, logEndOffset, epochs, highWatermark, leaderEpoch }
     return checkReplicaReadPosition(position, bounds)
+  }
+
+  read(request: ReadRequest): ReadResult | Promise<ReadResult> {
+    return readReplica(this, request)
   }
 
   setLeaderContact(contact: LeaderContact): void {

@@ -7,6 +7,7 @@ import { partitionErrorOf } from '../common/partition-error.ts'
 import type { PendingDeletion } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { describeBounds } from '../partition/replica-read.ts'
 
 type Request = RequestOf<typeof deleteRecords>
 type PartitionRequest = Request['partitions'][number]
@@ -90,12 +91,12 @@ export class DeleteRecordsFlow {
  *   know yet what is committed.
  */
 function offsetOf(role: LeaderRole, beforeOffset: Offset | null): Offset {
-  const { highWatermark } = role
-  const { log, core } = role
+  const { bounds, core } = role
+  const { highWatermark, logEndOffset } = bounds
   const isCommitted = beforeOffset === null ? core.isSettled : beforeOffset <= highWatermark
   if (isCommitted) return beforeOffset ?? highWatermark
-  const range = `the log goes from ${log.logStartOffset} to ${log.logEndOffset}, committed up to ${highWatermark}`
-  if (beforeOffset === null || (!core.isSettled && beforeOffset <= log.logEndOffset)) {
+  const range = describeBounds(bounds)
+  if (beforeOffset === null || (!core.isSettled && beforeOffset <= logEndOffset)) {
     const detail = `The new leader does not know yet what is committed (${range}); try again.`
     throw new VltavaError('OFFSET_NOT_AVAILABLE', detail)
   }

@@ -81,10 +81,7 @@ export class LagMeter {
     const role = this.#options.registry.find(key)?.leader ?? null
     // The high watermark of a new leader may be too low (REP-32).
     if (role === null || role.highWatermark < role.core.leaderEpochStartOffset) return null
-    const {
-      highWatermark,
-      log: { logStartOffset },
-    } = role
+    const { logStartOffset, highWatermark } = role.bounds
     const offset = Math.max(position.offset, logStartOffset)
     const lag = Math.max(0, highWatermark - offset)
     return { key, role, offset, found: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null } }

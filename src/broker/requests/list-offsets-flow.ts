@@ -56,14 +56,13 @@ export class ListOffsetsFlow {
       const role = this.#leaderOf(request)
       const offset = (await offsetOf(role, request.spec))?.offset ?? null
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-      const { log } = role
-      const { logStartOffset, logEndOffset } = log
+      const { logStartOffset, highWatermark, logEndOffset } = role.bounds
       return {
         error: null,
         offset,
         leaderEpoch: role.leaderEpoch,
         logStartOffset,
-        highWatermark: role.highWatermark,
+        highWatermark,
         logEndOffset,
       }
     } catch (thrown) {

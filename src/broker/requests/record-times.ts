@@ -42,12 +42,13 @@ export class RecordTimes {
     let { offset } = place
     try {
       for (let i = 0; i < BATCHES_MAX && !role.hasEnded; i++) {
-        const [bytes] = await role.log.read({
+        const read = await role.read({
           offset,
-          endOffset: role.highWatermark,
+          isolation: 'highWatermark',
           maxBytes: 1,
           atLeastOneBatch: true,
         })
+        const [bytes] = read.batches
         if (bytes === undefined) break
         const batch = bytes.subarray(0, batchSizeOf(bytes, 0))
         const cursor = new RecordCursor(batch, expandRecords(batch, this.#cpu))

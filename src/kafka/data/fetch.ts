@@ -1,7 +1,7 @@
 // Answers Fetch. Sessions are declined, which the protocol allows: every request and every answer names all its partitions.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import type { PartitionData } from '../../broker/fetch/answer-fetch.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
+import type { PartitionData } from '../../broker/fetch/partition-data.ts'
 import type { PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { FETCH_RESPONSE_MAX_BYTES, KAFKA_WAIT_MAX_MS } from '../../model/limits.ts'
@@ -57,7 +57,7 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
   const maxBytes = within(request.maxBytes, 1, FETCH_RESPONSE_MAX_BYTES)
   const minBytes = isUrgent ? 0 : within(request.minBytes, 0, maxBytes)
   const maxWaitMs = within(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS)
-  const { told } = await broker.fetch.handle(
+  const { data } = await broker.fetch.handle(
     { maxWaitMs, minBytes, maxBytes, partitions: reads, session: null, forgotten: [] },
     connection,
     connection.currentResponse,
@@ -69,7 +69,7 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
     partitions: plans[t]!.map((plan, p) =>
       typeof plan === 'number'
         ? refusedPartition(partitions[p]!.partition, plan)
-        : toldOf(fetching, plan, told[next++]!.data),
+        : toldOf(fetching, plan, data[next++]!),
     ),
   }))
   return { responses, nodeEndpoints: fetching.hints.nodeEndpoints }
@@ -109,8 +109,8 @@ function inSyncNear({ broker, call }: Fetching, { isr }: PartitionImage): readon
     : isr.filter((nodeId) => kafkaBroker(broker, call.connection, nodeId)?.rack === rackId)
 }
 
-function toldOf({ call, hints }: Fetching, read: Read, { response, batches }: PartitionData): Told {
-  const { error, diverging, highWatermark, logStartOffset } = response
+function toldOf({ call, hints }: Fetching, read: Read, data: PartitionData): Told {
+  const { error, diverging, batches, bounds } = data
   if (error !== null) {
     const { errorCode } = kafkaErrorOf(error, 'read')
     return { ...refusedPartition(read.partition, errorCode), ...hints.beside(errorCode, read) }
@@ -119,10 +119,9 @@ function toldOf({ call, hints }: Fetching, read: Read, { response, batches }: Pa
     return refusedPartition(read.partition, KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE)
   const told = {
     partitionIndex: read.partition,
-    highWatermark,
-    // Without transactions every committed record is stable.
-    lastStableOffset: highWatermark,
-    logStartOffset,
+    highWatermark: bounds.highWatermark,
+    lastStableOffset: bounds.lastStableOffset,
+    logStartOffset: bounds.logStartOffset,
     abortedTransactions: call.request.isolationLevel === READ_COMMITTED ? [] : null,
     preferredReadReplica: read.nearer ?? -1,
     records: batches,

@@ -2,9 +2,10 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import { bytesOf, type FetchAnswer } from '../../../src/broker/fetch/answer-fetch.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
+import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
 import { readWithLease } from '../../../src/broker/fetch/leased-read.ts'
+import { totalBytes } from '../../../src/broker/fetch/partition-data.ts'
 import {
   MEMORY_WAIT_MIN_MS,
   type ReadPriority,
@@ -108,7 +109,7 @@ async function leading(source: string, { batches = 40, batchBytes = 100 * KIB } 
     Promise.resolve(
       flow.handle({ ...limits, partitions, session: null, forgotten: [], ...request }, reader, response),
     ).then(
-      ({ payload }: FetchAnswer) => finish(bytesOf(payload)),
+      ({ payload }: FetchResult) => finish(totalBytes(payload)),
       ({ code }: { readonly code: string }) => finish(code),
     )
     return sent

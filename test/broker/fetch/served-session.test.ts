@@ -3,14 +3,16 @@
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import type { FetchRequest, PartitionReads } from '../../../src/broker/fetch/answer-fetch.ts'
+import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
+import { ServedSession } from '../../../src/broker/fetch/fetch-sessions.ts'
+import type { FetchRequest, FetchStrategy } from '../../../src/broker/fetch/fetch-strategy.ts'
 import {
+  fetched,
+  NO_BOUNDS,
   type PartitionData,
   type PartitionResponse,
-  recordsOf,
-  refusalOf,
-} from '../../../src/broker/fetch/answer-fetch.ts'
-import { FetchSessions, ServedSession } from '../../../src/broker/fetch/fetch-sessions.ts'
+  rejected,
+} from '../../../src/broker/fetch/partition-data.ts'
 import { ResponseBudget } from '../../../src/broker/fetch/response-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
@@ -55,13 +57,14 @@ type Request = FetchRequest & { readonly partitions: readonly Position[] }
 class Leader {
   readonly clock = new ManualClock()
   readonly partitions = Array.from({ length: PARTITIONS }, newLed)
-  readonly sessions = new FetchSessions({
+  readonly handler = new FetchHandler({
     clock: this.clock,
-    reads: this.#reads(),
+    strategy: this.#strategy(),
     budget: new ResponseBudget({ clock: this.clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     servesFollowers: true,
-    maxBytes: 2 ** 20,
+    sessionsMaxBytes: 2 ** 20,
   })
+  readonly sessions = this.handler.sessions
   /** Reads that wait for the disk. */
   readonly cold: (() => void)[] = []
   isCold = false
@@ -75,7 +78,7 @@ class Leader {
     const partitions = request.stated.map(({ statement }) => statement)
     const { maxBytes } = this
     const bounds = { maxWaitMs: MAX_WAIT_MS, minBytes: 1, maxBytes }
-    return this.sessions.answer({ ...bounds, partitions, session, forgotten }, connection)
+    return this.handler.handle({ ...bounds, partitions, session, forgotten }, connection)
   }
 
   move(partition: number, change: (led: Led) => void): void {
@@ -84,13 +87,13 @@ class Leader {
     led.moves.wakeAll()
   }
 
-  #reads(): PartitionReads<Request, Stated, Connection> {
+  #strategy(): FetchStrategy<Request, Stated, Connection> {
     return {
-      takePosition: (position) => {
+      resolve: (position) => {
         const led = this.partitions[position.partition]!
         return { position, led, role: led.role, maxBytes: 10 }
       },
-      roleOf: ({ role }) => role,
+      servingRole: ({ role }) => role,
       parkOn: ({ led }) => [led.moves],
       read: (stated, { maxBytes }) => {
         this.reads++
@@ -100,25 +103,25 @@ class Leader {
         )
       },
       hasRecords: ({ position, led, role }) => role === led.role && position.offset < led.end,
-      heardAgain: ({ position }) => this.heard.push(position.partition),
-      noteHighWatermarks: (moved) => {
+      confirm: ({ position }) => this.heard.push(position.partition),
+      sendHighWatermarks: (moved) => {
         for (const { position, highWatermark } of moved)
           this.noted.push({ partition: position.position.partition, highWatermark })
       },
-      answered: () => {},
+      onResponse: () => {},
     }
   }
 
   #read({ position, led, role }: Stated, maxBytes: number): PartitionData {
     const { highWatermark, start: logStartOffset, end } = led
-    const bounds = { highWatermark, logStartOffset, compactedBelow: 0 }
+    const bounds = { ...NO_BOUNDS, highWatermark, logStartOffset }
     if (role !== led.role || position.epoch !== led.epoch)
-      return refusalOf({ error: wireError('NOT_LEADER_OR_FOLLOWER') }, bounds)
-    if (position.offset > end) return refusalOf({ diverging: { epoch: led.epoch, endOffset: end } }, bounds)
+      return rejected({ error: wireError('NOT_LEADER_OR_FOLLOWER') }, bounds)
+    if (position.offset > end) return rejected({ diverging: { epoch: led.epoch, endOffset: end } }, bounds)
     const count = Math.min(end - position.offset, maxBytes)
-    if (count <= 0) return recordsOf([], bounds)
+    if (count <= 0) return fetched({ batches: [], bounds })
     const bytes = Uint8Array.from({ length: count }, (_, i) => (position.offset + i) % 256)
-    return recordsOf([bytes], bounds)
+    return fetched({ batches: [bytes], bounds })
   }
 }
 

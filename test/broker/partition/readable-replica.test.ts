@@ -1,8 +1,8 @@
 // Reads of consumers from a follower, in sessions and without: broker 1 follows broker 2 in epoch 3.
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import type { FetchAnswer } from '../../../src/broker/fetch/answer-fetch.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
+import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
 import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/follower-role.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
@@ -21,7 +21,7 @@ const WAIT_MS = 500
 const SILENCE_MAX_MS = 30_000
 
 /** The offsets that came, or the error, or where the logs part; `nothing` where there is no news. */
-function seenIn({ body, payload }: FetchAnswer): unknown {
+function seenIn({ body, payload }: FetchResult): unknown {
   const [one] = body.partitions
   if (one === undefined) return 'nothing'
   if (one.error !== null) return errorOfWire(one.error).code

@@ -7,9 +7,10 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'consumers get records that are not committed',
     item: 'REP-35',
     edit: {
-      file: 'src/broker/fetch/consumer-fetch.ts',
-      text: 'const { log, truncations, highWatermark } = replica',
-      replacement: 'const { log, truncations } = replica; const highWatermark = log.logEndOffset',
+      file: 'src/broker/partition/replica-read.ts',
+      text: 'const { log, bounds, truncations } = replica',
+      replacement:
+        'const { log, truncations } = replica; const bounds = replicaBounds(log, log.logEndOffset)',
     },
     killer: { kind: 'simulation', expected: /REP-35\b|CHK-/ },
   },

@@ -1,0 +1,322 @@
+// The fetch path of consumers and followers, in both protocols. The methods below are in the order of its steps:
+//
+// 1. Resolve the request, and its session if it has one, to the fetch positions of its partitions.
+// 2. Read the partitions within the response budget. If the budget has no memory, wait for some.
+// 3. If there is too little data, park, and read again whenever a partition changes, until `maxWaitMs` is over.
+// 4. Build the response.
+//
+// These are not async functions: a fetch served from memory completes synchronously, a woken fetch reads before the partition
+// can change again, and memory that the budget grants must be taken within its callback.
+import type { Clock } from '../../base/clock.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
+import { endsStatement } from '../../protocol/fetch-session.ts'
+import { newsOf, type SessionPartition } from '../../replication/fetch-session.ts'
+import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
+import { DelayedFetch } from './delayed-fetch.ts'
+import { type FetchContext, FetchSessions, SessionlessContext } from './fetch-sessions.ts'
+import type { FetchRequest, FetchStrategy, ReadPosition } from './fetch-strategy.ts'
+import { type PartitionData, type PartitionResponse, toPartitionResponse } from './partition-data.ts'
+import { ReaderPriority } from './reader-priority.ts'
+import type { FetchConnection, ResponseBudget } from './response-budget.ts'
+import { type ResponseLease, retainedBytes } from './response-lease.ts'
+
+export interface FetchResult {
+  readonly body: {
+    readonly sessionId: number | null
+    readonly about: readonly TopicPartition[]
+    readonly partitions: readonly PartitionResponse[]
+  }
+  readonly payload: readonly Uint8Array[]
+  /** The partitions of `body`, each with its batches and bounds. */
+  readonly data: readonly PartitionData[]
+}
+
+export interface FetchHandlerOptions<Request extends FetchRequest, Position, Connection> {
+  readonly clock: Clock
+  readonly strategy: FetchStrategy<Request, Position, Connection>
+  readonly budget: ResponseBudget
+  readonly servesFollowers: boolean
+  /** The memory limit for all sessions and their partitions. */
+  readonly sessionsMaxBytes: number
+}
+
+export class FetchHandler<
+  Request extends FetchRequest,
+  Position extends ReadPosition,
+  Connection extends FetchConnection = FetchConnection,
+> {
+  readonly sessions: FetchSessions<Position>
+  readonly #options: FetchHandlerOptions<Request, Position, Connection>
+  readonly #sessionlessPriorities = new WeakMap<Connection, ReaderPriority>()
+
+  constructor(options: FetchHandlerOptions<Request, Position, Connection>) {
+    this.#options = options
+    this.sessions = new FetchSessions(options.sessionsMaxBytes, options.servesFollowers)
+  }
+
+  /**
+   * @param response the batches count against the budget until it is sent; null releases them when the fetch completes
+   * @throws VltavaError FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, INVALID_REQUEST, CONNECTION_LOST
+   */
+  handle(
+    request: Request,
+    connection: Connection,
+    response: PendingResponse | null = null,
+  ): FetchResult | Promise<FetchResult> {
+    const { strategy, servesFollowers } = this.#options
+    const session = this.sessions.resolve(request, connection)
+    if (session === null) {
+      const priority = this.#sessionlessPriorities.get(connection) ?? new ReaderPriority(servesFollowers)
+      this.#sessionlessPriorities.set(connection, priority)
+      const context = new SessionlessContext<Position>(priority)
+      for (const partition of request.partitions) {
+        const position = strategy.resolve(partition, request, connection)
+        context.add(partitionKey(partition.topicId, partition.partition), position, strategy.parkOn(position))
+      }
+      return new Fetch(this.#options, { request, connection, response, context }).run()
+    }
+    return session.enqueue(() => {
+      session.beginRequest(request)
+      for (const partition of request.partitions) {
+        const position = strategy.resolve(partition, request, connection)
+        const key = partitionKey(partition.topicId, partition.partition)
+        session.update(key, position, strategy.servingRole(position), strategy.parkOn(position))
+      }
+      for (const { statement } of session.takeUnconfirmed()) strategy.confirm?.(statement)
+      return new Fetch(this.#options, { request, connection, response, context: session }).run()
+    })
+  }
+}
+
+interface FetchCall<Position, Connection> {
+  readonly request: FetchRequest
+  readonly connection: Connection
+  readonly response: PendingResponse | null
+  readonly context: FetchContext<Position>
+}
+
+/** The outcome of reading the partitions once. Its lease must be released, unless it becomes the response. */
+interface Attempt<Position> {
+  /** The partitions to include in the response, and the data of each. */
+  readonly partitions: readonly SessionPartition<Position>[]
+  readonly data: readonly PartitionData[]
+  readonly lease: ResponseLease
+  /** Whether the fetch can complete: it has enough bytes, or something urgent to report. */
+  readonly isSatisfied: boolean
+  /** Whether records remain after this response. */
+  readonly isBehind: boolean
+  /** Whether there are records to read, but the budget has no memory for them. */
+  readonly lacksMemory: boolean
+}
+
+/** One fetch in flight. */
+class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connection extends FetchConnection> {
+  readonly #options: FetchHandlerOptions<Request, Position, Connection>
+  readonly #call: FetchCall<Position, Connection>
+  readonly #deadlineMs: number
+  #isReading = false
+  #wasWokenDuringRead = false
+
+  constructor(
+    options: FetchHandlerOptions<Request, Position, Connection>,
+    call: FetchCall<Position, Connection>,
+  ) {
+    this.#options = options
+    this.#call = call
+    this.#deadlineMs = options.clock.monotonicMs() + call.request.maxWaitMs
+  }
+
+  run(): FetchResult | Promise<FetchResult> {
+    const respondOrPark = (attempt: Attempt<Position>): FetchResult | Promise<FetchResult> => {
+      // Without a wait list, nothing could ever wake the fetch.
+      if (attempt.isSatisfied || this.#call.context.parkOn.length === 0) return this.#respond(attempt)
+      attempt.lease.release()
+      return this.#park()
+    }
+    const first = this.#read()
+    return first instanceof Promise ? first.then(respondOrPark) : respondOrPark(first)
+  }
+
+  #read(): Attempt<Position> | Promise<Attempt<Position>> {
+    const attempt = this.#readPartitions()
+    if (attempt instanceof Promise || !attempt.lacksMemory || this.#call.context.mustComplete) return attempt
+    // An error in one partition must be reported soon, but must not starve the other partitions of memory.
+    const timeoutMs = attempt.isSatisfied ? 0 : this.#deadlineMs - this.#options.clock.monotonicMs()
+    return this.#readWhenMemoryIsFree(timeoutMs)
+  }
+
+  #readPartitions(): Attempt<Position> | Promise<Attempt<Position>> {
+    const { budget, strategy } = this.#options
+    const { request, connection, context } = this.#call
+    const lease = budget.lease(connection, context.priority.current, request.maxBytes)
+    const partitions: SessionPartition<Position>[] = []
+    const reads: (PartitionData | Promise<PartitionData>)[] = []
+    let bytesLeft = request.maxBytes
+    let cacheBytes = 0
+    let fileBytes = 0
+    let isPartial = false
+    for (const partition of context.takePartitions()) {
+      const leaseLeft = lease.maxBytes - cacheBytes - fileBytes
+      const maxBytes = Math.min(bytesLeft, leaseLeft, partition.statement.maxBytes)
+      const atLeastOneBatch = bytesLeft === request.maxBytes
+      const read = strategy.read(partition.statement, { maxBytes, atLeastOneBatch })
+      partitions.push(partition)
+      reads.push(read)
+      // The size of a file read is not known yet, so assume its limit.
+      bytesLeft -= read instanceof Promise ? maxBytes : read.batchesBytes
+      if (read instanceof Promise) fileBytes += Math.max(maxBytes, READ_MIN_BYTES)
+      else cacheBytes += retainedBytes(read.batches, 'cache')
+      // A session leaves the remaining partitions for its next response.
+      const isLeaseUsed = lease.maxBytes > 0 && cacheBytes + fileBytes >= lease.maxBytes
+      isPartial = (bytesLeft <= 0 || isLeaseUsed) && context.id !== null
+      if (isPartial) break
+    }
+    if (fileBytes === 0) {
+      lease.hold(cacheBytes)
+      return this.#evaluate(partitions, reads as PartitionData[], { lease, isPartial })
+    }
+    lease.holdForRead(cacheBytes + fileBytes)
+    return Promise.all(reads).then(
+      (results) => {
+        const fromFiles = results.flatMap(({ batches }, i) => (reads[i] instanceof Promise ? batches : []))
+        lease.hold(cacheBytes + retainedBytes(fromFiles, 'file'))
+        return this.#evaluate(partitions, results, { lease, isPartial })
+      },
+      (error: unknown) => {
+        lease.release()
+        throw error
+      },
+    )
+  }
+
+  /** Selects the partitions for the response, requeues those to be read again, and decides whether the fetch can complete. */
+  #evaluate(
+    read: readonly SessionPartition<Position>[],
+    results: readonly PartitionData[],
+    { lease, isPartial }: { readonly lease: ResponseLease; readonly isPartial: boolean },
+  ): Attempt<Position> {
+    const { strategy } = this.#options
+    const { request, connection, context } = this.#call
+    const partitions: SessionPartition<Position>[] = []
+    const data: PartitionData[] = []
+    const requeued: PartitionKey[] = []
+    const updates: { partition: SessionPartition<Position>; position: Position; highWatermark: number }[] = []
+    let isSatisfied = context.mustComplete
+    let isBehind = isPartial
+    let bytes = 0
+    for (let i = 0; i < read.length; i++) {
+      const partition = read[i]!
+      const result = results[i]!
+      if (!partition.isWatched) continue
+      const position = partition.statement
+      const { isOpen, isHighWatermarkNew } = newsOf(partition, result.bounds)
+      const needsNewPosition = endsStatement(result)
+      const mustReport = needsNewPosition || isOpen
+      const canPush = strategy.sendHighWatermarks !== undefined
+      if (result.isUrgent && mustReport) isSatisfied = true
+      if (mustReport || isHighWatermarkNew) {
+        partitions.push(partition)
+        data.push(result)
+        bytes += result.batchesBytes
+      }
+      if (canPush && isHighWatermarkNew && !needsNewPosition)
+        updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
+      if (mustReport || (isHighWatermarkNew && !canPush) || strategy.hasRecords(position))
+        requeued.push(partition.key)
+      isBehind ||= this.#hasMore(position, result)
+    }
+    context.requeue(requeued)
+    if (!isBehind) context.priority.caughtUp()
+    // Waiting for `minBytes` is pointless when the budget has capped the response.
+    const isCapped = isBehind && lease.maxBytes < request.maxBytes
+    isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
+    if (!isSatisfied && updates.length > 0) {
+      strategy.sendHighWatermarks?.(updates, connection)
+      for (const { partition, highWatermark } of updates) context.highWatermarkSent(partition, highWatermark)
+    }
+    return { partitions, data, lease, isSatisfied, isBehind, lacksMemory: isCapped && lease.maxBytes === 0 }
+  }
+
+  /** Whether the partition has readable records beyond those in `data`. */
+  #hasMore(position: Position, data: PartitionData): boolean {
+    const { strategy } = this.#options
+    if (position.maxBytes === 0 || data.error !== null || data.diverging !== null) return false
+    return data.batches.length === 0 ? strategy.hasRecords(position) : strategy.hasMoreAfter?.(data) === true
+  }
+
+  /** If no memory is freed in time, the fetch completes without records. */
+  #readWhenMemoryIsFree(timeoutMs: number): Promise<Attempt<Position>> {
+    const { connection, context } = this.#call
+    const parkOn = context.id === null ? [] : context.parkOn
+    const priority = context.priority.current
+    return new Promise((resolve, reject) => {
+      const endWait = this.#options.budget.wait(connection, { priority, timeoutMs }, () => {
+        for (const waitList of parkOn) waitList.remove(waiter)
+        try {
+          if (!connection.isOpen) throw new VltavaError('CONNECTION_LOST', 'The reader has gone.')
+          const attempt = this.#readPartitions()
+          resolve(
+            attempt instanceof Promise || !attempt.lacksMemory ? attempt : { ...attempt, isSatisfied: true },
+          )
+        } catch (error) {
+          reject(error)
+        }
+      })
+      // The next request of the session, for example after a seek, ends the wait.
+      const waiter = {
+        wake: (): void => {
+          if (context.mustComplete) endWait()
+        },
+      }
+      for (const waitList of parkOn) waitList.add(waiter)
+    })
+  }
+
+  #park(): Promise<FetchResult> {
+    const { request, connection, context } = this.#call
+    const { clock } = this.#options
+    const options = { clock, connection, maxWaitMs: request.maxWaitMs, parkOn: context.parkOn }
+    return new DelayedFetch<FetchResult>(options, (delayed) => this.#tryComplete(delayed)).result
+  }
+
+  /** Reads again and completes the parked fetch if it can. Only one read is in flight at a time. */
+  #tryComplete(delayed: DelayedFetch<FetchResult>): void {
+    if (this.#isReading) {
+      this.#wasWokenDuringRead = true
+      return
+    }
+    const completeOrWait = (attempt: Attempt<Position>): void => {
+      this.#isReading = false
+      if (!delayed.isDone && (attempt.isSatisfied || delayed.isExpired)) {
+        delayed.complete(() => this.#respond(attempt))
+        return
+      }
+      attempt.lease.release()
+      if (this.#wasWokenDuringRead) delayed.wake()
+    }
+    this.#isReading = true
+    this.#wasWokenDuringRead = false
+    const attempt = this.#read()
+    if (attempt instanceof Promise) attempt.then(completeOrWait, (error: unknown) => delayed.fail(error))
+    else completeOrWait(attempt)
+  }
+
+  #respond({ partitions, data, lease, isBehind }: Attempt<Position>): FetchResult {
+    const { response, context } = this.#call
+    const payload = data.flatMap(({ batches }) => batches)
+    lease.releaseWhenSent(response)
+    if (isBehind && payload.length > 0) context.priority.stayedBehind()
+    for (let i = 0; i < partitions.length; i++) {
+      context.responded(partitions[i]!, data[i]!)
+      this.#options.strategy.onResponse(partitions[i]!.statement, data[i]!)
+    }
+    const about = context.id === null ? [] : partitions.map(({ key }) => partitionOfKey(key))
+    return {
+      body: { sessionId: context.id, about, partitions: data.map(toPartitionResponse) },
+      payload,
+      data,
+    }
+  }
+}

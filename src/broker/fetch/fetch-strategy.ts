@@ -1,0 +1,46 @@
+import type { TopicPartition } from '../../model/ids.ts'
+import type { ParkedFetches } from '../partition/delayed-requests.ts'
+import type { ReadLimit } from '../partition/replica-read.ts'
+import type { PartitionData } from './partition-data.ts'
+import type { FetchConnection } from './response-budget.ts'
+
+export interface FetchRequest {
+  readonly maxWaitMs: number
+  readonly minBytes: number
+  readonly maxBytes: number
+  readonly partitions: readonly TopicPartition[]
+  readonly session: { readonly id: number; readonly epoch: number } | null
+  readonly forgotten: readonly TopicPartition[]
+}
+
+/** The fetch position of a client in one partition. A session keeps it between requests. */
+export interface ReadPosition {
+  /** The size limit for this partition in one response. */
+  readonly maxBytes: number
+}
+
+/** The per-partition steps in which the fetches of consumers and followers differ. */
+export interface FetchStrategy<Request extends FetchRequest, Position, Connection = FetchConnection> {
+  /** Called once for each partition that a request names, when the request arrives. */
+  resolve(partition: Request['partitions'][number], request: Request, connection: Connection): Position
+  /** Called for each partition of a session that changed since the previous request, and that this request omits. */
+  confirm?(position: Position): void
+  /** The role that serves the partition. When it changes, a session sends the log bounds again. */
+  servingRole(position: Position): unknown
+  /** The wait lists that wake a fetch when the partition changes. */
+  parkOn(position: Position): readonly ParkedFetches[]
+  read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
+  /** Whether the client may read records at or after its position. */
+  hasRecords(position: Position): boolean
+  /** Whether readable records remain after these batches. Omit it if the client's priority does not depend on that. */
+  hasMoreAfter?(data: PartitionData): boolean
+  /** Pushes new high watermarks to the client while its fetch stays parked. */
+  sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void
+  /** Called for each partition of a response, just before it is sent. */
+  onResponse(position: Position, data: PartitionData): void
+}
+
+export interface HighWatermarkUpdate<Position> {
+  readonly position: Position
+  readonly highWatermark: number
+}

@@ -1,0 +1,64 @@
+import type { Offset } from '../../model/ids.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import type { replicaFetch } from '../../protocol/replica-fetch.ts'
+import { batchSizeOf, recordsCountOf } from '../../record/batch-format.ts'
+import type { ReadResult, ReplicaBounds } from '../partition/replica-read.ts'
+
+/** One partition of a native fetch response. The schema for consumers omits `compactedBelow`. */
+export type PartitionResponse = ResponseOf<typeof replicaFetch>['partitions'][number]
+
+type Rejection = Pick<PartitionResponse, 'error' | 'diverging'>
+
+/** The result of fetching one partition, in either protocol. */
+export interface PartitionData extends ReadResult, Rejection {
+  readonly batchesBytes: number
+  readonly compactedBelow: Offset
+  /** Whether the fetch must complete now, even with fewer than `minBytes`. */
+  readonly isUrgent: boolean
+}
+
+/** The bounds reported for a partition that this broker cannot read. */
+export const NO_BOUNDS: ReplicaBounds = {
+  logStartOffset: 0,
+  localLogStartOffset: 0,
+  lastStableOffset: 0,
+  highWatermark: 0,
+  logEndOffset: 0,
+}
+
+export function fetched(
+  { batches, bounds }: ReadResult,
+  compactedBelow = 0,
+  isUrgent = false,
+): PartitionData {
+  const batchesBytes = totalBytes(batches)
+  return { error: null, diverging: null, bounds, batches, batchesBytes, compactedBelow, isUrgent }
+}
+
+export function rejected(
+  { error = null, diverging = null }: Partial<Rejection>,
+  bounds = NO_BOUNDS,
+  compactedBelow = 0,
+): PartitionData {
+  return { error, diverging, bounds, batches: [], batchesBytes: 0, compactedBelow, isUrgent: true }
+}
+
+export function toPartitionResponse(data: PartitionData): PartitionResponse {
+  const { error, diverging, batchesBytes, compactedBelow } = data
+  const { highWatermark, logStartOffset } = data.bounds
+  return { error, diverging, highWatermark, logStartOffset, batchesBytes, compactedBelow }
+}
+
+export function totalBytes(batches: readonly Uint8Array[]): number {
+  let bytes = 0
+  for (const batch of batches) bytes += batch.length
+  return bytes
+}
+
+/** @param parts buffers of whole batches, whose framing the log has validated */
+export function countRecords(parts: readonly Uint8Array[]): number {
+  let records = 0
+  for (const part of parts)
+    for (let at = 0; at < part.length; at += batchSizeOf(part, at)) records += recordsCountOf(part, at)
+  return records
+}
