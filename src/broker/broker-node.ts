@@ -10,7 +10,7 @@ import { permissionsHandler } from '../guard/rules/native-gate.ts'
 import { type ClusterImage, isServing } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
-import { type MetadataOffset, type NodeId, partitionKey, type TopicId } from '../model/ids.ts'
+import { type MetadataOffset, type NodeId, partitionKey } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
 import { WAITS_FOR_CONTROLLER } from '../model/stale-metadata.ts'
 import type { Connection } from '../net/connection.ts'
@@ -92,6 +92,8 @@ export interface BrokerNodeOptions {
 }
 
 export class BrokerNode {
+  readonly registry: PartitionRegistry
+  readonly fetchers: ReplicaFetchers
   readonly lagMeter: LagMeter
   readonly lagTrends: LagTrends
   /** Counted since the start of the node. */
@@ -106,13 +108,10 @@ export class BrokerNode {
   readonly #link: ControllerLink
   readonly #lifecycle: BrokerLifecycle
   readonly #metadata: MetadataFollower
-  readonly #registry: PartitionRegistry
-  readonly #fetchers: ReplicaFetchers
   readonly #care: LogCare
   /** Limit the copies that a reassignment makes from this broker, and to it. */
   readonly #leaderThrottle: MovingThrottle
   readonly #followerThrottle: MovingThrottle
-  readonly #consumerFetch: ConsumerFetch
   readonly #followerFetch: FollowerFetch
   readonly #hints: MetadataHints
   /** Requests that wait until this broker has applied a metadata offset. */
@@ -129,76 +128,177 @@ export class BrokerNode {
   #stopped = false
 
   constructor(options: BrokerNodeOptions) {
-    this.#options = options
-    const { environment, settings, directory, connectPeer } = options
+    const { environment, settings, identity, directory, current, guard, connectPeer, connectVia } = options
+    const { clock, log } = environment
+    const { nodeId } = identity
+    const { counters } = this
     const brokerEpoch = (): number | null => this.#lifecycle.brokerEpoch
+    const urlOf = (peerId: NodeId): string | null => metadata.image.brokers.get(peerId)?.url ?? null
+    const connect = (peerId: NodeId): Promise<Connection> => connectPeer(peerId, urlOf(peerId))
+    const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
+      this.#whenApplied(offset, timeoutMs)
+    this.#options = options
     this.#wasClean =
       directory.lastBrokerEpoch !== null && directory.cleanShutdownBrokerEpoch === directory.lastBrokerEpoch
-    this.#hints = new MetadataHints(options.guard.authorizer)
-    this.#sleeper = new Sleeper(environment.clock)
-    this.#proposerSleeper = new Sleeper(environment.clock)
-    this.#waiters = new ThresholdWaiters(environment.clock)
-    this.#link = new ControllerLink({
+    this.#hints = new MetadataHints(guard.authorizer)
+    this.#sleeper = new Sleeper(clock)
+    this.#proposerSleeper = new Sleeper(clock)
+    this.#waiters = new ThresholdWaiters(clock)
+    const voters = (): readonly ControllerAddress[] => controllersKnown(options.voters, metadata.image)
+    const link = new ControllerLink({ environment, connectPeer, connectVia, voters })
+    this.#link = link
+
+    // Replication
+    const throttle = (bytesPerSecond: () => number | null): MovingThrottle =>
+      new MovingThrottle({ clock, image: () => registry.applied, bytesPerSecond })
+    this.#leaderThrottle = throttle(() => settings.leaderThrottledBytesPerSecond)
+    this.#followerThrottle = throttle(() => settings.followerThrottledBytesPerSecond)
+    this.fetchers = new ReplicaFetchers({
+      nodeId,
       environment,
+      settings,
       connectPeer,
-      connectVia: options.connectVia,
-      voters: () => controllersKnown(options.voters, this.#metadata.image),
-    })
-    const proposer = new IsrProposer({
-      environment,
-      link: this.#link,
-      sleeper: this.#proposerSleeper,
+      urlOf,
       brokerEpoch,
-      counters: this.counters,
+      counters,
+      throttle: this.#followerThrottle,
+      isDiskFull: () => this.#isDiskFull,
     })
-    const moving = { clock: environment.clock, image: () => this.#registry.applied }
-    this.#leaderThrottle = new MovingThrottle({
-      ...moving,
-      bytesPerSecond: () => settings.leaderThrottledBytesPerSecond,
+    this.#survey = new PeerSurvey({
+      clock,
+      log,
+      connect,
+      peers: () =>
+        [...this.image.brokers.values()]
+          .filter((broker) => isServing(broker) && broker.brokerId !== nodeId)
+          .map(({ brokerId }) => brokerId),
+      onChanged: () => this.#lifecycle.hurry(),
+      onError: (error) => environment.process.fail('asking the other brokers stopped', error),
     })
-    this.#followerThrottle = new MovingThrottle({
-      ...moving,
-      bytesPerSecond: () => settings.followerThrottledBytesPerSecond,
-    })
-    this.#fetchers = this.#makeFetchers()
-    this.#survey = this.#makeSurvey()
-    this.#contacts = new FollowerContacts({
-      clock: environment.clock,
+    const contacts = new FollowerContacts({
+      clock,
       fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
       onSilent: () => this.#survey.start(),
     })
-    const hosted = (): Iterable<Partition> => this.#registry.hosted
-    this.#lagCheck = new LagCheck(environment.clock, hosted, () => this.#lookAround())
-    this.#registry = this.#makeRegistry(proposer)
-    const budget = new ResponseBudget({ ...environment, maxBytes: settings.responsesMaxBytes })
-    this.responseBudget = budget
-    const reading = { environment, registry: this.#registry, counters: this.counters, budget }
-    this.lagMeter = new LagMeter({ ...reading, connectPeer })
-    this.#consumerFetch = new ConsumerFetch(reading)
-    this.#followerFetch = new FollowerFetch({
-      ...reading,
-      throttle: this.#leaderThrottle,
-      contacts: this.#contacts,
-    })
-    this.#care = new LogCare({ ...options, registry: this.#registry })
-    this.#metadata = new MetadataFollower({
+    this.#contacts = contacts
+    const hosted = (): Iterable<Partition> => registry.hosted
+    this.#lagCheck = new LagCheck(clock, hosted, () => this.#lookAround())
+    const registry = new PartitionRegistry({
+      nodeId,
       environment,
-      link: this.#link,
-      onImage: ({ after, deletedTopics }) => {
-        directory.noteMetadataVersion(after.metadataVersion)
-        for (const topicId of deletedTopics) this.#topicDeleted(topicId)
-        this.#registry.apply(after)
+      settings,
+      directory,
+      brokerEpoch,
+      contacts,
+      isrProposer: new IsrProposer({
+        environment,
+        link,
+        sleeper: this.#proposerSleeper,
+        brokerEpoch,
+        counters,
+      }),
+      followerNotifier: new FollowerNotifier({ clock, connect }),
+      fetchers: this.fetchers,
+      lagCheck: this.#lagCheck,
+      onApplied: (before, after) => this.#applied(before, after),
+      onLateRoles: () => this.#rolesChanged(),
+      onDamaged: () => {
+        this.#lifecycle.hurry()
+        this.#care.wake()
       },
     })
-    this.groups = this.#makeCoordinator()
-    this.lagTrends = this.#makeLagTrends()
-    this.#lifecycle = this.#makeLifecycle()
-    this.flows = this.#makeFlows()
+    this.registry = registry
+
+    // Reads
+    const budget = new ResponseBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
+    this.responseBudget = budget
+    const reading = { environment, registry, counters, budget }
+    this.lagMeter = new LagMeter({ environment, registry, connectPeer })
+    this.#followerFetch = new FollowerFetch({ ...reading, throttle: this.#leaderThrottle, contacts })
+
+    // Background tasks and groups
+    this.#care = new LogCare({ ...options, registry })
+    const metadata = new MetadataFollower({
+      environment,
+      link,
+      onImage: ({ after, deletedTopics }) => {
+        directory.noteMetadataVersion(after.metadataVersion)
+        for (const topicId of deletedTopics) {
+          registry.topicDeleted(topicId)
+          counters.forget(topicId)
+        }
+        registry.apply(after)
+      },
+    })
+    this.#metadata = metadata
+    this.groups = new GroupCoordinator({
+      environment,
+      connectPeer,
+      settings: settings.groups,
+      registry,
+      link,
+      clockCheck: this.#care.clockCheck,
+      whenApplied,
+    })
+    this.lagTrends = new LagTrends({
+      environment,
+      registry,
+      lagMeter: this.lagMeter,
+      groups: () => this.groups.views({ withMembersOnly: true }),
+    })
+    this.#lifecycle = new BrokerLifecycle({
+      environment,
+      settings,
+      identity,
+      link,
+      directory,
+      registry,
+      sleeper: this.#sleeper,
+      survey: this.#survey,
+      previousRun: {
+        directoryId: directory.directoryId,
+        brokerEpoch: directory.lastBrokerEpoch,
+        cleanShutdown: this.#wasClean,
+      },
+    })
+
+    this.flows = {
+      nodeId,
+      environment,
+      settings,
+      registry,
+      directory,
+      guard,
+      get image() {
+        return registry.applied
+      },
+      get newestImage() {
+        return metadata.image
+      },
+      groups: this.groups,
+      leaderDoubts: new LeaderDoubts({
+        clock,
+        lostLeaders: () => this.fetchers.lostLeaders,
+        images: () => ({ applied: registry.applied, newest: metadata.image }),
+        whenNextImage: (timeoutMs) => this.#waiters.when(this.image.metadataOffset + 1, timeoutMs),
+      }),
+      produce: new ProduceFlow({ environment, registry, counters }),
+      producerIds: new ProducerIdFlow({ lifecycle: this.#lifecycle, link, settings }),
+      fetch: new ConsumerFetch(reading),
+      listOffsets: new ListOffsetsFlow({ registry }),
+      describeReplicas: new DescribeReplicasFlow({ registry }),
+      deleteRecords: new DeleteRecordsFlow({ environment, registry }),
+      describeConfigs: (request) => {
+        this.requireMetadata()
+        return describeConfigsOf({ nodeId, image: this.image, current }, request)
+      },
+      forward: (api, request) => forwardToController(api, request, { clock, link, whenApplied }),
+    }
   }
 
   /** The cluster as clients see it. */
   get image(): ClusterImage {
-    return this.#registry.applied
+    return this.registry.applied
   }
 
   get brokerEpoch(): number | null {
@@ -210,21 +310,13 @@ export class BrokerNode {
    * cleanly, and this one has not opened all of them.
    */
   get cleanBrokerEpoch(): number | null {
-    if (!this.#registry.isOpened && !this.#wasClean) return null
+    if (!this.registry.isOpened && !this.#wasClean) return null
     return this.#lifecycle.brokerEpoch ?? (this.#wasClean ? this.#options.directory.lastBrokerEpoch : null)
-  }
-
-  get registry(): PartitionRegistry {
-    return this.#registry
   }
 
   /** Whether this broker reaches the active controller through another voter. */
   get isControllerRelayed(): boolean {
     return this.#link.isRelayed
-  }
-
-  get fetchers(): ReplicaFetchers {
-    return this.#fetchers
   }
 
   get compactionMemory(): MemoryUse {
@@ -233,7 +325,7 @@ export class BrokerNode {
 
   /** Fetch sessions of consumers and followers. */
   get fetchSessions(): { readonly count: number; readonly partitions: number; readonly parked: number } {
-    const all = [this.#consumerFetch.sessions, this.#followerFetch.sessions]
+    const all = [this.flows.fetch.sessions, this.#followerFetch.sessions]
     const sum = (count: 'count' | 'partitions' | 'parked'): number =>
       all.reduce((total, sessions) => total + sessions[count], 0)
     return { count: sum('count'), partitions: sum('partitions'), parked: sum('parked') }
@@ -257,9 +349,16 @@ export class BrokerNode {
     return {
       registered: this.#lifecycle.brokerEpoch !== null,
       // Its own registration is replayed, and the logs of that image are open.
-      caughtUp: this.#registry.isOpened,
+      caughtUp: this.registry.isOpened,
       unfenced: !this.#lifecycle.isFenced && this.#isUnfencedInImage(),
     }
+  }
+
+  /** Until its own registration is replayed, the image may be older than what clients know (REP-27). */
+  requireMetadata(): void {
+    if (this.registry.isOpened) return
+    const why = this.isMetadataStale ? ` ${WAITS_FOR_CONTROLLER}` : ''
+    throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
   }
 
   /** Starts registering and following; returns at once. `isReady` tells when it serves. */
@@ -297,7 +396,7 @@ export class BrokerNode {
     router.handle(describeReplicas, async ({ body }) => ({ body: await flows.describeReplicas.handle(body) }))
     router.handle(deleteRecords, async ({ body }) => ({ body: await flows.deleteRecords.handle(body) }))
     router.handle(clusterMetadata, ({ connection, body }) => {
-      this.#requireReplayed()
+      this.requireMetadata()
       if (connection.identity === null) this.#hints.subscribe(connection)
       const images = { applied: this.image, newest: this.#metadata.image }
       const answer = describeCluster(images, body, this.isMetadataStale ? null : this.#link.controllerId)
@@ -320,56 +419,12 @@ export class BrokerNode {
       for (const { topicId, partition, ...note } of body.partitions) {
         const key = partitionKey(topicId, partition)
         // For a log that does not exist yet, the note means that a commit waits for this replica.
-        this.#registry.prioritize(key, 'write')
-        const role = this.#registry.find(key)?.follower ?? null
+        registry.prioritize(key, 'write')
+        const role = registry.find(key)?.follower ?? null
         if (role !== null && role.leaderId === connection.identity!.nodeId) role.highWatermarkNoted(note)
       }
       return null
     })
-  }
-
-  #makeFlows(): BrokerFlows {
-    const { environment, settings, directory, current } = this.#options
-    const { nodeId } = this.#options.identity
-    const registry = this.#registry
-    const metadata = this.#metadata
-    const forwarding = {
-      clock: environment.clock,
-      link: this.#link,
-      whenApplied: (offset: MetadataOffset, timeoutMs: number) => this.#whenApplied(offset, timeoutMs),
-    }
-    return {
-      nodeId,
-      environment,
-      settings,
-      registry,
-      directory,
-      get image() {
-        return registry.applied
-      },
-      get newestImage() {
-        return metadata.image
-      },
-      guard: this.#options.guard,
-      groups: this.groups,
-      leaderDoubts: new LeaderDoubts({
-        clock: environment.clock,
-        lostLeaders: () => this.#fetchers.lostLeaders,
-        images: () => ({ applied: registry.applied, newest: metadata.image }),
-        whenNextImage: (timeoutMs) => this.#waiters.when(this.image.metadataOffset + 1, timeoutMs),
-      }),
-      produce: new ProduceFlow({ environment, registry, counters: this.counters }),
-      producerIds: new ProducerIdFlow({ lifecycle: this.#lifecycle, link: this.#link, settings }),
-      fetch: this.#consumerFetch,
-      listOffsets: new ListOffsetsFlow({ registry }),
-      describeReplicas: new DescribeReplicasFlow({ registry }),
-      deleteRecords: new DeleteRecordsFlow({ environment, registry }),
-      describeConfigs: (request) => {
-        this.#requireReplayed()
-        return describeConfigsOf({ nodeId, image: this.image, current }, request)
-      },
-      forward: (api, request) => forwardToController(api, request, forwarding),
-    }
   }
 
   /** Has the controller move the leaderships away, as far as time allows, and then closes all logs. */
@@ -387,140 +442,29 @@ export class BrokerNode {
     this.#proposerSleeper.stop()
     this.#link.close()
     this.#waiters.close()
-    this.#fetchers.stop()
+    this.fetchers.stop()
     this.#leaderThrottle.stop()
     const cared = this.#care.stop()
-    await this.#registry.stop()
+    await this.registry.stop()
     await Promise.all(this.#running)
     await cared
     await this.#checkpointing
     // Before the logs close, so that the clean-shutdown marker does not stand beside older high watermarks.
     await this.#checkpoint()
-    await this.#registry.close()
-  }
-
-  #makeFetchers(): ReplicaFetchers {
-    const { environment, settings, identity, connectPeer } = this.#options
-    return new ReplicaFetchers({
-      nodeId: identity.nodeId,
-      throttle: this.#followerThrottle,
-      environment,
-      settings,
-      connectPeer,
-      urlOf: (nodeId) => this.#urlOf(nodeId),
-      brokerEpoch: () => this.#lifecycle.brokerEpoch,
-      counters: this.counters,
-      isDiskFull: () => this.#isDiskFull,
-    })
-  }
-
-  #makeCoordinator(): GroupCoordinator {
-    const { environment, settings, connectPeer } = this.#options
-    return new GroupCoordinator({
-      environment,
-      connectPeer,
-      settings: settings.groups,
-      registry: this.#registry,
-      link: this.#link,
-      clockCheck: this.#care.clockCheck,
-      whenApplied: (offset, timeoutMs) => this.#whenApplied(offset, timeoutMs),
-    })
-  }
-
-  #makeLagTrends(): LagTrends {
-    return new LagTrends({
-      environment: this.#options.environment,
-      registry: this.#registry,
-      lagMeter: this.lagMeter,
-      groups: () => this.groups.views({ withMembersOnly: true }),
-    })
-  }
-
-  #makeSurvey(): PeerSurvey {
-    const { environment, connectPeer } = this.#options
-    return new PeerSurvey({
-      clock: environment.clock,
-      log: environment.log,
-      connect: (nodeId) => connectPeer(nodeId, this.#urlOf(nodeId)),
-      peers: () => this.#otherBrokers(),
-      onChanged: () => this.#lifecycle.hurry(),
-      onError: (error) => environment.process.fail('asking the other brokers stopped', error),
-    })
-  }
-
-  /** The URL that another broker registered; null while it is not known. */
-  #urlOf(nodeId: NodeId): string | null {
-    return this.#metadata.image.brokers.get(nodeId)?.url ?? null
-  }
-
-  #makeRegistry(isrProposer: IsrProposer): PartitionRegistry {
-    const { environment, settings, identity, directory, connectPeer } = this.#options
-    const connect = (nodeId: NodeId): Promise<Connection> => connectPeer(nodeId, this.#urlOf(nodeId))
-    return new PartitionRegistry({
-      environment,
-      directory,
-      nodeId: identity.nodeId,
-      brokerEpoch: () => this.#lifecycle.brokerEpoch,
-      settings,
-      isrProposer,
-      contacts: this.#contacts,
-      followerNotifier: new FollowerNotifier({ clock: environment.clock, connect }),
-      fetchers: this.#fetchers,
-      lagCheck: this.#lagCheck,
-      onApplied: (before, after) => this.#applied(before, after),
-      onLateRoles: () => this.#rolesChanged(),
-      onDamaged: () => this.#damaged(),
-    })
-  }
-
-  #makeLifecycle(): BrokerLifecycle {
-    const { environment, settings, identity, directory } = this.#options
-    return new BrokerLifecycle({
-      environment,
-      settings,
-      identity,
-      link: this.#link,
-      sleeper: this.#sleeper,
-      previousRun: {
-        directoryId: directory.directoryId,
-        brokerEpoch: directory.lastBrokerEpoch,
-        cleanShutdown: this.#wasClean,
-      },
-      directory,
-      registry: this.#registry,
-      survey: this.#survey,
-    })
+    await this.registry.close()
   }
 
   get #isDiskFull(): boolean {
     return this.#options.directory.readOnlyReason !== null
   }
 
-  #otherBrokers(): readonly NodeId[] {
-    const others: NodeId[] = []
-    for (const broker of this.image.brokers.values())
-      if (isServing(broker) && broker.brokerId !== this.#options.identity.nodeId) others.push(broker.brokerId)
-    return others
-  }
-
   /** Looks for links that broke and for a full disk. The controller hears of the disk at once. */
   #lookAround(): void {
     this.#contacts.look()
-    if (this.#fetchers.checkLeaders(this.#survey.unreachable)) this.#survey.start()
+    if (this.fetchers.checkLeaders(this.#survey.unreachable)) this.#survey.start()
     if (this.#isDiskFull === this.#wasDiskFull) return
     this.#wasDiskFull = this.#isDiskFull
     this.#lifecycle.hurry()
-  }
-
-  #topicDeleted(topicId: TopicId): void {
-    this.#registry.topicDeleted(topicId)
-    this.counters.forget(topicId)
-  }
-
-  /** Tells the controller at once, and starts the repair from other replicas. */
-  #damaged(): void {
-    this.#lifecycle.hurry()
-    this.#care.wake()
   }
 
   #applied(before: ClusterImage, after: ClusterImage): void {
@@ -537,7 +481,7 @@ export class BrokerNode {
 
   #rolesChanged(): void {
     this.groups.imageApplied()
-    if (this.#registry.damagedLogs.length > 0) this.#care.wake()
+    if (this.registry.damagedLogs.length > 0) this.#care.wake()
     this.#care.partitionsChanged()
     if (!this.isReady) this.#lifecycle.hurry()
   }
@@ -547,7 +491,7 @@ export class BrokerNode {
     const { clock } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs
     await this.#waiters.when(offset, timeoutMs)
-    await this.#registry.whenLogsSettled(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
+    await this.registry.whenLogsSettled(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }
 
   #followSettings(image: ClusterImage): void {
@@ -556,7 +500,7 @@ export class BrokerNode {
     if (hasChanged) this.#care.settingsChanged()
     // A replica that has joined the ISR meanwhile is no longer throttled.
     if (hasChanged || this.#leaderThrottle.isOn) this.#leaderThrottle.wake()
-    if (hasChanged || this.#followerThrottle.isOn) this.#fetchers.wake()
+    if (hasChanged || this.#followerThrottle.isOn) this.fetchers.wake()
   }
 
   /** A node without the controller role learns its cluster id from its first image. */
@@ -573,21 +517,14 @@ export class BrokerNode {
     return broker !== undefined && broker.brokerEpoch === this.#lifecycle.brokerEpoch && !broker.fenced
   }
 
-  /** Until its own registration is replayed, the image may be older than what clients know (REP-27). */
-  #requireReplayed(): void {
-    if (this.#registry.isOpened) return
-    const why = this.isMetadataStale ? ` ${WAITS_FOR_CONTROLLER}` : ''
-    throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
-  }
-
   async #checkpoint(): Promise<void> {
     const { directory, environment, settings } = this.#options
     const highWatermarks = new Map(
-      [...this.#registry.hosted].map(({ key, highWatermark }) => [key, highWatermark]),
+      [...this.registry.hosted].map(({ key, highWatermark }) => [key, highWatermark]),
     )
     try {
       await directory.checkpoint(highWatermarks)
-      for (const { log } of [...this.#registry.hosted])
+      for (const { log } of [...this.registry.hosted])
         await log.producers.checkpoint(settings.producerIdExpirationMs)
     } catch (error) {
       environment.log.error('checkpoint-failed', { error })

@@ -111,6 +111,7 @@ export class FetchSessions<Position> {
         session.end()
         this.#count--
       }
+      sessions.clear()
       this.#byConnection.delete(connection)
     })
     return sessions

@@ -8,7 +8,6 @@ import type { GroupView } from '../../groups/group-view.ts'
 import type { GuardedSurvey } from '../../guard/rules/native-table.ts'
 import { type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
 import { minIsrsOf } from '../../metadata/eligible-replicas.ts'
-import { VltavaError } from '../../model/errors.ts'
 import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Router } from '../../net/router.ts'
@@ -39,8 +38,7 @@ type Lags = ResponseOf<typeof surveyLags>
 export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: SurveyedNode): void {
   router.handle(surveyBroker, () => ({ body: figuresOf(node) }))
   router.handle(surveyTopics, ({ body }) => {
-    if (!node.broker.registry.isOpened)
-      throw new VltavaError('BROKER_FENCED', 'The broker is starting and has not loaded the metadata yet.')
+    node.broker.requireMetadata()
     const { metadataOffset, topics } = node.broker.image
     const isKnown = metadataOffset === body.knownOffset
     return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(healthOf) } }
