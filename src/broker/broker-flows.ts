@@ -15,14 +15,14 @@ import type { ListOffsetsFlow } from './requests/list-offsets-flow.ts'
 import type { ProduceFlow } from './requests/produce-flow.ts'
 import type { ProducerIdFlow } from './requests/producer-id-flow.ts'
 
-/** All that a broker does for clients, in plain values. The native listener and the Kafka listener call the same instances. */
+/** The broker's request handlers and state, independent of the wire protocol. The native and Kafka listeners share them. */
 export interface BrokerFlows {
   readonly nodeId: NodeId
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
-  /** The cluster as the hosted partitions know it now. */
+  /** The metadata image that clients see. */
   readonly image: ClusterImage
-  /** Ahead of `image` for a moment, while the partitions take their roles. */
+  /** Briefly ahead of `image`, while the partitions change their roles. */
   readonly newestImage: ClusterImage
   readonly registry: PartitionRegistry
   readonly directory: LogDirectory
@@ -36,6 +36,6 @@ export interface BrokerFlows {
   readonly describeReplicas: DescribeReplicasFlow
   readonly deleteRecords: DeleteRecordsFlow
   describeConfigs(request: RequestOf<typeof describeConfigs>): ResponseOf<typeof describeConfigs>
-  /** Asks the active controller; see `forwardToController`. The request must keep the bounds of its schema. */
+  /** Forwards a request to the active controller. The request must be within the limits of its schema. */
   forward<A extends AnyApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>>
 }

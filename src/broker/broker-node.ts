@@ -1,6 +1,6 @@
-// The broker role of a node. It makes the parts of the broker and registers a handler for each API. Rooms: `requests/` and
-// `fetch/` answer clients and followers, `partition/` has the hosted replicas, `following/` fetches from leaders, `cluster/`
-// keeps in touch with the controller and the other brokers, `upkeep/` looks after the logs, `coordinator/` serves groups.
+// The broker role of a node: constructs its components and registers a handler for each API. `requests/` and `fetch/` serve
+// clients and followers, `partition/` hosts the replicas, `following/` fetches from leaders, `cluster/` talks to the controller
+// and other brokers, `upkeep/` maintains the logs, and `coordinator/` serves consumer groups.
 
 import { Sleeper } from '../base/async/sleeper.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
@@ -74,19 +74,19 @@ import { LogCare } from './upkeep/log-care.ts'
 export interface BrokerNodeOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
-  /** All settings of the node. This role keeps them up to date with the metadata. */
+  /** All settings of the node. The broker applies dynamic changes from the metadata to them. */
   readonly current: CurrentSettings
-  /** This role tells it the metadata. */
+  /** The broker passes each metadata image to it. */
   readonly guard: Guard
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
-  /** The controllers this node was given. */
+  /** The configured controllers. */
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectVia
   /**
-   * Whether this role stores the cluster id in the directory. On a combined node only the controller does: a directory with a
-   * cluster id but without its votes never votes again, and the broker would be the first to store the id.
+   * Whether the broker writes the cluster id to the data directory. On a combined node only the controller does: the broker would
+   * write it first, and a directory with a cluster id but no Raft vote state never votes again.
    */
   readonly adoptsClusterId: boolean
 }
@@ -96,27 +96,25 @@ export class BrokerNode {
   readonly fetchers: ReplicaFetchers
   readonly lagMeter: LagMeter
   readonly lagTrends: LagTrends
-  /** Counted since the start of the node. */
   readonly counters = new BrokerCounters()
   readonly responseBudget: ResponseBudget
   readonly groups: GroupCoordinator
   readonly flows: BrokerFlows
   readonly #options: BrokerNodeOptions
   readonly #sleeper: Sleeper
-  /** Apart from `#sleeper`: hurrying a heartbeat must not hurry a proposal. */
+  /** Separate from `#sleeper`, so that an early heartbeat does not cut short the backoff of ISR proposals. */
   readonly #proposerSleeper: Sleeper
   readonly #link: ControllerLink
   readonly #lifecycle: BrokerLifecycle
   readonly #metadata: MetadataFollower
   readonly #care: LogCare
-  /** Limit the copies that a reassignment makes from this broker, and to it. */
   readonly #leaderThrottle: MovingThrottle
   readonly #followerThrottle: MovingThrottle
   readonly #followerFetch: FollowerFetch
   readonly #hints: MetadataHints
-  /** Requests that wait until this broker has applied a metadata offset. */
+  /** Requests that wait for this broker to apply a metadata offset. */
   readonly #waiters: ThresholdWaiters
-  /** Whether the previous run had flushed every log when it ended. */
+  /** Whether the previous run flushed every log before it exited. */
   readonly #wasClean: boolean
   readonly #running: Promise<void>[] = []
   readonly #lagCheck: LagCheck
@@ -296,7 +294,7 @@ export class BrokerNode {
     }
   }
 
-  /** The cluster as clients see it. */
+  /** The metadata image that clients see. */
   get image(): ClusterImage {
     return this.registry.applied
   }
@@ -306,15 +304,14 @@ export class BrokerNode {
   }
 
   /**
-   * The broker epoch for the clean-shutdown marker. null while the state of the logs is unknown: the previous run did not stop
-   * cleanly, and this one has not opened all of them.
+   * The broker epoch for the clean-shutdown marker. null while the state of the logs is unknown: the previous shutdown was
+   * unclean, and this run has not opened all logs yet.
    */
   get cleanBrokerEpoch(): number | null {
     if (!this.registry.isOpened && !this.#wasClean) return null
     return this.#lifecycle.brokerEpoch ?? (this.#wasClean ? this.#options.directory.lastBrokerEpoch : null)
   }
 
-  /** Whether this broker reaches the active controller through another voter. */
   get isControllerRelayed(): boolean {
     return this.#link.isRelayed
   }
@@ -323,7 +320,7 @@ export class BrokerNode {
     return this.#care.compactionMemory
   }
 
-  /** Fetch sessions of consumers and followers. */
+  /** Totals over the fetch sessions of consumers and followers. */
   get fetchSessions(): { readonly count: number; readonly partitions: number; readonly parked: number } {
     const all = [this.flows.fetch.sessions, this.#followerFetch.sessions]
     const sum = (count: 'count' | 'partitions' | 'parked'): number =>
@@ -331,7 +328,7 @@ export class BrokerNode {
     return { count: sum('count'), partitions: sum('partitions'), parked: sum('parked') }
   }
 
-  /** Whether this broker serves: it is registered, caught up with the metadata and, as far as it knows, unfenced. */
+  /** Whether this broker is registered, caught up with the metadata and, as far as it knows, unfenced. */
   get isReady(): boolean {
     return !this.#stopped && !this.#lifecycle.isFenced && this.#isUnfencedInImage()
   }
@@ -344,24 +341,24 @@ export class BrokerNode {
     return this.#stopped
   }
 
-  /** The steps to `isReady`. */
+  /** The conditions of `isReady`, one by one. */
   get readiness(): { readonly registered: boolean; readonly caughtUp: boolean; readonly unfenced: boolean } {
     return {
       registered: this.#lifecycle.brokerEpoch !== null,
-      // Its own registration is replayed, and the logs of that image are open.
+      // The broker has replayed its own registration and opened the logs of that image.
       caughtUp: this.registry.isOpened,
       unfenced: !this.#lifecycle.isFenced && this.#isUnfencedInImage(),
     }
   }
 
-  /** Until its own registration is replayed, the image may be older than what clients know (REP-27). */
+  /** Throws until the broker has replayed its own registration: before that, clients may have newer metadata (REP-27). */
   requireMetadata(): void {
     if (this.registry.isOpened) return
     const why = this.isMetadataStale ? ` ${WAITS_FOR_CONTROLLER}` : ''
     throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
   }
 
-  /** Starts registering and following; returns at once. `isReady` tells when it serves. */
+  /** Starts the background tasks and returns at once. The broker serves once `isReady` is true. */
   start(): void {
     const { environment, settings } = this.#options
     const died = (task: string) => (error: unknown) => environment.process.fail(`${task} stopped`, error)
@@ -377,7 +374,6 @@ export class BrokerNode {
     this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
   }
 
-  /** Registers a handler for each API that clients and peers reach at a broker. */
   addHandlers(router: Pick<Router, 'handle'>): void {
     const { flows, counters } = this
     const { environment, settings, registry } = flows
@@ -418,7 +414,7 @@ export class BrokerNode {
     router.handle(highWatermarkNote, ({ connection, body }) => {
       for (const { topicId, partition, ...note } of body.partitions) {
         const key = partitionKey(topicId, partition)
-        // For a log that does not exist yet, the note means that a commit waits for this replica.
+        // If the log does not exist yet, the notification means that a commit is waiting for this replica.
         registry.prioritize(key, 'write')
         const role = registry.find(key)?.follower ?? null
         if (role !== null && role.leaderId === connection.identity!.nodeId) role.highWatermarkNoted(note)
@@ -427,7 +423,7 @@ export class BrokerNode {
     })
   }
 
-  /** Has the controller move the leaderships away, as far as time allows, and then closes all logs. */
+  /** Performs a controlled shutdown, as far as time allows, and then closes all logs. */
   async stop(): Promise<void> {
     if (this.#stopped) return
     await this.#lifecycle.leave()
@@ -449,7 +445,7 @@ export class BrokerNode {
     await Promise.all(this.#running)
     await cared
     await this.#checkpointing
-    // Before the logs close, so that the clean-shutdown marker does not stand beside older high watermarks.
+    // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
     await this.#checkpoint()
     await this.registry.close()
   }
@@ -458,7 +454,7 @@ export class BrokerNode {
     return this.#options.directory.readOnlyReason !== null
   }
 
-  /** Looks for links that broke and for a full disk. The controller hears of the disk at once. */
+  /** Checks for broken links to peers and for a full disk. A change of the disk state triggers a heartbeat. */
   #lookAround(): void {
     this.#contacts.look()
     if (this.fetchers.checkLeaders(this.#survey.unreachable)) this.#survey.start()
@@ -474,7 +470,7 @@ export class BrokerNode {
     this.#hints.publish(this.#options.identity.nodeId, { before, after })
     this.#rolesChanged()
     this.#waiters.reached(after.metadataOffset)
-    // The controller answers such a change once the heartbeats say that it holds.
+    // The controller acknowledges a security change only after the heartbeats report it as applied.
     if (before.users !== after.users || before.acls !== after.acls || before.quotas !== after.quotas)
       this.#lifecycle.hurry()
   }
@@ -486,7 +482,7 @@ export class BrokerNode {
     if (!this.isReady) this.#lifecycle.hurry()
   }
 
-  /** Resolves when clients see the offset and, if the disk is quick, its logs exist; or when the time is up. */
+  /** Resolves when the metadata offset is published and, unless the disk is slow, its logs exist; or after the timeout. */
   async #whenApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const { clock } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs
@@ -498,12 +494,12 @@ export class BrokerNode {
     const { current, environment } = this.#options
     const hasChanged = followSettings(current, { image, log: environment.log })
     if (hasChanged) this.#care.settingsChanged()
-    // A replica that has joined the ISR meanwhile is no longer throttled.
+    // A replica that has joined the ISR is no longer throttled.
     if (hasChanged || this.#leaderThrottle.isOn) this.#leaderThrottle.wake()
     if (hasChanged || this.#followerThrottle.isOn) this.fetchers.wake()
   }
 
-  /** A node without the controller role learns its cluster id from its first image. */
+  /** A broker-only node learns its cluster id from its first metadata image. */
   #adoptCluster({ clusterId }: ClusterImage): void {
     const { directory, environment, adoptsClusterId } = this.#options
     if (!adoptsClusterId || clusterId === null || clusterId === directory.clusterId) return

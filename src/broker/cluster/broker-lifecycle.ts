@@ -1,6 +1,3 @@
-// This room keeps the contact of a broker with the rest of the cluster: its registration and heartbeats (here), the active
-// controller (ControllerLink), the committed metadata (MetadataFollower) and the other brokers (PeerSurvey, FollowerContacts).
-
 import type { Sleeper } from '../../base/async/sleeper.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ReportedTail } from '../../metadata/decisions/decide-heartbeat.ts'
@@ -17,41 +14,40 @@ import type { ControllerLink } from './controller-link.ts'
 import type { PeerSurvey } from './peer-survey.ts'
 
 const REGISTRATION_PAUSE_MS = 200
-/** The interval of heartbeats while a broker is stopping. */
+/** The heartbeat interval during a controlled shutdown. */
 const LEAVE_PAUSE_MS = 20
 /**
- * How long a stopping broker waits for a majority of the controllers, without which no leadership moves. It is enough for an
- * election or a controller that stalls for a second; Docker kills after 10 s.
+ * How long a stopping broker waits for a controller majority, without which no leadership can move. Long enough for an election
+ * or a one-second stall; Docker kills after 10 s.
  */
 const MAJORITY_MISSED_MAX_MS = 2_000
-/** How long a stopping broker waits for the active controller before it asks the others, which need time to answer as well. */
+/** The heartbeat timeout during shutdown. It leaves time to query the other controllers afterwards. */
 const LEAVING_HEARTBEAT_MAX_MS = MAJORITY_MISSED_MAX_MS / 2
 
 export const UNREGISTERED = 'an operator unregistered this broker; a new start registers it as a new one'
 
-/** Refusals of a heartbeat that end the process, with the reason for the operator. */
+/** Heartbeat errors that end the process, with the explanation for the operator. */
 const FATAL: Readonly<Partial<Record<ErrorName, string>>> = {
   STALE_BROKER_EPOCH: 'another process registered under the id of this broker',
   BROKER_ID_NOT_REGISTERED: UNREGISTERED,
 }
 
-/** The run before, by the data directory. */
+/** The previous run of this broker, as recorded in the data directory. */
 interface PreviousRun {
   readonly directoryId: DirectoryId
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
 }
 
-/** The logs of this broker, for the controller. The partition registry has them. */
+/** The state of the logs that heartbeats report. Implemented by PartitionRegistry. */
 interface ReportedLogs {
-  /** The metadata offset that is applied to the hosted partitions. */
   readonly appliedOffset: MetadataOffset
-  /** Missing or damaged logs; null until the logs of the first image are open. */
+  /** Missing or corrupt logs; null until the logs of the first image are open. */
   readonly offlineLogs: readonly TopicPartition[] | null
   readonly damagedLogs: readonly TopicPartition[]
-  /** Logs that lost their tail when they were opened; complete once `offlineLogs` is not null. */
+  /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
   readonly droppedTails: readonly ReportedTail[]
-  /** Applies metadata that waited for the registration. */
+  /** Applies the metadata that was held back until the registration. */
   resume(): void
 }
 
@@ -67,18 +63,18 @@ export interface BrokerLifecycleOptions {
   readonly survey: Pick<PeerSurvey, 'unreachable'>
 }
 
-/** Registers this run of the broker, keeps its session alive and asks to be unfenced or to stop. */
+/** Registers the broker, keeps its session alive with heartbeats, and requests unfencing or controlled shutdown. */
 export class BrokerLifecycle {
   readonly #options: BrokerLifecycleOptions
   #brokerEpoch: BrokerEpoch | null = null
-  /** By the last heartbeat answer. */
+  /** According to the last heartbeat response. */
   #isFenced = true
   #wantsShutdown = false
-  /** By the last heartbeat answer: this broker leads no partition any more. */
+  /** Whether the last heartbeat response said that this broker no longer leads any partition. */
   #mayShutDown = false
-  /** Whether `hurry` was called since the last heartbeat began. */
+  /** Whether `heartbeatNow` was called since the last heartbeat began. */
   #isHurried = false
-  /** When the active controller last answered a heartbeat. */
+  /** When the active controller last responded to a heartbeat. */
   #answeredAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BrokerLifecycleOptions) {
@@ -102,7 +98,7 @@ export class BrokerLifecycle {
       this.#isHurried = false
       const sentAtMs = environment.clock.monotonicMs()
       await this.#heartbeat()
-      // The wait for a heartbeat that failed counts as pause, so that another route is found well within the session.
+      // Time spent on a failed heartbeat counts toward the interval, so that another route is found within the session timeout.
       const waitedMs = this.#answeredAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
       // A change during the heartbeat is reported at once.
       if (!this.#isHurried) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
@@ -110,8 +106,8 @@ export class BrokerLifecycle {
   }
 
   /**
-   * Asks the controller to move the leaderships to other brokers. Resolves when it has, after controlled.shutdown.timeout.ms, or
-   * when no majority of the controllers answers.
+   * Asks the controller to move this broker's leaderships away. Resolves when it has, after controlled.shutdown.timeout.ms, or
+   * when no controller majority responds.
    */
   async leave(): Promise<void> {
     const { environment, settings, link } = this.#options
@@ -137,7 +133,7 @@ export class BrokerLifecycle {
     log.info('controlled-shutdown', { moved: this.#mayShutDown, ...(reason === null ? {} : { reason }) })
   }
 
-  /** Sends the next heartbeat at once, after something it reports has changed. */
+  /** Call it when something that heartbeats report has changed. */
   hurry(): void {
     this.#isHurried = true
     this.#options.sleeper.wake()
@@ -160,7 +156,7 @@ export class BrokerLifecycle {
           },
           { timeoutMs: settings.controllerRequestTimeoutMs },
         )
-        // Durable before this broker may be unfenced in the new epoch.
+        // The new broker epoch must be durable before the broker can be unfenced in it.
         await directory.setBrokerEpoch(brokerEpoch)
         this.#brokerEpoch = brokerEpoch
         environment.log.info('broker-registered', { brokerEpoch, cleanShutdown: previousRun.cleanShutdown })
@@ -198,7 +194,7 @@ export class BrokerLifecycle {
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
         },
-        // Behind a large fetch response on a slow link the next heartbeat must still leave within the session.
+        // Even if it is queued behind a large fetch response on a slow link, a heartbeat must not outlast the session timeout.
         {
           timeoutMs: Math.min(settings.heartbeatTimeoutMs, timeoutMaxMs),
           limitMs: 2 * settings.heartbeatTimeoutMs,

@@ -12,18 +12,18 @@ import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environmen
 import { type ConnectVia, ControllerRelay, type Route } from './controller-relay.ts'
 
 const DISCOVERY_TIMEOUT_MS = 1_000
-/** Between rounds over all voters while none knows a leader: an election takes some hundred milliseconds. */
+/** The pause between discovery rounds while no voter knows a leader. An election takes a few hundred milliseconds. */
 const DISCOVERY_PAUSE_MS = 50
 /** The head start of the direct link over a relay. A relay must still open within broker.disconnect.grace.ms. */
 const DIRECT_HEAD_START_MS = 100
-/** After this wait for a relay the voters are asked again: the controller may be dead, and another one elected. */
+/** After waiting this long for a relay, discovery restarts: the controller may be dead, and another one elected. */
 const RELAY_WAIT_MS = 500
 const RELAYED_ADVICE =
   'check the network between this broker and the controller; it returns to the direct link by itself'
 
 type FindControllerAnswer = ResponseOf<typeof findController>
 
-/** The responses of all known controllers to one search; null without a response. */
+/** Each known controller's response in one discovery round; null if it did not respond. */
 type Responses = ReadonlyMap<ControllerAddress, Promise<FindControllerAnswer | null>>
 
 interface FoundController {
@@ -35,7 +35,7 @@ export interface ControllerLinkOptions {
   readonly environment: BrokerEnvironment
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectVia
-  /** All known controllers. This node comes first if it is one, because its own answer needs no network. */
+  /** All known controllers. This node comes first if it is one, because its own response needs no network. */
   readonly voters: () => readonly ControllerAddress[]
 }
 
@@ -43,7 +43,7 @@ export interface ControllerAddress {
   readonly nodeId: NodeId
   /** null: `connectPeer` uses the configured address. */
   readonly url: string | null
-  /** Whether it counts for a majority. */
+  /** Whether it counts toward a majority. */
   readonly isVoter: boolean
 }
 
@@ -72,16 +72,16 @@ export class ControllerLink {
   readonly #voters: ControllerLinkOptions['voters']
   readonly #relay: ControllerRelay
   #active: Route | null = null
-  /** The voter through which the last route led; null for a direct link. */
+  /** The voter that relayed the last route; null for a direct connection. */
   #lastViaNodeId: NodeId | null = null
   #discovery: Promise<Route | null> | null = null
-  /** Removes the callback for the close of the last route. */
+  /** Removes the close listener of the last route. */
   #stopWatching: () => void = () => {}
   #majorityAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: Sleeper
-  /** The requests in flight: how to give each up, and its route. */
+  /** The abort function and route of each request in flight. */
   readonly #waiting = new Map<(reason: string) => void, Route>()
-  /** The errors of the voters that did not answer the last search. */
+  /** The error of each voter that did not respond to the last discovery. */
   readonly #silent = new Map<NodeId, string>()
 
   constructor(options: ControllerLinkOptions) {
@@ -98,7 +98,6 @@ export class ControllerLink {
     })
   }
 
-  /** Whether requests go through another voter. */
   get isRelayed(): boolean {
     return this.#active !== null && this.#active.viaNodeId !== null
   }
@@ -108,15 +107,14 @@ export class ControllerLink {
     return this.#active?.controllerId ?? null
   }
 
-  /** When a majority of the voters last answered a search for the active one. */
+  /** When a majority of the voters last responded to a discovery. */
   get majorityAtMs(): number {
     return this.#majorityAtMs
   }
 
   /**
-   * Sends a request to the active controller. An attempt without effect is repeated until the timeout; the caller handles any
-   * other failure.
-   * @throws VltavaError of the controller's answer; REQUEST_TIMED_OUT (definite) when no controller was found in time.
+   * Sends a request to the active controller. Attempts that definitely had no effect are retried until the timeout.
+   * @throws VltavaError from the controller; REQUEST_TIMED_OUT (definite) if no controller was found in time
    */
   async request<Request, Response>(
     api: Api<Request, Response>,
@@ -177,10 +175,10 @@ export class ControllerLink {
     for (const giveUp of [...this.#waiting.keys()]) giveUp('The broker is stopping')
   }
 
-  /** The promise, or CONNECTION_LOST as soon as the link closes or abandons the route: a parked request would wait in vain. */
+  /** Rejects with CONNECTION_LOST as soon as the link closes or abandons the route, so that a parked request does not hang. */
   #untilGivenUp<T>(promise: Promise<T>, route: Route): Promise<T> {
     return new Promise((resolve, reject) => {
-      // Not SHUTTING_DOWN, which says that nothing was done: the request may be at the controller already.
+      // Not SHUTTING_DOWN, which would mean that nothing was done: the controller may already have the request.
       const giveUp = (reason: string): void =>
         reject(new VltavaError('CONNECTION_LOST', `${reason}; the controller may still carry this out.`))
       this.#waiting.set(giveUp, route)
@@ -220,8 +218,8 @@ export class ControllerLink {
   }
 
   /**
-   * Resolves when a majority has answered and one of them knows a controller. Any majority includes a voter that elected the
-   * newest controller, so silent voters cause no delay. Without such a majority it waits for all answers.
+   * Resolves once a majority has responded and one of them knows a controller. Any majority includes a voter that elected the
+   * newest controller, so silent voters cause no delay. Otherwise it waits for all responses.
    */
   #newestAnswer(responses: Responses): Promise<FoundController | null> {
     return new Promise((resolve, reject) => {
@@ -243,7 +241,7 @@ export class ControllerLink {
     })
   }
 
-  /** null without an answer. */
+  /** null if the controller does not respond. */
   async #askOne({ nodeId, url }: ControllerAddress): Promise<FindControllerAnswer | null> {
     try {
       const connection = await this.#connectPeer(nodeId, url)
@@ -262,7 +260,7 @@ export class ControllerLink {
     return this.#connectDirectly(controller)
   }
 
-  /** Asks all voters at once, takes the newest term's answer, and chooses a route to that controller. */
+  /** Queries all voters at once, takes the controller with the highest term, and chooses a route to it. */
   async #ask(): Promise<Route | null> {
     const responses: Responses = new Map(this.#voters().map((voter) => [voter, this.#askOne(voter)]))
     const best = await this.#newestAnswer(responses)
@@ -278,7 +276,7 @@ export class ControllerLink {
       : this.#use({ controllerId: controller.nodeId, connection, viaNodeId: null })
   }
 
-  /** `direct`: the controller has answered this search, or no voter can relay. `undecided`: neither is known yet. */
+  /** `direct`: the controller itself responded, or no voter can relay. `undecided`: neither is known yet. */
   async #relayIfSilent(controllerId: NodeId, responses: Responses): Promise<Route | 'direct' | 'undecided'> {
     const { clock } = this.#environment
     const own = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]

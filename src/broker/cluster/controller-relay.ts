@@ -1,4 +1,4 @@
-// The connection of a broker to the active controller through another voter, for as long as the direct link fails.
+// Connects a broker to the active controller through another voter, for as long as the direct link is down.
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -6,15 +6,15 @@ import type { Connection } from '../../net/connection.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 const CHECK_INTERVAL_MS = 1_000
-/** The direct link must answer this many checks in a row, so that a flapping link is not used. */
+/** The direct link must pass this many probes in a row, so that a flapping link is not used. */
 const DIRECT_ANSWERS_MIN = 2
 /**
- * An unused relay stays open for this many checks. By then the controller has heard this broker on its new route, and does not take
- * the close for the death of the broker.
+ * An unused relay stays open for this many checks. By then the controller has heard from this broker on its new route, and does
+ * not mistake the close for a crash.
  */
 const UNUSED_CHECKS_MAX = 3
 
-/** Opens an authenticated connection to a node through another node, to which this one has a link. The caller closes it. */
+/** Opens an authenticated connection to a node, relayed through another node. The caller must close it. */
 export type ConnectVia = (nodeId: NodeId, viaNodeId: NodeId) => Promise<Connection>
 
 export interface Route {
@@ -27,11 +27,11 @@ export interface Route {
 export interface ControllerRelayOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
   readonly connectVia: ConnectVia
-  /** The route on which new requests go. */
+  /** The route that new requests use. */
   readonly activeRoute: () => Route | null
-  /** Sends a request on the direct link. @returns the link if it answered; otherwise null. */
+  /** Probes the direct link. @returns its connection if the controller responded, else null */
   readonly probeDirect: (controllerId: NodeId) => Promise<Connection | null>
-  /** The direct link works again while the relay is the active route. */
+  /** Called when the direct link works again while the relay is the active route. */
   readonly onDirect: (route: Route) => void
 }
 
@@ -44,9 +44,9 @@ interface Attempt {
 export class ControllerRelay {
   readonly #options: ControllerRelayOptions
   readonly #sleeper: Sleeper
-  /** The relay that is opening or may be used. */
+  /** The relay that is opening or open. */
   #attempt: Attempt | null = null
-  /** Relays on which a request has timed out. Their other requests are not waited for. */
+  /** Relays on which a request has timed out. They are closed without waiting for their other requests. */
   readonly #suspect = new WeakSet<Route>()
 
   constructor(options: ControllerRelayOptions) {
@@ -55,9 +55,9 @@ export class ControllerRelay {
   }
 
   /**
-   * Tries all candidates at once and takes the first that reaches the controller. A relay that is open or opening is shared.
-   * @param candidates each resolves to a voter that hears the controller, or to null.
-   * @returns null when all have failed. Never rejects.
+   * Tries all candidates at once and takes the first that reaches the controller. Reuses a relay that is open or opening.
+   * @param candidates each resolves to a voter that is in contact with the controller, or to null
+   * @returns null if all failed. Never rejects.
    */
   open(controllerId: NodeId, candidates: readonly Promise<NodeId | null>[]): Promise<Route | null> {
     const known = this.#attempt
@@ -73,7 +73,7 @@ export class ControllerRelay {
     return opened
   }
 
-  /** A request on the route has timed out. The relaying voter may be the cause, so the next search opens a new relay. */
+  /** Call it after a request timeout. The relaying voter may be the cause, so the next discovery opens a new relay. */
   discard(route: Route): void {
     this.#suspect.add(route)
     if (this.#attempt?.route === route) this.#attempt = null

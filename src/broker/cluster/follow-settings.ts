@@ -2,7 +2,7 @@ import type { Log } from '../../base/log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../metadata/settings/current-settings.ts'
 
-/** Applies the settings in the metadata for this node, and logs the changes. @returns whether any setting changed. */
+/** Applies this node's dynamic settings from the metadata, and logs the changes. @returns whether any changed */
 export function followSettings(
   current: CurrentSettings,
   { image, log }: { readonly image: ClusterImage; readonly log: Log },

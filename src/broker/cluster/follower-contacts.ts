@@ -2,12 +2,12 @@ import type { Clock } from '../../base/clock.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { FollowerSigns } from '../../replication/follower-progress.ts'
 
-/** Of the time between two calls of `look`, at most this counts as silence: the rest is a stall of this process. */
+/** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
 const ATTENDED_MAX_MS = 1_000
-/** A follower counts as gone after this silence, or after this many times the time that a fetch may park. */
+/** A follower counts as gone after this much silence, or GONE_AFTER_WAITS times the fetch wait if that is longer. */
 const GONE_AFTER_MIN_MS = 2_000
 const GONE_AFTER_WAITS = 3
-/** After this silence, beyond the time a fetch may park, the broker checks whether it reaches the follower. */
+/** After this much silence, on top of the fetch wait, the broker probes whether it can reach the follower. */
 const SUSPICIOUS_MS = 500
 
 interface Contact {
@@ -17,20 +17,20 @@ interface Contact {
 
 export interface FollowerContactsOptions {
   readonly clock: Clock
-  /** replica.fetch.wait.max.ms, the time that a fetch may park. */
+  /** replica.fetch.wait.max.ms */
   readonly fetchWaitMaxMs: () => number
   /** Called when commits wait for a silent follower. */
   readonly onSilent: () => void
 }
 
 /**
- * When each follower last sent a fetch or note, and whether its disk is full. A fetch for any partition shows that the broker is
- * alive for all of them.
+ * Tracks when each follower last sent a fetch or notification, and whether its disk is full. A fetch for any partition shows that
+ * the follower is alive for all of them.
  */
 export class FollowerContacts implements FollowerSigns {
   readonly #options: FollowerContactsOptions
   readonly #contacts = new Map<NodeId, Contact>()
-  /** A clock that stands still while this process stalls, at the last `look`. */
+  /** The time at the last tick, on a clock that excludes stalls of this process. */
   #attendedMs = 0
   #lookedAtMs: number
 
@@ -47,7 +47,7 @@ export class FollowerContacts implements FollowerSigns {
     this.#contacts.set(replicaId, { heardAtMs: this.#nowMs, isFull })
   }
 
-  /** Call it several times in a second, after waiting input was read. */
+  /** Call it several times a second, after pending socket input has been read. */
   look(): void {
     this.#attendedMs = this.#nowMs
     this.#lookedAtMs = this.#options.clock.monotonicMs()
@@ -62,7 +62,7 @@ export class FollowerContacts implements FollowerSigns {
     return this.#contacts.get(replicaId)?.isFull ?? false
   }
 
-  /** Calls `onSilent` if one of these followers, for which commits wait, is silent. */
+  /** Calls `onSilent` if any of these followers, which commits are waiting for, is silent. */
   awaited(replicaIds: readonly NodeId[]): void {
     const suspiciousMs = this.#options.fetchWaitMaxMs() + SUSPICIOUS_MS
     if (replicaIds.some((replicaId) => this.silentMs(replicaId) > suspiciousMs)) this.#options.onSilent()

@@ -1,6 +1,6 @@
-// Tells a follower that a commit waits for its first fetch of a partition. The follower may have thousands of logs to create, and
-// nothing else shows it which one a producer needs. The message is a high-watermark-note with the offset 0, which changes nothing at
-// a follower that has the log, whatever its release.
+// Notifies a follower that a commit is waiting for its first fetch of a partition. The follower may have thousands of logs to
+// create, and cannot otherwise know which one a producer needs. The message is a high-watermark-note with offset 0, which a
+// follower of any release ignores if it has the log.
 import type { Clock } from '../../base/clock.ts'
 import type { LeaderEpoch, NodeId, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import { partitionKey } from '../../model/ids.ts'
@@ -19,7 +19,7 @@ export interface FollowerNotifierOptions {
 
 export class FollowerNotifier {
   readonly #options: FollowerNotifierOptions
-  /** By follower. An entry lasts until the connection is open or has failed. */
+  /** Pending notifications by follower, kept until the connection has opened or failed. */
   readonly #unsent = new Map<NodeId, Map<PartitionKey, AwaitedPartition>>()
 
   constructor(options: FollowerNotifierOptions) {

@@ -11,11 +11,11 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ControllerLink } from './controller-link.ts'
 import { downloadSnapshot } from './snapshot-fetch.ts'
 
-/** A metadata fetch parks at most this long; after twice the time, a silent controller is given up. */
+/** A metadata fetch parks at most this long, and times out after twice as long. */
 const FETCH_WAIT_MS = 1_000
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
-/** The active controller answers a fetch every FETCH_WAIT_MS, and an election takes up to two more. */
+/** The active controller responds every FETCH_WAIT_MS, and an election takes up to two more such intervals. */
 const STALE_AFTER_MS = 3 * FETCH_WAIT_MS
 
 export interface MetadataFollowerOptions {
@@ -28,7 +28,7 @@ export interface MetadataFollowerOptions {
 export interface ImageChange {
   readonly before: ClusterImage
   readonly after: ClusterImage
-  /** Topics whose deletion was committed between the images, by records or in a snapshot. */
+  /** Topics whose deletion was committed between the two images, from records or a snapshot. */
   readonly deletedTopics: readonly TopicId[]
 }
 
@@ -40,7 +40,7 @@ type Fetched =
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
-  /** When the active controller last answered a fetch. */
+  /** When the active controller last responded to a fetch. */
   #confirmedAtMs: number
   #stopped = false
 
@@ -53,12 +53,12 @@ export class MetadataFollower {
     return this.#image
   }
 
-  /** Whether no active controller has confirmed the image lately: the quorum is lost, or this broker is cut off from it. */
+  /** Whether no active controller has confirmed the image recently: the quorum is lost or unreachable. */
   get isStale(): boolean {
     return this.#options.environment.clock.monotonicMs() - this.#confirmedAtMs > STALE_AFTER_MS
   }
 
-  /** Runs until `stop`. Without a controller it tries again for ever, and the image stays as it is. */
+  /** Runs until `stop`. Without a controller it retries forever and keeps the current image. */
   async run(): Promise<void> {
     const { link } = this.#options
     while (!this.#stopped) {
@@ -96,7 +96,7 @@ export class MetadataFollower {
     this.#stopped = true
   }
 
-  /** The controller has dropped the log up to the snapshot, which replaces the image. */
+  /** Replaces the image with a snapshot, because the controller no longer has the log before it. */
   #restore(after: ClusterImage): void {
     const before = this.#image
     const deletedTopics = [...after.deletedTopics]
@@ -110,7 +110,7 @@ export class MetadataFollower {
     this.#options.onImage({ before, after, deletedTopics })
   }
 
-  /** A record that cannot be applied is a bug or damage. The process ends, because guessing would lose data. */
+  /** A record that cannot be applied means a bug or corruption. The process exits, because guessing could lose data. */
   #apply(entries: readonly (Uint8Array | null)[]): void {
     const before = this.#image
     const deletedTopics: TopicId[] = []

@@ -9,10 +9,10 @@ import { metadataChanged } from '../../protocol/cluster-metadata.ts'
 
 type Hint = RequestOf<typeof metadataChanged>
 
-/** After a larger change, clients ask for metadata anyway. */
+/** After a larger change, clients refresh their metadata anyway. */
 const PARTITIONS_PER_HINT_MAX = 1_000
 
-/** Tells clients when leaders or topic settings change. It knows the clients that have asked this broker for metadata. */
+/** Notifies clients of changed leaders and topic configs. A client is subscribed once it has requested metadata. */
 export class MetadataHints {
   readonly #connections = new Set<Connection>()
   readonly #authorizer: Authorizer
@@ -53,7 +53,7 @@ export class MetadataHints {
     }
   }
 
-  /** Leaves out the topics that a client may not see (SEC-37). */
+  /** Omits the topics that the client is not authorized to see (SEC-37). */
   #shownTo(connection: Connection, hint: Hint, { topics }: ClusterImage): Hint {
     const rights = this.#authorizer.rightsOf(connection, 'native', metadataChanged.name)
     const known = new Map<TopicId, boolean>()

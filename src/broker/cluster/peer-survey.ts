@@ -8,28 +8,27 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 
-/** Dial, handshake and answer together. */
+/** Covers the connect, the handshake and the response. */
 const ANSWER_MAX_MS = 1_000
 const PAUSE_MS = 1_000
 
-/** Errors without an answer of the other broker; any other error is an answer. */
+/** The errors that mean no response. Any other error came from the peer, which is therefore reachable. */
 const SILENCE: ReadonlySet<ErrorName> = new Set(['CONNECTION_FAILED', 'CONNECTION_LOST', 'REQUEST_TIMED_OUT'])
 
 export interface PeerSurveyOptions {
   readonly clock: Clock
   readonly log: Log
   readonly connect: (nodeId: NodeId) => Promise<Connection>
-  /** The other brokers that serve, by the metadata. */
+  /** The other brokers that the metadata shows as serving. */
   readonly peers: () => readonly NodeId[]
-  /** Called when `unreachable` changed. */
+  /** Called when `unreachable` has changed. */
   readonly onChanged: () => void
-  /** Called with an unexpected error. */
   readonly onError: (error: unknown) => void
 }
 
 /**
- * Finds the other brokers that this one cannot reach. It runs from the first sign of a lost link until all of them answer.
- * Heartbeats report the result to the controller, which can give a leadership to a broker with better links.
+ * Probes which other brokers are unreachable, from the first sign of a lost connection until all respond. Heartbeats report the
+ * result to the controller, which can move a leadership to a better-connected broker.
  */
 export class PeerSurvey {
   readonly #options: PeerSurveyOptions
@@ -42,12 +41,12 @@ export class PeerSurvey {
     this.#sleeper = new Sleeper(options.clock)
   }
 
-  /** Brokers that did not answer the last question. */
+  /** The brokers that did not respond to the last probe. */
   get unreachable(): ReadonlySet<NodeId> {
     return this.#unreachable
   }
 
-  /** Begins a survey unless one runs. Safe to call at any time. */
+  /** Starts probing, unless it is already running. */
   start(): void {
     if (this.#isRunning || this.#sleeper.isStopped) return
     this.#isRunning = true
@@ -68,7 +67,7 @@ export class PeerSurvey {
     this.#isRunning = false
   }
 
-  /** Drops brokers that stopped serving, without the log line for a reachable one. */
+  /** Forgets brokers that stopped serving, without logging them as reachable. */
   #forgetOthers(peers: readonly NodeId[]): void {
     const gone = [...this.#unreachable].filter((nodeId) => !peers.includes(nodeId))
     for (const nodeId of gone) this.#unreachable.delete(nodeId)
@@ -105,7 +104,7 @@ export class PeerSurvey {
         },
       )
     await settledWithin(this.#options.clock, [asking], ANSWER_MAX_MS)
-    // The request has a deadline of its own, which is later while its response waits behind data on a slow link.
+    // The request has its own deadline, which is extended while its response is queued behind data on a slow link.
     if (isConnected) await asking
     return hasAnswered
   }

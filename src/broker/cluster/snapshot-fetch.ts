@@ -1,4 +1,4 @@
-// Fetches a snapshot of the metadata from the active controller, in parts of bounded size.
+// Downloads a metadata snapshot from the active controller in chunks.
 
 import { concatBytes } from '../../base/bytes.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -12,16 +12,15 @@ import { decodeWire } from '../../protocol/wire/codec.ts'
 import { unpackValues } from '../../record/batch-values.ts'
 import type { ControllerLink } from './controller-link.ts'
 
-/** Bytes of one part: 0.3 s on a link of 1 MB a second, so that heartbeats behind it are not late. */
+/** A chunk takes 0.3 s at 1 MB/s, so it does not make the heartbeats behind it late. */
 const PART_MAX_BYTES = 256 * 1024
 const PART_TIMEOUT_MS = 10_000
 
 export type SnapshotName = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot']>
 
 /**
- * The image in a snapshot.
- * @throws VltavaError as the link does; SNAPSHOT_NOT_FOUND when the controller, or another one by now, has a newer one;
- *   CORRUPT_MESSAGE or INVALID_RECORD when what came is not what was announced
+ * @throws VltavaError from the link; SNAPSHOT_NOT_FOUND if the active controller now has a newer snapshot; CORRUPT_MESSAGE or
+ * INVALID_RECORD if the download does not match its announcement
  */
 export async function downloadSnapshot(
   { link, cpu }: { readonly link: ControllerLink; readonly cpu: Cpu },

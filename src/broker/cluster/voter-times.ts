@@ -1,4 +1,4 @@
-// Asks all voters of the controller quorum for the time, because the clock of the active controller may be the wrong one.
+// Queries all voters of the controller quorum for their time, because the active controller's clock may be the wrong one.
 import type { Clock } from '../../base/clock.ts'
 import type { VoterTime } from '../../log/clock-trust.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -11,13 +11,12 @@ const ANSWER_TIMEOUT_MS = 5_000
 export interface VoterTimesOptions {
   readonly clock: Clock
   readonly connectPeer: ConnectPeer
-  /** All known controllers. */
   readonly controllers: () => readonly ControllerAddress[]
 }
 
 export class VoterTimes {
   readonly #options: VoterTimesOptions
-  /** Each ends one question under way. */
+  /** The abort function of each query in flight. */
   readonly #giveUps = new Set<() => void>()
   #isStopped = false
 
@@ -29,7 +28,7 @@ export class VoterTimes {
     return this.#isStopped
   }
 
-  /** Resolves when enough or all voters have answered, after a timeout, or after `stop`. The result lists all voters. */
+  /** Resolves when enough or all voters have responded, after a timeout, or on `stop`. The result lists all voters. */
   ask(isEnough: (voters: readonly VoterTime[]) => boolean): Promise<readonly VoterTime[]> {
     const { clock, controllers } = this.#options
     const voters = controllers().filter(({ isVoter }) => isVoter)
@@ -59,7 +58,7 @@ export class VoterTimes {
     for (const giveUp of [...this.#giveUps]) giveUp()
   }
 
-  /** null without an answer. */
+  /** null if the voter does not respond. */
   async #askOne({ nodeId, url }: ControllerAddress): Promise<VoterTime['answer']> {
     const { clock, connectPeer } = this.#options
     try {

@@ -1,19 +1,19 @@
-// The counters of a broker since its start, for the metrics. They are plain fields, so the hot path pays one addition.
+// Counters for the metrics, since startup. They are plain fields, so the hot path pays for one addition.
 import type { TopicId } from '../../model/ids.ts'
 
 export class TopicCounters {
   messagesIn = 0
-  /** Records in the batches that consumers got. */
+  /** Records in the batches sent to consumers. */
   messagesOut = 0
   bytesIn = 0
   bytesOut = 0
-  /** Bytes of produces that were refused because of their records. */
+  /** Produced bytes that were rejected as invalid or too large. */
   bytesRejected = 0
   replicationBytesIn = 0
   replicationBytesOut = 0
-  /** Records that followers here truncated because the leader does not have them. */
+  /** Records that local followers truncated because the leader does not have them. */
   truncatedRecords = 0
-  /** Each partition of a request counts. */
+  /** Counted once for each partition of a request. */
   produceRequests = 0
   fetchRequests = 0
   failedProduceRequests = 0
@@ -24,10 +24,10 @@ export class BrokerCounters {
   readonly #topics = new Map<TopicId, TopicCounters>()
   isrShrinks = 0
   isrExpands = 0
-  /** ISR proposals that the controller refused or did not answer. */
+  /** ISR proposals that the controller rejected or did not respond to. */
   failedIsrUpdates = 0
 
-  /** The counters of a topic that this broker hosts; created at the first use. */
+  /** Creates the counters on first use, so call it only for hosted topics. */
   topic(topicId: TopicId): TopicCounters {
     let counters = this.#topics.get(topicId)
     if (counters === undefined) {
@@ -41,7 +41,7 @@ export class BrokerCounters {
     return this.#topics
   }
 
-  /** Call it when the topic was deleted. */
+  /** Drops the counters of a deleted topic. */
   forget(topicId: TopicId): void {
     this.#topics.delete(topicId)
   }

@@ -1,4 +1,3 @@
-// This room has the parts that all rooms of the broker share: ports and settings (here), counters, and the error of a partition.
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
@@ -11,7 +10,7 @@ import type { Connection } from '../../net/connection.ts'
 import type { RequestBytes } from '../../net/transport.ts'
 import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
 
-/** The ports of one broker, one set per run of its process. */
+/** The platform interfaces that a broker depends on. */
 export interface BrokerEnvironment {
   readonly clock: Clock
   readonly random: Random
@@ -19,19 +18,16 @@ export interface BrokerEnvironment {
   readonly hashing: Hashing
   readonly log: Log
   readonly process: Process
-  /** `intake` is the memory budget of requests; absent without real sockets. */
+  /** The memory budget for requests; absent without real sockets. */
   readonly listenerCapacity?: { readonly intake: RequestBytes }
 }
 
-/** Settings of a broker: fields by src/metadata/settings/node-settings.ts, each looked up at every use, and derived ones. */
+/** The settings from node-settings.ts, plus derived ones. Some are dynamic, so read them at each use. */
 export interface BrokerSettings extends SettingsOf<'broker'> {
   readonly controllerRequestTimeoutMs: number
-  /**
-   * The same for a heartbeat: so much shorter than the session that a controller that has gone without a word costs one
-   * heartbeat and not the session.
-   */
+  /** Well below the session timeout, so that a controller that dies silently costs one heartbeat and not the session. */
   readonly heartbeatTimeoutMs: number
-  /** `queued.max.response.bytes`, or its default for the memory of this process. */
+  /** `queued.max.response.bytes`, or a default derived from the memory limit. */
   readonly responsesMaxBytes: number
   readonly autoCreatesTopics: boolean
   readonly scrub: LogScrubSettings
@@ -42,18 +38,18 @@ export interface BrokerSettings extends SettingsOf<'broker'> {
 export type CleanerSettings = SettingsOf<'cleaner'>
 export type GroupSettings = SettingsOf<'groups'>
 
-/** Opens, or returns the open, authenticated connection to another node (or to this one). */
+/** Returns an authenticated connection to a node, possibly this one. Reuses an open connection. */
 export type ConnectPeer = (nodeId: NodeId, url: string | null) => Promise<Connection>
 
 export interface BrokerIdentity {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
-  /** Where clients and other brokers reach this broker. */
+  /** The advertised URL, for clients and other brokers. */
   readonly url: string
-  /** Whether that URL may not do for everyone. Then each client is told the one that it dialled. */
+  /** Whether `url` was guessed and may not work for every client. If so, each client gets back the URL that it dialed. */
   readonly isUrlGuess?: boolean
-  /** The failure domain that it shares with other brokers (broker.rack); null: none is named. */
+  /** broker.rack; null if unset. */
   readonly rack: string | null
-  /** host:port of its Kafka listener, for the other brokers to pass on. Default: none. */
+  /** The advertised host:port of the Kafka listener, if there is one. */
   readonly kafkaAddress?: string | null
 }

@@ -3,9 +3,9 @@ import { VltavaError } from '../../model/errors.ts'
 import { type WireError, wireError, wireErrorOf } from '../../protocol/error-schema.ts'
 
 /**
- * The error that a client gets for one partition of its request. A broken invariant is no answer but the end of the
- * process; the text of a foreign error stays here, because it may tell of paths and addresses.
- * @throws AssertionError as it came.
+ * Converts an exception to the error for one partition of a response. The message of an unexpected error is withheld, because it
+ * may reveal paths and addresses.
+ * @throws AssertionError unchanged, so that it ends the process
  */
 export function partitionErrorOf(thrown: unknown): WireError {
   if (thrown instanceof AssertionError) throw thrown

@@ -13,13 +13,14 @@ export interface LeasedReadOptions {
   readonly connection: FetchConnection
   readonly response: PendingResponse
   readonly priority: ReadPriority
-  /** The most that the read returns, unless its first batch is larger. */
+  /** The size limit of the read. Its first batch may exceed it. */
   readonly maxBytes: number
 }
 
 /**
- * Runs a read of one partition within the response budget. Unlike a fetch it is never shortened: its caller may not ask for the rest.
- * @throws VltavaError SERVER_BUSY when no memory comes free in time, and the errors of the read
+ * Runs a single-partition read within the response budget. Unlike a fetch it is never shortened, because its client may not
+ * request the rest.
+ * @throws VltavaError SERVER_BUSY if no memory is freed in time, and the errors of the read
  */
 export async function readWithLease<Answer extends { readonly payload: readonly Uint8Array[] }>(
   options: LeasedReadOptions,
@@ -38,7 +39,7 @@ export async function readWithLease<Answer extends { readonly payload: readonly 
     )
   try {
     const answer = await read()
-    // Counts whole buffers, since the source of the batches is not known here.
+    // Count whole buffers, because it is not known here whether the batches came from a file or the cache.
     lease.hold(retainedBytes(answer.payload, 'file'))
     lease.releaseWhenSent(response)
     return answer

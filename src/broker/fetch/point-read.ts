@@ -1,4 +1,4 @@
-// Answers `read`: waits until this replica has what a token names, then reads once.
+// Handles the `read` API: waits until this replica has the records that the client's token refers to, then reads once.
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
@@ -25,22 +25,22 @@ interface Answer {
   readonly payload: readonly Uint8Array[]
 }
 
-/** A replica that can answer now. */
+/** A replica that can serve the read now. */
 interface Ready {
   readonly replica: ReadableReplica
   readonly verdicts: readonly TokenVerdict[]
   readonly divergence: EpochPosition | null
 }
 
-/** Most reads want a few records, so the first look into the log is small. */
+/** Most point reads want only a few records, so the first read of the log is small. */
 const FIRST_READ_BYTES = 32 * 1024
 
-/** A client may ask for a thousand large answers at once. They must not fill the output buffer, which closes the connection. */
+/** Many large responses at once must not overflow the output buffer, which would close the connection. */
 const UNSENT_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 4
 
 export class PointRead {
   readonly #options: ConsumerFetchOptions
-  /** The reads of one connection take turns at the log, which bounds their memory. */
+  /** The reads of one connection run one at a time, which bounds their memory. */
   readonly #lastTurn = new WeakMap<Connection, Promise<void>>()
 
   constructor(options: ConsumerFetchOptions) {
@@ -97,14 +97,14 @@ export class PointRead {
   }
 }
 
-/** A read of the latest records, or of a client's own writes, has a user waiting for it. */
+/** A user is probably waiting for a read of the latest records, or of the client's own writes. */
 function priorityOf({ from, after }: Request): ReadPriority {
   return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
 }
 
 /**
- * @returns the replica, or why it cannot answer yet.
- * @throws VltavaError where waiting does not help.
+ * @returns the replica, or the reason why it cannot serve the read yet
+ * @throws VltavaError if waiting would not help
  */
 function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Request): Ready | string {
   const replica = partition.readsOf(true) ?? partition.requireLeader()
@@ -115,7 +115,7 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
   replica.checkEpoch(currentLeaderEpoch)
   const { logStartOffset, highWatermark, logEndOffset } = bounds
   const start = from.type === 'place' ? from : { offset: logStartOffset, leaderEpoch: -1 }
-  // A point read tells where the log ends, which a follower with a silent leader does not know.
+  // The response reports the end of the log, which a follower with a silent leader does not know.
   const refusal = partition.follower?.reads.refusalAt(highWatermark) ?? null
   if (refusal !== null) return refusal.message
   const leader = partition.leader?.core ?? null
@@ -127,7 +127,7 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
     return partition.leader === null
       ? 'It waits for its leader.'
       : `It leads, and ${partition.leader.describeIsr()}.`
-  // The end that a new leader knows may lie before acknowledged records (REP-32).
+  // The high watermark of a new leader may still be below acknowledged records (REP-32).
   if (leader?.isSettled === false && (from.type === 'last' || from.type === 'timestamp'))
     return 'It is a new leader, and has yet to learn how much is committed.'
   const check = replica.readCheck({ fetchOffset: start.offset, lastFetchedEpoch: start.leaderEpoch })
@@ -141,7 +141,7 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
   }
 }
 
-/** Checks again, because the role may have changed while the request waited for its turn. */
+/** Checks readiness again, because the role may have changed while the request was queued. */
 async function answerNow(partition: Partition, request: Request): Promise<Answer> {
   const ready = readiness(partition, request)
   if (typeof ready === 'string') throw behind(partition, request, ready)
@@ -185,7 +185,7 @@ function locate(log: PartitionLog, start: Request['from'], endOffset: Offset): O
     .then((found) => found?.offset ?? endOffset)
 }
 
-/** Reads on across segments until it has `limit` records, `maxBytes`, or all. */
+/** Reads across segments until it reaches `limit` records, `maxBytes` or the high watermark. */
 async function readBatches(
   replica: ReadableReplica,
   wanted: Pick<Request, 'from' | 'limit' | 'maxBytes'> & {
@@ -204,7 +204,7 @@ async function readBatches(
   ) {
     wanted.requireSameLog()
     const maxBytes = Math.min(stepBytes, bytesLeft)
-    // A damaged length looks like a batch that does not fit, and the last records have no next page that would report it.
+    // A corrupt length field looks like a batch that does not fit. A `last` read has no next page that would reveal it.
     const verifies = wanted.from.type === 'last' && maxBytes === bytesLeft
     const atLeastOneBatch = parts.length === 0 || verifies
     const request = { offset, endOffset, isolation: 'highWatermark', maxBytes, atLeastOneBatch } as const

@@ -3,7 +3,7 @@ import type { ReadPriority } from './response-budget.ts'
 /** A tailing consumer keeps its priority through a burst that takes this many responses. */
 const BURST_RESPONSES_MAX = 4
 
-/** The priority of a fetch session, or of the fetches of a connection without one. A consumer is tailing once it has caught up. */
+/** The memory priority of a fetch session, or of a connection's sessionless fetches. A consumer that has caught up is tailing. */
 export class ReaderPriority {
   readonly #isFollower: boolean
   #responsesBehind = BURST_RESPONSES_MAX
@@ -17,12 +17,12 @@ export class ReaderPriority {
     return this.#responsesBehind < BURST_RESPONSES_MAX ? 'tailing' : 'backlog'
   }
 
-  /** A read reached the end of all partitions. */
+  /** Called when a fetch reached the end of all its partitions. */
   caughtUp(): void {
     this.#responsesBehind = 0
   }
 
-  /** A response with records left others unread. */
+  /** Called when a response had records but left others unread. */
   stayedBehind(): void {
     this.#responsesBehind++
   }

@@ -14,7 +14,7 @@ interface Answer {
   readonly payload: readonly Uint8Array[]
 }
 
-/** Serves record batches to replicas that repair a damaged log. */
+/** Serves record batches to replicas that are repairing a corrupt log. */
 export class RepairRead {
   readonly #registry: PartitionRegistry
   readonly #budget: ResponseBudget
@@ -39,9 +39,9 @@ export class RepairRead {
       }
       const read = { offset, isolation: 'logEndOffset', atLeastOneBatch: true } as const
       const inRange = await replica.read({ ...read, endOffset, maxBytes })
-      // Compaction may have replaced several batches by an empty one that reaches beyond the end of the damage.
+      // Compaction may have replaced several batches with an empty one that extends beyond the corrupt range.
       const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
-      // Read after the batches, because a compaction may have ended meanwhile.
+      // Read this after the batches, because a compaction may have finished in the meantime.
       const { compactedBelow } = log.compaction
       return { body: { error: null, batchesBytes: totalBytes(batches), compactedBelow }, payload: batches }
     } catch (thrown) {

@@ -1,8 +1,8 @@
-// Limits the memory of all responses with records, over both protocols (queued.max.response.bytes). A response holds its bytes from
-// before its read until they have left the process. A fetch that waits for new records holds nothing.
+// Limits the memory of all responses with records, in both protocols (queued.max.response.bytes). A response holds its bytes from
+// before its read until they are sent. A parked fetch holds none. A reader is the connection of a consumer or follower.
 //
 // - Each priority has a reserve that the others cannot take, and freed memory goes to the highest priority first.
-// - A connection gets a share of the free memory that shrinks with the number of readers, so responses get smaller under pressure.
+// - A reader's share of the free memory shrinks with the number of readers, so responses get smaller under pressure.
 // - While any memory is free, one batch of any size may be read. So each priority can exceed the limit by one batch.
 // - A follower whose earlier responses are sent never waits, which adds one batch for each follower.
 // - Consumers that hold much memory and do not read are disconnected once others need it (slow-readers.ts).
@@ -14,7 +14,7 @@ import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/l
 import { ResponseLease } from './response-lease.ts'
 import { UnsentResponses } from './slow-readers.ts'
 
-/** The connection of a reader, in any protocol. */
+/** The connection of a consumer or follower, in either protocol. */
 export interface FetchConnection {
   readonly isOpen: boolean
   onClose(callback: () => void): () => void
@@ -23,35 +23,35 @@ export interface FetchConnection {
 /** `tailing`: a consumer at the end of its partitions. `backlog`: any other consumer. */
 export type ReadPriority = 'follower' | 'tailing' | 'backlog'
 
-/** A request without memory waits at least this long, so that a client that asks for no wait does not spin on empty responses. */
+/** The minimum wait for memory, so that a client with `maxWaitMs` 0 does not spin on empty responses. */
 export const MEMORY_WAIT_MIN_MS = 500
 /** Smaller responses would cost more in round trips than they save. */
 const GRANT_MIN_BYTES = 64 * 1024
-/** For one priority of one connection. Two of them, each with a batch beyond it, must not overflow the connection's send queue. */
+/** Per connection and priority. Two shares, each exceeded by one batch, must fit in the connection's send queue. */
 const SHARE_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 2 - BATCH_ABSOLUTE_MAX_BYTES
 const CHECK_INTERVAL_MS = 1_000
-/** A client whose wait ended with an empty response keeps its place in the queue if it asks again within this time. */
+/** A client whose wait ended with an empty response keeps its queue position if it fetches again within this time. */
 const PLACE_KEPT_MS = 5_000
 
-/** The readers of one priority. */
+/** The memory accounting of one priority. */
 interface Pool {
   readonly priority: ReadPriority
   readonly reservedBytes: number
   usedBytes: number
   readonly accounts: Map<FetchConnection, Account>
-  /** The accounts with `heldBytes`. */
+  /** The accounts that hold memory. */
   readonly holders: Set<Account>
-  /** The accounts that wait for memory of others, the longest waiting first. */
+  /** The accounts that wait for others to free memory, oldest first. */
   readonly queue: Set<Account>
 }
 
-/** One connection in one pool. */
+/** The memory use of one connection in one pool. */
 interface Account {
   readonly reader: FetchConnection
   readonly pool: Pool
   heldBytes: number
   readonly unsent: UnsentResponses
-  /** Ends the wait of each request, in the order of arrival. */
+  /** One callback for each waiting request, in arrival order. */
   readonly waiting: Set<() => void>
   lastWaitEndMs: number
 }
@@ -66,13 +66,13 @@ export class ResponseBudget {
   readonly limitBytes: number
   readonly #clock: Clock
   readonly #warnings: LimitedLog
-  /** The highest priority first. */
+  /** Sorted by descending priority. */
   readonly #pools: readonly Pool[]
   #waiting = 0
   #waits = 0
   #disconnects = 0
   #isAdmitting = false
-  /** The readers that got less than they asked for since the last check. */
+  /** The readers that got less memory than they requested since the last check. */
   readonly #contenders = new Set<FetchConnection>()
   #checkTimer: Timer | null = null
 
@@ -91,22 +91,22 @@ export class ResponseBudget {
     return this.#pools.reduce((sum, pool) => sum + pool.usedBytes, 0)
   }
 
-  /** Requests that wait for memory now. */
+  /** The number of requests that are waiting for memory. */
   get waiting(): number {
     return this.#waiting
   }
 
-  /** Requests that had to wait so far. */
+  /** The total number of requests that had to wait. */
   get waits(): number {
     return this.#waits
   }
 
-  /** Slow readers that were disconnected so far. */
+  /** The total number of slow readers that were disconnected. */
   get disconnects(): number {
     return this.#disconnects
   }
 
-  /** The lease holds nothing yet. The caller must start its reads and call `hold` before it yields. */
+  /** The new lease is empty. The caller must start its reads and call `hold` synchronously. */
   lease(reader: FetchConnection, priority: ReadPriority, wantedBytes: number): ResponseLease {
     const account = this.#accountOf(reader, priority)
     const { pool } = account
@@ -124,9 +124,9 @@ export class ResponseBudget {
   }
 
   /**
-   * To be called after a lease of 0 bytes. Calls back once: when a lease would get memory, the time is up, or the connection has
-   * closed. The callback must take its lease before it returns.
-   * @returns ends the wait early, with the callback
+   * Waits for memory after a lease of 0 bytes. Calls back once: when memory is available, at the timeout, or when the connection
+   * closes. The callback must take its lease synchronously.
+   * @returns a function that ends the wait early and runs the callback
    */
   wait(
     reader: FetchConnection,
@@ -156,7 +156,7 @@ export class ResponseBudget {
     const unsent = new UnsentResponses(this.#clock)
     const account: Account = { reader, pool, heldBytes: 0, unsent, waiting: new Set(), lastWaitEndMs: 0 }
     pool.accounts.set(reader, account)
-    // Its leases stay until their reads have ended and the socket has dropped their bytes.
+    // After a close, the leases remain until their reads have finished and the socket has dropped their bytes.
     reader.onClose(() => {
       this.#contenders.delete(reader)
       pool.accounts.delete(reader)
@@ -176,7 +176,7 @@ export class ResponseBudget {
     return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)
   }
 
-  /** The bytes that the next response of the account may have; 0 if it must wait. */
+  /** The size limit for the account's next response; 0 if it must wait. */
   #allowance(account: Account): number {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)
@@ -207,7 +207,7 @@ export class ResponseBudget {
     this.#noteContention(account.reader)
   }
 
-  /** Lets waiting requests read, one after the other, so that each sees the memory that those before it took. */
+  /** Resumes waiting requests one by one, so that each sees the memory that the previous ones took. */
   #admit(): void {
     if (this.#isAdmitting) return
     this.#isAdmitting = true
@@ -234,7 +234,7 @@ export class ResponseBudget {
   #noteContention(reader: FetchConnection): void {
     if (!reader.isOpen) return
     this.#contenders.add(reader)
-    // After a stall of this process the sockets get their turn first, or every reader would look stalled.
+    // After an event loop stall, let socket I/O run first. Otherwise every reader would look stalled.
     this.#checkTimer ??= setTimerAfterIo(this.#clock, CHECK_INTERVAL_MS, () => this.#check())
   }
 
@@ -254,7 +254,8 @@ export class ResponseBudget {
   #disconnectSlowReaders(pool: Pool): void {
     let unsentBytes = 0
     for (const { unsent } of pool.holders) unsentBytes += unsent.bytes
-    // Otherwise readers wait for the disk or for their own responses, and no disconnect would help them.
+    // If most memory is not in unsent responses, readers are waiting for the disk or for themselves, and a disconnect would not
+    // help.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
     for (const { reader, unsent } of [...pool.holders]) {
       if (this.#contenders.size === Number(this.#contenders.has(reader))) continue

@@ -2,12 +2,12 @@ import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { UnsentResponses } from './slow-readers.ts'
 
-/** The memory of a view and of its entry in the queue of a socket. */
+/** The overhead of a Uint8Array view and its entry in a socket's send queue. */
 const VIEW_OVERHEAD_BYTES = 256
 
 interface ResponseLeaseOptions {
   readonly maxBytes: number
-  /** The free memory of its priority when it was granted. */
+  /** The free memory of the lease's priority when the lease was granted. */
   readonly freeBytes: number
   readonly unsent: UnsentResponses
   readonly onResize: (moreBytes: number) => void
@@ -15,7 +15,7 @@ interface ResponseLeaseOptions {
 
 /** The part of the response budget that one response holds. It ends with `release` or `releaseWhenSent`. */
 export class ResponseLease {
-  /** The memory that the response may take, unless its first batch is larger. 0: the reader must wait. */
+  /** The size limit of the response, which its first batch may exceed. 0 means that the reader must wait for memory. */
   readonly maxBytes: number
   readonly #options: ResponseLeaseOptions
   #heldBytes = 0
@@ -25,7 +25,7 @@ export class ResponseLease {
     this.#options = options
   }
 
-  /** Replaces the bytes held so far. */
+  /** Sets the number of bytes that the lease holds. */
   hold(bytes: number): void {
     const moreBytes = bytes - this.#heldBytes
     this.#heldBytes = bytes
@@ -33,8 +33,8 @@ export class ResponseLease {
   }
 
   /**
-   * For reads of files that are in flight. Only the read finds the size of the first batch, so the lease holds enough for the
-   * largest one, or all free memory. Otherwise many small leases could each return a large batch at the same time.
+   * Reserves memory for file reads in flight. The size of the first batch is not known yet, so this holds enough for the largest
+   * batch, or all free memory. Otherwise many small leases could each return a large batch at once.
    */
   holdForRead(bytes: number): void {
     this.hold(Math.max(bytes, Math.min(BATCH_ABSOLUTE_MAX_BYTES, this.#options.freeBytes)))
@@ -60,7 +60,7 @@ export class ResponseLease {
   }
 }
 
-/** The memory that batches keep. A read of a file has a buffer of its own, all of which stays; the tail cache shares its buffers. */
+/** The memory that batches retain. A file read retains its whole buffer; the tail cache shares its buffers. */
 export function retainedBytes(batches: readonly Uint8Array[], source: 'file' | 'cache'): number {
   let bytes = 0
   for (const view of batches)

@@ -1,23 +1,23 @@
-// Decides when a consumer holds its responses for too long. The response budget asks only while other readers lack memory, so a
-// consumer on a slow link is left alone as long as it harms no other. A disconnected client connects again and repeats its fetch.
+// Detects consumers that leave their responses unread for too long. The response budget checks only while other readers lack
+// memory, so a slow consumer that harms nobody stays connected. A disconnected client reconnects and repeats its fetch.
 import type { Clock } from '../../base/clock.ts'
 import type { LogFields } from '../../base/log.ts'
 import type { ResponseOutput } from '../../net/pending-response.ts'
 
-/** Without any progress. Several TCP retransmissions fit, and the others still get a turn well within their request timeout. */
+/** The longest time without send progress. It allows several TCP retransmissions, and is well below request timeouts. */
 export const STALLED_MAX_MS = 5_000
-/** For one response, however steadily it moves: the default request timeout of clients. */
+/** The longest time to send one response, even with steady progress: the default request timeout of clients. */
 export const RESPONSE_SEND_MAX_MS = 30_000
 
 /** The responses with records that wait to be sent on one connection. */
 export class UnsentResponses {
   readonly #clock: Clock
   #bytes = 0
-  /** null once it is disconnected. */
+  /** null after a disconnect. */
   #output: ResponseOutput | null = null
   /** When the oldest response became the next one to be sent. */
   #sinceMs = 0
-  /** The progress of the send queue, and when a check first saw that value; null before the first check of the oldest response. */
+  /** The progress of the send queue, and when a check first saw it; null until the oldest response is first checked. */
   #seen: { readonly progress: number; readonly atMs: number } | null = null
 
   constructor(clock: Clock) {
@@ -41,7 +41,7 @@ export class UnsentResponses {
     if (this.#bytes > 0) this.#restart()
   }
 
-  /** @returns the fields for the log if it has disconnected the reader now */
+  /** @returns the log fields if it disconnected the reader, else null */
   disconnectIfSlow(): LogFields | null {
     const output = this.#output
     if (output === null || this.#bytes === 0) return null

@@ -1,12 +1,12 @@
-// The memory budget of consumers' fetches that wait for records without a session, as all of Kafka's do. Each holds a few objects
-// for every partition that it names, so their memory grows with consumers times partitions.
+// The memory budget for parked sessionless consumer fetches, which include all Kafka fetches. Each holds a few objects per
+// partition, so their memory grows with consumers times partitions.
 
 import { LimitedLog } from '../../base/limited-log.ts'
 import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { FetchConnection } from './response-budget.ts'
 
-/** Each connection may always have one waiting fetch of so few partitions: it takes less memory than the connection itself. */
+/** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
 const SMALL_FETCH_PARTITIONS = 16
 const EXHAUSTED =
   'Fetches return without waiting for records, which costs processor time. Add brokers, or give them more memory.'
@@ -32,13 +32,13 @@ export class WaitingFetches {
     return { usedBytes: this.#usedBytes, limitBytes: this.#limitBytes }
   }
 
-  /** Counts a fetch while it waits. Beyond the budget it returns the records that there are now, so its consumer polls. */
+  /** Counts a fetch while it is parked. Over the budget, a fetch returns at once with the available records. */
   serve<Request extends WaitingFetch, Response>(
     request: Request,
     connection: FetchConnection,
     respond: (request: Request) => Response | Promise<Response>,
   ): Response | Promise<Response> {
-    // A request for a new session counts, because it is served without one when the sessions have used up their own budget.
+    // A request for a new session counts too, because it is served without one if the session cache is full.
     if ((request.session?.epoch ?? 0) > 0) return respond(request)
     const partitions = request.partitions.length
     const isExempt = partitions <= SMALL_FETCH_PARTITIONS && !this.#waitingByConnection.get(connection)

@@ -1,18 +1,18 @@
-// Kafka's clients get no hints. They ask for metadata when their leader's socket closes, which is before the controller has
-// replaced it, and then back off: kafkajs would go on after 0.9 or 2.1 s. A follower has seen that socket close too, so it holds
-// its answer back until it can name the successor.
+// Delays Kafka Metadata responses during a failover. Kafka clients request metadata as soon as their leader's socket closes,
+// before the controller has elected a new leader, and then back off (kafkajs for 0.9 or 2.1 s). A follower has seen that socket
+// close too, so it delays its response until it knows the new leader.
 import type { Clock } from '../../base/clock.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 
-/** From the loss of the link. It covers the disconnect grace and an election of the controllers. */
+/** Measured from the loss of the connection. It covers the disconnect grace period and a controller election. */
 const DOUBT_MAX_MS = 1_000
 
 export interface LeaderDoubtsOptions {
   readonly clock: Clock
-  /** The leaders that this broker follows and cannot connect to, each with the time at which that began. */
+  /** The leaders that this broker follows but cannot connect to, with the time when each was lost. */
   readonly lostLeaders: () => ReadonlyMap<NodeId, number>
-  /** The image that answers come from, and the one that the partitions are about to follow. */
+  /** The image that responses are built from, and the one that the partitions are about to apply. */
   readonly images: () => Readonly<Record<'applied' | 'newest', ClusterImage>>
   readonly whenNextImage: (timeoutMs: number) => Promise<void>
 }
@@ -24,14 +24,14 @@ export class LeaderDoubts {
     this.#options = options
   }
 
-  /** Resolves when no leader that matters to the caller was lost a moment ago. */
+  /** Resolves once none of the leaders that the caller cares about is in the middle of a failover. */
   async whenSettled(matters: (leaderId: NodeId) => boolean): Promise<void> {
     const { clock, lostLeaders, whenNextImage } = this.#options
     for (const [leaderId, sinceMs] of lostLeaders()) {
       const leftMs = (): number => sinceMs + DOUBT_MAX_MS - clock.monotonicMs()
       while (leftMs() > 0 && lostLeaders().has(leaderId) && matters(leaderId)) await whenNextImage(leftMs())
     }
-    // A partition leaves its lost leader before the image that names the successor is applied.
+    // A partition stops following its lost leader before the image with the new leader is published.
     const endMs = clock.monotonicMs() + DOUBT_MAX_MS
     while (clock.monotonicMs() < endMs && this.#beingFenced().some(matters))
       await whenNextImage(endMs - clock.monotonicMs())

@@ -1,5 +1,5 @@
-// Limits the bytes per second that replicas copy while a reassignment adds them, at the leader or at the follower. It never slows
-// members of the ISR, nor a replica that catches up after a restart, because producers may wait for those.
+// Limits the replication rate of replicas that a reassignment adds, at the leader or at the follower. It never throttles ISR
+// members, or a replica that catches up after a restart, because producers may be waiting for those.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
@@ -9,16 +9,15 @@ import type { NodeId, TopicPartition } from '../../model/ids.ts'
 export interface MovingThrottleOptions {
   readonly clock: Clock
   readonly image: () => ClusterImage
-  /** The present limit; null without one. */
+  /** The current limit; null if unlimited. */
   readonly bytesPerSecond: () => number | null
 }
 
-/** A replica that copies a partition. */
 export interface Copying extends TopicPartition {
   readonly replicaId: NodeId
 }
 
-/** Fetches that wait for budget. */
+/** Fetches that wait for throttle budget. */
 export interface Waiting {
   wakeAll(): void
 }
@@ -38,22 +37,21 @@ export class MovingThrottle {
     return this.#options.bytesPerSecond() !== null
   }
 
-  /** Milliseconds until the replica may copy more; 0 when it may copy now. */
+  /** The time until the replica may fetch more; 0 if it may fetch now. */
   waitMs(copying: Copying): number {
     return this.#limits(copying) ? this.#budget.waitMs(this.#nowMs) : 0
   }
 
-  /** The bytes of one answer to the replica, at most those given. Its first batch may be larger. */
+  /** Caps the size of one response to the replica. Its first batch may exceed the cap. */
   limitBytes(copying: Copying, bytes: number): number {
     return this.#limits(copying) ? Math.min(bytes, Math.floor(this.#budget.burstBytes)) : bytes
   }
 
-  /** Counts bytes that the replica copied. */
   charge(copying: Copying, bytes: number): void {
     if (bytes > 0 && this.#limits(copying)) this.#budget.charge(bytes, this.#nowMs)
   }
 
-  /** Wakes the fetches when there is budget again. */
+  /** Wakes the fetches once the throttle has budget again. */
   wakeLater(waiting: Waiting): void {
     if (this.#isStopped) return
     this.#waiting.add(waiting)
@@ -62,7 +60,7 @@ export class MovingThrottle {
     this.#timer = this.#options.clock.setTimer(waitMs, () => this.wake())
   }
 
-  /** Wakes all waiting fetches, because of new budget, another limit or other replicas that it applies to. */
+  /** Wakes all waiting fetches. Call it when the budget, the limit or the set of throttled replicas changes. */
   wake(): void {
     this.#timer?.cancel()
     this.#timer = null
@@ -77,7 +75,6 @@ export class MovingThrottle {
     this.#timer?.cancel()
   }
 
-  /** Whether the limit applies to the replica. */
   #limits(copying: Copying): boolean {
     const bytesPerSecond = this.#options.bytesPerSecond()
     if (bytesPerSecond === null && !this.#budget.isOn) return false

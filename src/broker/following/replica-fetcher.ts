@@ -1,6 +1,3 @@
-// This room copies partitions from the brokers that lead them. There is one ReplicaFetcher for each leader; it sends the fetches
-// and passes the answers to the FollowerRole of each partition.
-
 import { AssertionError } from '../../base/assert.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
@@ -20,20 +17,22 @@ import type { FollowerRole, LeaderBatches } from '../partition/follower-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Copying, MovingThrottle } from './moving-throttle.ts'
 
-/** The timeout of a fetch, beyond the time it may park. */
+/** The timeout of a fetch, on top of its `maxWaitMs`. */
 const RESPONSE_GRACE_MS = 5_000
-/** Before the next fetch after one that failed. */
+/** The backoff after a failed fetch. */
 const FAILURE_PAUSE_MS = 50
-/** Without a session, a second fetch beside a parked one parks no longer than this, so that both soon become one again. */
+/** Without a session, a second concurrent fetch parks at most this long, so that the two soon merge into one again. */
 const MERGE_WITHIN_MS = 50
-/** How long the next fetch waits for the logs to take an answer; a slower log must not hold up the others. */
+/** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const STEPS_WAIT_MS = 50
 const SESSION_ID = 1
-/** Heartbeats to the controller may share the connection, and a broker's session is short. So a fetch takes part of the link's window. */
+/**
+ * A fetch uses only this share of the link's window, because controller heartbeats may share the connection and must not be late.
+ */
 const WINDOW_PART = 0.5
-/** After this much silence, beyond the time a fetch may park, the fetcher sends a note that this broker is alive. */
+/** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const SILENCE_MAX_MS = 250
-/** After this, beyond the time it may park, an answer counts as overdue. */
+/** A response is overdue after this long, on top of `maxWaitMs`. */
 const UNANSWERED_MAX_MS = 500
 
 interface Followed {
@@ -41,7 +40,6 @@ interface Followed {
   readonly role: FollowerRole
 }
 
-/** One fetch that was sent, and has no answer yet. */
 interface FetchInFlight {
   readonly connection: Connection
   readonly request: SessionRequest<Statement>
@@ -63,8 +61,8 @@ export interface ReplicaFetcherOptions {
 }
 
 /**
- * Fetches from one leader for all partitions that follow it, in one fetch session. Usually one fetch is in flight. While that is
- * parked, a partition with news goes in a second fetch, and the leader answers the first at once.
+ * Fetches all partitions that follow one leader, in one fetch session, and passes the responses to their FollowerRoles. Usually
+ * one fetch is in flight. If a partition changes while it is parked, a second fetch is sent, which completes the first.
  */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
@@ -72,16 +70,16 @@ export class ReplicaFetcher {
   readonly #followed = new Map<PartitionKey, Followed>()
   readonly #inFlight = new Set<FetchInFlight>()
   readonly #sleeper: Sleeper
-  /** The connection and broker epoch of the session; when either changes, a new session begins. */
+  /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
   #isConnecting = false
-  /** Answers that the logs are taking while the next fetch waits. */
+  /** The number of responses that the logs are still applying while the next fetch waits. */
   #answersUnderWay = 0
   #pauseTimer: Timer | null = null
   #heardAtMs: number
-  /** When the leader last got a fetch or a note. */
+  /** When a fetch or keepalive was last sent to the leader. */
   #toldAtMs: number
-  /** When the oldest fetch without an answer was sent; null without one. */
+  /** When the oldest unanswered fetch was sent; null if there is none. */
   #unansweredSinceMs: number | null = null
   #lostAtMs: number | null = null
 
@@ -92,12 +90,12 @@ export class ReplicaFetcher {
     this.#sleeper = new Sleeper(options.environment.clock)
   }
 
-  /** When the leader last answered; before the first answer, when this fetcher began. */
+  /** When the leader last responded; initially, when this fetcher was created. */
   get heardAtMs(): number {
     return this.#heardAtMs
   }
 
-  /** When the link to the leader broke; null once it is open again. */
+  /** When the connection to the leader was lost; null while connected. */
   get lostAtMs(): number | null {
     return this.#lostAtMs
   }
@@ -128,21 +126,21 @@ export class ReplicaFetcher {
     this.#sleeper.stop()
   }
 
-  /** Makes the next fetch tell the leader about a change of the log. */
   markChanged(partition: Partition): void {
     this.#reader.markTouched(partition.key)
   }
 
-  /** Fetches partitions that the throttle has held up, if it lets them. */
+  /** Fetches throttled partitions, if the throttle now allows it. */
   wake(): void {
     this.#fetchIfUseful()
   }
 
   /**
-   * Call it several times in a second. While this broker cannot fetch, because its disk is slow or an answer is large, it tells
-   * the leader that it is alive.
-   * @param isReached whether the leader answers other requests. One that does not gets no such note, and stops waiting for us.
-   * @returns whether an answer is overdue.
+   * Call it several times a second. While this broker cannot fetch, because its disk is slow or a response is large, it sends the
+   * leader a keepalive.
+   * @param isReachable whether the leader responds to other requests. If not, it gets no keepalive, and stops waiting for this
+   * follower.
+   * @returns whether a response is overdue
    */
   checkLeader(isReached: boolean): boolean {
     const { environment, settings, isDiskFull } = this.#options
@@ -158,7 +156,7 @@ export class ReplicaFetcher {
     return sinceMs !== null && nowMs - sinceMs > waitMaxMs + UNANSWERED_MAX_MS
   }
 
-  /** Tells the leader of an fsync at once if the partition is in the session; else the next fetch tells it. */
+  /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
   reportFlush(partition: Partition, flushedOffset: Offset): void {
     this.markChanged(partition)
     const followed = this.#followed.get(partition.key)
@@ -172,13 +170,13 @@ export class ReplicaFetcher {
     connection.notify(flushedNote, { brokerEpoch, partitions: [note], diskFull })
   }
 
-  /** Sends a fetch unless two are in flight or it would tell the leader nothing new. Safe to call at any time. */
+  /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
   #fetchIfUseful(): void {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#inFlight.size >= 2) return
     const continuesSession = this.#inFlight.size === 0 && this.#reader.isWatching
     if (!continuesSession && !this.#reader.pruneDue(this.#statement)) {
       this.#fetchAfterPauses()
-      // A pause that ended between these two looks at the clock has got no timer.
+      // Check again: a backoff that expired between the two reads of the clock got no timer.
       if (!this.#reader.pruneDue(this.#statement)) return
     }
     this.#isConnecting = true
@@ -190,7 +188,7 @@ export class ReplicaFetcher {
     const { replicaFetchMaxBytes, replicaFetchResponseMaxBytes } = settings
     const { role } = this.#followed.get(key)!
     const copying = this.#copying(role)
-    // A throttled partition is left out, so that the others in the fetch do not wait for it.
+    // Leave out a throttled partition, so that it does not delay the others.
     if (throttle.waitMs(copying) > 0) return null
     const maxBytes = Math.min(replicaFetchMaxBytes, replicaFetchResponseMaxBytes)
     return statementOf(role, throttle.limitBytes(copying, maxBytes))
@@ -200,7 +198,7 @@ export class ReplicaFetcher {
     return { topicId, partition, replicaId: this.#options.nodeId }
   }
 
-  /** Sets a timer for the end of the shortest pause of a partition. */
+  /** Sets a timer for the earliest end of a partition's backoff or throttle delay. */
   #fetchAfterPauses(): void {
     let shortestMs = Number.POSITIVE_INFINITY
     for (const key of this.#reader.due) {
@@ -222,7 +220,7 @@ export class ReplicaFetcher {
     try {
       const connection = await this.#options.connect()
       this.#lostAtMs = null
-      // Prepared after the dial, during which logs may be flushed and roles end.
+      // Build the request only after connecting, because logs may be flushed and roles may end in the meantime.
       const prepared = this.#prepare(connection)
       this.#isConnecting = false
       isConnecting = false
@@ -254,7 +252,7 @@ export class ReplicaFetcher {
       this.#session = { connection, brokerEpoch }
     }
     const request = this.#reader.nextRequest(this.#statement)
-    // An empty fetch outside of a session would be answered at once, in a loop.
+    // An empty fetch outside a session would return at once and cause a busy loop.
     if (request.stated.length === 0 && (request.session === null || request.session.epoch === 0)) {
       this.#reader.requestFailed(request)
       return null
@@ -301,13 +299,13 @@ export class ReplicaFetcher {
     this.#answersUnderWay--
   }
 
-  /** When the other fetch in flight was sent; null without one. */
+  /** When the other fetch in flight was sent; null if there is none. */
   #otherSentAtMs(answered: FetchInFlight): number | null {
     for (const prepared of this.#inFlight) if (prepared !== answered) return prepared.sentAtMs
     return null
   }
 
-  /** Gives each partition its part of the answer. @returns the steps that must end before those partitions can fetch again. */
+  /** Passes each partition its part of the response. @returns the log operations that must finish before they fetch again */
   #handleAnswer(
     request: SessionRequest<Statement>,
     body: ResponseOf<typeof replicaFetch>,
@@ -349,7 +347,7 @@ export class ReplicaFetcher {
     const records = role.truncatedRecords - before
     if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
     this.#reader.markDue(key)
-    // Otherwise the fetch after this answer includes the partition.
+    // If a response is still being applied, the fetch that follows it includes this partition.
     if (this.#answersUnderWay === 0) this.#fetchIfUseful()
   }
 
@@ -358,17 +356,14 @@ export class ReplicaFetcher {
   }
 }
 
-/**
- * A follower's position in one partition of a fetch. In a fetch session a statement holds until the follower makes
- * another, so only partitions with news are in a fetch.
- */
+/** A follower's fetch position in one partition. The session keeps it until it is replaced, so requests list only changes. */
 export interface Statement {
   readonly role: FollowerRole
   readonly request: FetchRequest
   readonly body: RequestOf<typeof replicaFetch>['partitions'][number]
 }
 
-/** @returns null while the partition cannot fetch: it truncates, appends, or waits after an error. */
+/** @returns null while the partition cannot fetch: it is truncating, appending or backing off */
 function statementOf(role: FollowerRole, maxBytes: number): Statement | null {
   const request = role.nextFetch()
   if (request === null) return null
@@ -377,12 +372,11 @@ function statementOf(role: FollowerRole, maxBytes: number): Statement | null {
   const damaged = log.health.damagedRanges.length > 0
   const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
   const position = { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch }
-  // Assigned and not spread: there can be ten thousand, and each object with a spread has a hidden class of its own.
+  // Object.assign instead of a spread, which would give each of up to ten thousand objects its own hidden class.
   const body = Object.assign(position, { topicId, partition, maxBytes, logStartOffset, damaged })
   return { role, request, body }
 }
 
-/** Whether the second statement would tell the leader nothing new. */
 function isSameStatement(a: Statement, b: Statement): boolean {
   return (
     a.role === b.role &&

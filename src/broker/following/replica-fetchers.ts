@@ -10,12 +10,12 @@ export interface ReplicaFetchersOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
   readonly connectPeer: ConnectPeer
-  /** The URL under which a broker is registered; null while it is not known. */
+  /** The registered URL of a broker; null if unknown. */
   readonly urlOf: (nodeId: NodeId) => string | null
   readonly brokerEpoch: () => BrokerEpoch | null
   readonly counters: BrokerCounters
   readonly nodeId: NodeId
-  /** Limits what this broker copies from all leaders together. */
+  /** Limits this broker's reassignment traffic from all leaders together. */
   readonly throttle: MovingThrottle
   readonly isDiskFull: () => boolean
 }
@@ -55,7 +55,7 @@ export class ReplicaFetchers implements LeaderFetchers {
     this.#fetchers.delete(leaderId)
   }
 
-  /** How many fetchers have the partition: 1 while it follows a leader, else 0 (INV-14). */
+  /** The number of fetchers that have the partition: 1 while it follows a leader, else 0 (INV-14). */
   countOf(partition: Partition): number {
     let count = 0
     for (const fetcher of this.#fetchers.values()) if (fetcher.fetches(partition)) count++
@@ -67,11 +67,7 @@ export class ReplicaFetchers implements LeaderFetchers {
     if (leaderId !== undefined) this.#fetchers.get(leaderId)?.markChanged(partition)
   }
 
-  /**
-   * Call it several times in a second.
-   * @param unreachable brokers that do not answer.
-   * @returns whether the answer of a leader is overdue.
-   */
+  /** Calls `checkLeader` on every fetcher. @returns whether any leader's response is overdue */
   checkLeaders(unreachable: ReadonlySet<NodeId>): boolean {
     let isOverdue = false
     for (const [leaderId, fetcher] of this.#fetchers)
@@ -79,14 +75,14 @@ export class ReplicaFetchers implements LeaderFetchers {
     return isOverdue
   }
 
-  /** The leaders whose links are broken, each with the time at which that began. */
+  /** The leaders whose connections are lost, with the time when each was lost. */
   get lostLeaders(): ReadonlyMap<NodeId, number> {
     const lost = new Map<NodeId, number>()
     for (const [leaderId, { lostAtMs }] of this.#fetchers) if (lostAtMs !== null) lost.set(leaderId, lostAtMs)
     return lost
   }
 
-  /** The throttle changed, or the metadata that says which replicas it applies to. */
+  /** Call it when the throttle, or the set of throttled replicas, has changed. */
   wake(): void {
     for (const fetcher of this.#fetchers.values()) fetcher.wake()
   }

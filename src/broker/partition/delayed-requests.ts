@@ -1,19 +1,19 @@
-// Requests that wait at a partition: a produce with acks=all until its records are committed, a deletion of records until all
-// in-sync replicas have carried it out, a fetch until there is something to read.
+// Requests that wait at a partition (Kafka's purgatory): an acks=all produce until its records are committed, a DeleteRecords
+// until all ISR members have applied it, and a fetch until there is data.
 import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 
-/** A produce that waits until the high watermark covers its records. */
+/** A produce request that waits for the high watermark to reach `endOffset`. */
 export interface PendingAck {
   readonly endOffset: Offset
   /** Called exactly once. */
   settle(error: VltavaError | null): void
 }
 
-/** The waiting produce requests of one leader epoch, in the order of their offsets. */
+/** The pending produce requests of one leader epoch, sorted by offset. */
 export class PendingAcks {
   #pending: PendingAck[] = []
-  /** Where the waiting ones begin in `#pending`; those before it are settled. */
+  /** The index of the first unsettled entry in `#pending`. */
   #head = 0
 
   get size(): number {
@@ -22,12 +22,12 @@ export class PendingAcks {
 
   add(ack: PendingAck): void {
     let at = this.#pending.length
-    // Only a duplicate waits for a lower offset than the last produce.
+    // Only a duplicate batch waits for a lower offset than the previous request.
     while (at > this.#head && this.#pending[at - 1]!.endOffset > ack.endOffset) at--
     this.#pending.splice(at, 0, ack)
   }
 
-  /** Settles each produce that the high watermark covers. */
+  /** Completes the requests that the high watermark has reached. */
   release(highWatermark: Offset): void {
     while (this.#head < this.#pending.length) {
       const next = this.#pending[this.#head]!
@@ -35,14 +35,13 @@ export class PendingAcks {
       this.#head++
       next.settle(null)
     }
-    // Shifting one by one would be quadratic; half-empty arrays are copied instead.
+    // Shifting entries one by one would be quadratic, so copy the array once half of it is settled.
     if (this.#head > 64 && this.#head * 2 > this.#pending.length) {
       this.#pending = this.#pending.slice(this.#head)
       this.#head = 0
     }
   }
 
-  /** Removes a produce that timed out. */
   remove(ack: PendingAck): void {
     const at = this.#pending.indexOf(ack, this.#head)
     if (at >= 0) this.#pending.splice(at, 1)
@@ -56,21 +55,20 @@ export class PendingAcks {
   }
 }
 
-/** A deletion of records that waits until the logs of all in-sync replicas start at its offset. */
+/** A DeleteRecords request that waits until the log start offset of every ISR member has reached `offset`. */
 export interface PendingDeletion {
   readonly offset: Offset
   /** Called exactly once. */
   settle(error: VltavaError | null): void
 }
 
-/** The part of a PartitionLeader that deletions depend on. */
 export interface InSyncStarts {
-  /** Below min.insync.replicas, replicas outside of the ISR may be elected (KIP-966), and their log starts are not known. */
+  /** Below min.insync.replicas, replicas outside the ISR may be elected (KIP-966), and their log start offsets are unknown. */
   readonly isBelowMinIsr: boolean
   logStartOf(replicaId: NodeId): Offset
 }
 
-/** The waiting deletions of one leader epoch. One is over once no replica that may lead next holds the records any more. */
+/** The pending deletions of one leader epoch. Each completes once no electable replica has the records. */
 export class PendingDeletions {
   readonly #leader: InSyncStarts
   readonly #pending = new Set<PendingDeletion>()
@@ -79,7 +77,7 @@ export class PendingDeletions {
     this.#leader = leader
   }
 
-  /** The replicas whose log starts below an offset, or that have not told their log start. */
+  /** The replicas whose log start offset is below the offset, or unknown. */
   startBelow(offset: Offset, replicas: readonly NodeId[]): readonly NodeId[] {
     return replicas.filter((id) => this.#leader.logStartOf(id) < offset)
   }
@@ -92,7 +90,7 @@ export class PendingDeletions {
     this.#pending.delete(deletion)
   }
 
-  /** Settles the deletions that are over. @param followers returns the in-sync replicas without the leader. */
+  /** Completes the deletions that all ISR members have applied. @param followers the ISR without the leader */
   release(followers: () => readonly NodeId[]): void {
     if (this.#pending.size === 0 || this.#leader.isBelowMinIsr) return
     const replicas = followers()
@@ -111,28 +109,27 @@ export class PendingDeletions {
   }
 }
 
-/** A parked fetch. `wake` makes it read again; it decides by itself whether that is enough for an answer. */
+/** `wake` makes a parked fetch read again and decide whether it can complete. */
 export interface ParkedFetch {
   wake(): void
 }
 
-/** A fetch session that includes the partition. It hears of every change, whether a fetch of the session is parked or not. */
+/** A fetch session's subscription to a partition. It is notified of every change, even while no fetch is parked. */
 export interface PartitionWatcher {
   moved(): void
 }
 
-/** The fetches that are parked at one partition, and the fetch sessions that include it. */
+/** A wait list: the fetches parked on one partition, and the fetch sessions that watch it. */
 export class ParkedFetches {
   readonly #parked = new Set<ParkedFetch>()
   readonly #watchers = new Set<PartitionWatcher>()
   readonly #onAdded: () => void
 
-  /** @param onAdded called for each fetch and each session that is added */
   constructor(onAdded: () => void = () => {}) {
     this.#onAdded = onAdded
   }
 
-  /** Parked fetches without a session; sessions count their own. */
+  /** The number of parked fetches. Sessions count their own. */
   get size(): number {
     return this.#parked.size
   }
@@ -160,7 +157,7 @@ export class ParkedFetches {
   }
 
   wakeAll(): void {
-    // A woken fetch removes itself from the set when it is answered.
+    // Iterate over copies, because a fetch that completes removes itself.
     for (const fetch of [...this.#parked]) fetch.wake()
     for (const watcher of [...this.#watchers]) watcher.moved()
   }

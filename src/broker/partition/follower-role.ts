@@ -1,5 +1,5 @@
-// A partition while this broker follows its leader. It passes each answer of the leader to the replication core
-// (PartitionFollower), which decides, and carries out the result on the log: appends, truncates, begins anew.
+// The follower role of a partition. It passes each fetch response to the replication core (PartitionFollower) and applies the
+// result to the log: append, truncate, or restart at a new offset.
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -20,20 +20,18 @@ import type { ParkedFetches } from './delayed-requests.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
 
 /**
- * The pause after a refusal, by the leader or by this log. Most often metadata is under way, for a few milliseconds. The pause
- * doubles with each refusal in a row: a leader that creates thousands of logs refuses for seconds, and more requests would slow
- * it.
+ * The backoff after a failed fetch or append. The usual cause is metadata that arrives a few milliseconds later. It doubles with
+ * each consecutive failure, because a leader that is creating thousands of logs rejects fetches for seconds.
  */
 const RETRY_PAUSE_MS = 5
 const RETRY_PAUSE_MAX_MS = 400
-/** The pause while the disk is full: the follower would throw away what it fetches. */
+/** The backoff while the disk is full, when the follower would only discard what it fetches. */
 const DISK_FULL_PAUSE_MS = 1_000
-/** Before a truncation or trim that failed is tried again. */
+/** The backoff after a failed truncation or trim. */
 const TRUNCATION_PAUSE_MS = 1_000
 
 export interface LeaderBatches {
   readonly bytes: Uint8Array
-  /** Compaction may have removed records below this offset from the leader's log. */
   readonly compactedBelow: Offset
 }
 
@@ -45,19 +43,18 @@ export class FollowerRole implements TopicPartition {
   readonly kind = 'follower'
   readonly core: PartitionFollower
   readonly log: PartitionLog
-  /** Serves consumers from this replica. */
   readonly reads: ReadableFollower
   readonly #environment: BrokerEnvironment
   readonly #committedFetches: ParkedFetches
   #hasEnded = false
-  /** The step under way, such as an append until its write returns; null when the partition can fetch. */
+  /** The log operation in flight, such as an append; null when the partition can fetch. */
   #step: Promise<void> | null = null
-  /** The log end after the append under way; null without one. */
+  /** The log end offset after the append in flight; null without one. */
   #appendingTo: Offset | null = null
   #pausedUntilMs = 0
-  /** Refusals in a row, by the leader or by this log. */
+  /** Consecutive failed fetches or appends. */
   #refusals = 0
-  /** While this log must still be trimmed to the leader's log start: the high watermark from before; else null. */
+  /** The frozen high watermark while the log awaits a trim to the leader's log start offset; otherwise null. */
   #heldHighWatermark: Offset | null = null
   #truncatedRecords = 0
 
@@ -86,38 +83,38 @@ export class FollowerRole implements TopicPartition {
   }
 
   /**
-   * Stands still while records below the leader's log start are still here: they may differ from the committed ones, and the
+   * Frozen while the log has records below the leader's log start offset. They may differ from the committed records, and the
    * leader has deleted what they could be compared with.
    */
   get highWatermark(): Offset {
     return this.#heldHighWatermark ?? this.core.highWatermark
   }
 
-  /** How many records this role has truncated because the leader does not have them. */
+  /** The number of records truncated because the leader does not have them. */
   get truncatedRecords(): number {
     return this.#truncatedRecords
   }
 
-  /** Milliseconds until the partition may fetch again after a refusal; 0 without a pause. */
+  /** The remaining backoff; 0 if the partition may fetch now. */
   get pauseMs(): number {
     return Math.max(0, this.#pausedUntilMs - this.#environment.clock.monotonicMs())
   }
 
-  /** Ends the role. Resolves when the step under way is over, because the next role begins with the log after it. */
+  /** Ends the role. Resolves when the log operation in flight has finished, so that the next role starts after it. */
   async end(): Promise<void> {
     this.#hasEnded = true
     this.reads.end()
     await this.#step
   }
 
-  /** The next fetch from the leader; null while the partition cannot fetch. */
+  /** The next fetch request; null while the partition cannot fetch. */
   nextFetch(): FetchRequest | null {
     return this.#hasEnded || this.pauseMs > 0 ? null : this.core.nextFetch()
   }
 
   /**
-   * Carries out what follows from the leader's answer.
-   * @returns null, or a promise that resolves when the partition can fetch again.
+   * Applies the leader's fetch response to the log.
+   * @returns null, or a promise that resolves when the partition can fetch again
    */
   handleResponse(request: FetchRequest, response: FetchResponse<LeaderBatches>): Promise<void> | null {
     if (this.#hasEnded) return null
@@ -142,7 +139,7 @@ export class FollowerRole implements TopicPartition {
     return settled
   }
 
-  /** The log's write up to the offset returned. Only now may the core count the records. */
+  /** Called when the log has been written up to the offset. Only then may the core count the records. */
   written(endOffset: Offset): void {
     if (this.#appendingTo === null || endOffset < this.#appendingTo) return
     this.#appendingTo = null
@@ -153,7 +150,7 @@ export class FollowerRole implements TopicPartition {
     this.reads.wakeIfChanged()
   }
 
-  /** The log's fsync up to the offset returned. @returns the offset to tell the leader; null where it must not know yet. */
+  /** Called after an fsync. @returns the offset to report to the leader; null if it must not be reported yet */
   flushed(flushedOffset: Offset): Offset | null {
     return this.core.flushed(Math.min(flushedOffset, this.core.logEndOffset))
   }
@@ -164,7 +161,7 @@ export class FollowerRole implements TopicPartition {
     this.reads.wakeIfChanged()
   }
 
-  /** While consumers wait, time matters: they are sent away when the leader is silent for too long. */
+  /** While consumers wait, the role needs ticks, to reject them if the leader stays silent for too long. */
   get isAtRest(): boolean {
     return this.#committedFetches.isEmpty
   }
@@ -190,20 +187,20 @@ export class FollowerRole implements TopicPartition {
     }
   }
 
-  /** The leader's log start, as far as this log reaches; null where this log starts there already, or beyond. */
+  /** The leader's log start offset, capped at this log's end; null if there is nothing to trim. */
   get #trimOffset(): Offset | null {
     const { core, log } = this
     const offset = Math.min(core.logStartOffset, log.logEndOffset)
     return offset > log.logStartOffset ? offset : null
   }
 
-  /** After the step, trims the log to the leader's log start if it has to. */
+  /** After the log operation, trims the log to the leader's log start offset if needed. */
   #thenTrim(step: Promise<void> | null): Promise<void> | null {
     if (this.#heldHighWatermark === null) return step
     return (step ?? Promise.resolve()).then(() => this.#trim())
   }
 
-  /** Tries again after an error, because a full disk passes. A trim that needs no space succeeds at the first attempt. */
+  /** Retries after an error, because a full disk is transient. A trim that needs no space succeeds at once. */
   async #trim(): Promise<void> {
     const { log, topicId, partition } = this
     for (let offset = this.#trimOffset; offset !== null; offset = this.#trimOffset) {
@@ -221,7 +218,6 @@ export class FollowerRole implements TopicPartition {
     this.reads.setAwaitsTrim(false)
   }
 
-  /** @param highWatermark to be shown until the log is trimmed. */
   #holdHighWatermark(highWatermark: Offset): void {
     this.#heldHighWatermark ??= highWatermark
     this.reads.setAwaitsTrim(true)
@@ -231,7 +227,7 @@ export class FollowerRole implements TopicPartition {
     const batches = this.#fromLogEnd(received)
     const baseOffset = this.#baseOffsetBelowStart(batches)
     if (baseOffset === null) return this.#noteCompacted(batches) ?? this.#appendNow(batches)
-    // The leader must not hear of the batch before this log starts where the leader's does: this replica may lead next.
+    // Do not report the batch before this log starts where the leader's does, because this replica may become the leader.
     this.#holdHighWatermark(Math.max(this.core.highWatermark, this.log.logStartOffset))
     this.reads.voidReads()
     return this.#appendFromBase(batches, baseOffset)
@@ -242,18 +238,19 @@ export class FollowerRole implements TopicPartition {
     const { log, core, topicId, partition } = this
     const startOffset = log.logStartOffset
     const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
-    // The log start stays. If it went back and this replica led next, deleted records would return and offsets be used twice.
+    // Keep the log start offset. If it moved back and this replica became leader, deleted records would reappear and offsets be
+    // reused.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
     if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
-      // An emptied log has forgotten that it was compacted.
+      // Emptying the log has reset its `compactedBelow`.
       await (this.#noteCompacted(batches) ?? this.#appendNow(batches))
     } else core.appendRefused()
-    // The next role begins with this log, which must not end before it starts.
+    // The next role inherits this log, whose end must not be below its start.
     if (log.logEndOffset < startOffset)
       await this.#retryUntilDone(() => log.truncateFullyAndStartAt(startOffset), fields)
   }
 
-  /** The leader may have compacted around the end of this log; see `beginningAt`. */
+  /** Aligns the first batch with this log's end, around which the leader may have compacted; see `beginningAt`. */
   #fromLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
     const [first, ...rest] = batches
     if (first === undefined) return batches
@@ -263,7 +260,7 @@ export class FollowerRole implements TopicPartition {
       : [...parts.map((bytes) => ({ ...first, bytes })), ...rest]
   }
 
-  /** Before it takes records from a compacted log, this log must know durably that records may be missing. */
+  /** Before appending from a compacted log, durably record that offsets may have gaps. */
   #noteCompacted(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { compaction } = this.log
     const compactedBelow = Math.max(...batches.map((batch) => batch.compactedBelow))
@@ -278,8 +275,8 @@ export class FollowerRole implements TopicPartition {
   }
 
   /**
-   * The leader's log may start inside of a batch. A follower that begins there gets the whole batch, which begins below its log
-   * start. @returns the base offset of such a batch, else null.
+   * The leader's log may start inside a batch. A follower that starts there receives the whole batch, whose base offset is below
+   * its log start offset. @returns that base offset, or null in any other case
    */
   #baseOffsetBelowStart(batches: readonly LeaderBatches[]): Offset | null {
     const { log } = this
@@ -293,7 +290,7 @@ export class FollowerRole implements TopicPartition {
   #appendNow(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { log } = this
     try {
-      // All are checked before any is appended: a refusal half way would leave the core behind the log.
+      // Validate all batches before appending any: a failure halfway would leave the core behind the log.
       for (const { bytes } of batches) {
         validateBatches(bytes, {
           cpu: this.#environment.cpu,
@@ -346,8 +343,8 @@ export class FollowerRole implements TopicPartition {
   }
 
   /**
-   * Repeats a truncation until it succeeds: a full disk or a read error passes, and giving up would stop the replica for good.
-   * @returns false when the role ended first.
+   * Retries a truncation until it succeeds: a full disk or a read error is transient, and giving up would stop the replica.
+   * @returns false if the role ended first
    */
   async #retryUntilDone(truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
     for (;;) {

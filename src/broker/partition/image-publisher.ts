@@ -1,31 +1,31 @@
-// Decides when clients see a metadata image. A client that learns of a leader before the leader serves is refused and backs off, so
-// an image waits a moment for the role changes and the new logs that it caused. It never waits for a slow disk or a large topic.
+// Decides when clients see a metadata image. A client that learns of a leader too early is rejected and backs off, so an image
+// waits briefly for the role changes and new logs that it causes. It never waits for a slow disk or a large topic.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 
-/** The longest time for which an image waits for its partitions. */
+/** How long an image may wait for its partitions. */
 const PUBLISH_WAIT_MAX_MS = 100
-/** The longest time for which the response to a command waits for the logs that the command creates or deletes. */
+/** How long the response to an admin request may wait for the logs that it creates or deletes. */
 const COMMAND_WAIT_MAX_MS = 1_000
 
 export interface ImagePublisherOptions {
   readonly clock: Clock
   readonly onPublished: (before: ClusterImage, after: ClusterImage) => void
-  /** `onPublished` threw. */
+  /** Called if `onPublished` throws. */
   readonly onFailure: (error: unknown) => void
 }
 
-/** The images that will be published together, as the newest of them. */
+/** Pending images that are published together: clients see only the newest. */
 interface Batch {
   /** The number of images whose work is unfinished. */
   unfinished: number
-  /** null for the first batch after a start. */
+  /** null for the first batch after startup. */
   readonly timer: Timer | null
 }
 
-/** The work for the metadata records after one offset, up to and including another. */
+/** The partition work caused by the metadata records in (afterOffset, lastOffset]. */
 interface RecentWork {
   readonly afterOffset: MetadataOffset
   readonly lastOffset: MetadataOffset
@@ -34,7 +34,7 @@ interface RecentWork {
 
 export class ImagePublisher {
   readonly #options: ImagePublisherOptions
-  /** An entry goes after COMMAND_WAIT_MAX_MS at the latest. */
+  /** Entries are removed after at most COMMAND_WAIT_MAX_MS. */
   readonly #recent = new Set<RecentWork>()
   #published: ClusterImage = EMPTY_IMAGE
   #newest: ClusterImage = EMPTY_IMAGE
@@ -49,20 +49,20 @@ export class ImagePublisher {
     return this.#published
   }
 
-  /** Whether no newer image waits. */
+  /** Whether the newest image is published. */
   get isCurrent(): boolean {
     return this.#batch === null
   }
 
   /**
-   * @param work the steps that the image caused; they never reject. The first image after a start waits for them without a time
-   *   limit, because the broker must know the state of its logs before it serves.
+   * @param work the partition steps that the image caused; they never reject. The first image after startup waits for them
+   * without a time limit, because the broker must know the state of its logs before it serves.
    */
   add(image: ClusterImage, work: readonly Promise<void>[]): void {
     const { clock } = this.#options
     const before = this.#newest
     this.#newest = image
-    // It joins the first image, and must not prolong the start.
+    // The image is published together with the first one, and must not delay startup.
     if (before !== EMPTY_IMAGE && this.#published === EMPTY_IMAGE) return
     this.#batch ??= {
       unfinished: 0,
@@ -77,7 +77,7 @@ export class ImagePublisher {
     if (work.length > 0 && before !== EMPTY_IMAGE) this.#remember({ before, after: image }, done)
   }
 
-  /** Resolves when the work for a published offset is done, or has taken COMMAND_WAIT_MAX_MS; null when nothing is left to wait for. */
+  /** Resolves when the work for a published offset is done, or after COMMAND_WAIT_MAX_MS; null if none is pending. */
   workFor(offset: MetadataOffset): Promise<void> | null {
     for (const { afterOffset, lastOffset, done } of this.#recent)
       if (afterOffset < offset && offset <= lastOffset) return done

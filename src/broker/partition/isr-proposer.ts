@@ -1,4 +1,4 @@
-// Sends the ISR changes that leaders propose to the controller, and its answers back.
+// Sends the ISR changes that leaders propose to the controller (AlterPartition), and passes the results back.
 import type { Sleeper } from '../../base/async/sleeper.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, TopicPartition } from '../../model/ids.ts'
@@ -10,13 +10,12 @@ import type { ControllerLink } from '../cluster/controller-link.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
-/** Before a proposal is sent again whose outcome is unknown. */
+/** The backoff before a proposal with an unknown outcome is retried. */
 const RETRY_PAUSE_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 
-/** A leadership that proposes changes of its in-sync set. */
 export interface ProposingLeader extends TopicPartition {
-  /** Proposals that wait when the leadership ends are not sent. */
+  /** Queued proposals are dropped once the leadership has ended. */
   readonly hasEnded: boolean
   isrAnswered(proposal: IsrProposal, answer: IsrAnswer): void
 }
@@ -35,8 +34,8 @@ export interface IsrProposerOptions {
 }
 
 /**
- * Sends all waiting proposals in one request, and one request at a time: the controller must decide a repeated proposal after its
- * first copy, or not decide the first copy at all. So the requests are numbered.
+ * Batches all queued proposals, with one request in flight at a time. Requests carry a sequence number, because the controller
+ * must never process a proposal after its retry.
  */
 export class IsrProposer {
   readonly #options: IsrProposerOptions
@@ -52,7 +51,7 @@ export class IsrProposer {
     this.#waiting.push({ leader, proposal })
     if (this.#sending) return
     this.#sending = true
-    // The caller finishes first, and proposals of other partitions join the request.
+    // Defer the send, so that the caller finishes first and other partitions can join the request.
     this.#options.environment.clock.afterPendingIo(() => {
       this.#drain().catch((error: unknown) =>
         this.#options.environment.process.fail('isr proposals stopped', error),
@@ -130,7 +129,7 @@ export class IsrProposer {
   }
 }
 
-/** Whether the leader proposes the same again at once; a pause before the answer prevents a busy loop. */
+/** Whether the leader will retry the proposal at once. Delaying such a result prevents a busy loop. */
 function isRetried(answer: IsrAnswer): boolean {
   return answer.kind === 'error' && answer.code !== 'INELIGIBLE_REPLICA'
 }

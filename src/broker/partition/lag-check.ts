@@ -1,14 +1,13 @@
-// Calls `tick` on the partitions in which time alone may change something: a follower lags for too long, a refused ISR change may
-// be proposed again, or a follower's consumers have waited too long for its leader. The other partitions cost nothing.
+// Periodically ticks the partitions whose state depends on time: a follower may lag for too long, a rejected ISR change may be
+// retried, or a follower's leader may be silent while consumers wait. Idle partitions cost nothing.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 
 const INTERVAL_MS = 500
 
-/** One check in this many covers all partitions, in case one was not watched that should be. */
+/** Every nth check covers all partitions, in case a call to `watch` was missed. */
 const CHECKS_PER_FULL_CHECK = 20
 
-/** A partition, as the lag check sees it. */
 export interface Aging {
   tick(): void
   /** Whether `tick` would change nothing. Code that makes this false must call `watch`. */
@@ -23,17 +22,14 @@ export class LagCheck {
   #checks = 0
   #timer: Timer | null = null
 
-  /**
-   * @param all all partitions
-   * @param beforeCheck called before each check, in the same turn
-   */
+  /** @param beforeCheck called synchronously before each check */
   constructor(clock: Clock, all: () => Iterable<Aging>, beforeCheck: () => void = () => {}) {
     this.#clock = clock
     this.#all = all
     this.#beforeCheck = beforeCheck
   }
 
-  /** Ticks the partition until it is at rest. */
+  /** Ticks the partition until it is idle. */
   watch(one: Aging): void {
     this.#watched.add(one)
   }
@@ -55,7 +51,7 @@ export class LagCheck {
       if (one.isAtRest) this.#watched.delete(one)
       else if (isFull) this.#watched.add(one)
     }
-    // A stall of this process must not look like a lag of the followers.
+    // An event loop stall in this process must not look like follower lag.
     this.#timer = setTimerAfterIo(this.#clock, INTERVAL_MS, () => this.#check())
   }
 }

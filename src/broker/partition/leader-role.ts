@@ -1,5 +1,5 @@
-// A partition while this broker leads it. It passes each event to the replication core (PartitionLeader), which decides, and
-// carries out the result: settles produces, wakes fetches, proposes changes of the ISR.
+// The leader role of a partition. It passes each event to the replication core (PartitionLeader) and applies the result: it
+// completes produce requests, wakes fetches and proposes ISR changes.
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import { validateBatches } from '../../record/batch-validation.ts'
@@ -28,14 +28,14 @@ import {
   replicaBounds,
 } from './replica-read.ts'
 
-/** The settings of the topic that a leader obeys. */
+/** The topic configs that a leader enforces. */
 export interface TopicLimits {
   readonly minInsyncReplicas: number
   readonly maxMessageBytes: number
   readonly flushMessages: number
-  /** Whether the topic is compacted: then every record needs a key. */
+  /** Whether the topic is compacted, so that every record needs a key. */
   readonly cleanupCompacts: boolean
-  /** Whether only the broker itself writes to the topic. Default: false. */
+  /** Whether only brokers may write to the topic. */
   readonly isInternal?: boolean
 }
 
@@ -49,7 +49,7 @@ export interface LeaderRoleOptions {
   readonly isrProposer: Pick<IsrProposer, 'propose'>
   readonly contacts: FollowerContacts
   readonly lagCheck: Pick<LagCheck, 'watch'>
-  /** The partition of this role; the lag check watches it after each event. */
+  /** The partition of this role, which is registered with the lag check after each event. */
   readonly hosted: Aging
 }
 
@@ -63,7 +63,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly pendingDeletions: PendingDeletions
   readonly #options: LeaderRoleOptions
   #limits: TopicLimits
-  /** The committed ISR after the last event; the core makes a new array for each change. */
+  /** The committed ISR after the last event. The core creates a new array for each change. */
   #isr: readonly NodeId[]
   #hasEnded = false
 
@@ -104,7 +104,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return readReplica(this, request)
   }
 
-  /** After an `await`, code must check this before it acts for the leader. */
+  /** Check this after every `await`, before acting as the leader. */
   get hasEnded(): boolean {
     return this.#hasEnded
   }
@@ -124,7 +124,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   /**
-   * Checks and appends record batches: all of them, or none when it throws.
+   * Validates and appends record batches: all of them, or none if it throws.
    * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE, NOT_ENOUGH_REPLICAS, SERVER_BUSY,
    * OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR, all definite.
    */
@@ -142,12 +142,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.log.appendAsLeader(batches, this.leaderEpoch, isPipelined)
   }
 
-  /** The log's write up to the offset returned. */
   written(endOffset: Offset): void {
     this.apply(this.core.written(endOffset, this.#nowMs()))
   }
 
-  /** The log's fsync up to the offset returned. */
   flushed(endOffset: Offset): void {
     this.apply(this.core.flushed(endOffset))
   }
@@ -162,12 +160,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.apply(this.core.followerFlushed({ ...note, nowMs: this.#nowMs() }))
   }
 
-  /** The maximal ISR without this broker. */
+  /** The followers in the maximal ISR (the committed ISR plus proposed additions). */
   get inSyncFollowers(): readonly NodeId[] {
     return this.core.isr.maximalIsr.filter((id) => id !== this.core.brokerId)
   }
 
-  /** Records were deleted from the start of the log, durably. */
+  /** Called once the new log start offset is durable. */
   logStartMoved(logStartOffset: Offset): void {
     if (!this.#hasEnded) this.core.logStartMoved(logStartOffset)
   }
@@ -176,7 +174,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (!this.#hasEnded) this.apply(this.core.isrAnswered({ proposal, result, nowMs: this.#nowMs() }))
   }
 
-  /** Carries out the result of a call to the core. */
+  /** Applies an update from the replication core. */
   apply(update: LeaderUpdate): void {
     if (this.#hasEnded) return
     const { lagCheck, hosted, committedFetches, isrProposer } = this.#options
@@ -199,7 +197,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.apply(this.core.tick(this.#nowMs()))
   }
 
-  /** Ends the leadership. Waiting produces fail with the error, because their outcome is unknown. */
+  /** Ends the leadership. Pending produce requests fail with the error, because their outcome is unknown. */
   end(error: VltavaError): void {
     this.#hasEnded = true
     this.pendingAcks.failAll(error)
@@ -207,7 +205,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.pendingDeletions.failAll(new VltavaError('NOT_LEADER_OR_FOLLOWER', ended))
   }
 
-  /** Names the in-sync replicas that lack records below the offset, for the error of a produce that timed out. */
+  /** Lists the ISR members that have not reached the offset, for the error message of a produce timeout. */
   describeMissing(endOffset: Offset): string {
     const nowMs = this.#nowMs()
     const missing = this.core
@@ -232,7 +230,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.#options.environment.clock.monotonicMs()
   }
 
-  /** A replica that left the ISR must fetch again before it can rejoin; this makes its fetch session look at the partition. */
+  /** A replica must fetch again before it can rejoin the ISR. This wake-up makes its fetch session revisit the partition. */
   #wakeIfIsrChanged(): void {
     const { isr } = this.core.isr
     if (isr === this.#isr) return

@@ -1,5 +1,5 @@
-// The logs in the data directory of a broker: which exist, which must not be used, and how one is opened or deleted. The registry
-// decides when, and never runs two of these operations on one partition at a time.
+// Opens and deletes the logs in a broker's data directory, and tracks which exist and which are offline. The registry decides
+// when, and never runs two operations on one partition at once.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isEligible, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
 import { type TopicConfig, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
@@ -9,7 +9,7 @@ import type { LogDirectory } from '../../storage/log-directory.ts'
 import { CorruptLogError } from '../../storage/segment/batch-scan.ts'
 import { Partition, type PartitionServices } from './partition.ts'
 
-/** A partition of which the metadata gives this broker a replica. */
+/** A partition of which the metadata assigns a replica to this broker. */
 export interface Assignment {
   readonly topic: TopicImage
   readonly image: PartitionImage
@@ -17,17 +17,17 @@ export interface Assignment {
 
 export interface LocalLogsOptions extends PartitionServices {
   readonly directory: LogDirectory
-  /** Called when damage in a log was found or repaired. */
+  /** Called when corruption in a log was found or repaired. */
   readonly onDamaged: () => void
 }
 
 export class LocalLogs {
   readonly #options: LocalLogsOptions
-  /** Partitions that may have files, from the first attempt to create them until their deletion. */
+  /** Partitions that may have files on disk, from the first attempt to create them until their deletion. */
   readonly #onDisk: Set<PartitionKey>
-  /** Logs that must not be opened or created: they are damaged, or missing although this broker is in the ISR or ELR. */
+  /** Logs that must not be opened or created: they are corrupt, or missing although this broker is in the ISR or ELR. */
   readonly #offline = new Map<PartitionKey, TopicPartition>()
-  /** Partitions whose logs have, or had, damage or a lost end: each heartbeat reports them, and must not search all partitions. */
+  /** Partitions whose logs have or had corruption or a lost end. Tracked so that heartbeats need not scan all partitions. */
   readonly #ailing = new Set<Partition>()
 
   constructor(options: LocalLogsOptions) {
@@ -41,12 +41,12 @@ export class LocalLogs {
     return this.#onDisk
   }
 
-  /** Logs that are damaged, missing or lost their end. */
+  /** Logs that are too corrupt to open, are missing, or lost flushed records at their end. */
   get offlineLogs(): readonly TopicPartition[] {
     return [...this.#offline.values(), ...this.#logsThat(({ log }) => log.health.isEndLost)]
   }
 
-  /** Logs with a damaged part. */
+  /** Open logs with a corrupt range. */
   get damagedLogs(): readonly TopicPartition[] {
     return this.#logsThat(({ log }) => log.health.damagedRanges.length > 0)
   }
@@ -55,39 +55,39 @@ export class LocalLogs {
     return this.#offline.has(key)
   }
 
-  /** Whether `delete` has something to do. */
+  /** Whether `delete` has anything to remove. */
   has(key: PartitionKey): boolean {
     return this.#onDisk.has(key) || this.#offline.has(key)
   }
 
   /**
-   * Call it for each partition of the first image after a start. A log is lost if it is missing although this broker is in the ISR
-   * or ELR. Created anew, it could become an empty leader. So the broker reports it, and leaves ISR and ELR first.
+   * Call it for each partition of the first image after startup. A missing log is lost if this broker is in the ISR or ELR: if
+   * recreated, it could become an empty leader. So the broker reports it, and first leaves the ISR and ELR.
    */
   checkMissing(key: PartitionKey, { topic, image }: Assignment): void {
     const { directory, environment, nodeId } = this.#options
     if (this.#onDisk.has(key) || !isEligible(image, nodeId)) return
     const target = partitionOfKey(key)
-    // The directory records a new log durably before the log is used. Without that record, the broker stopped before the creation
-    // was complete, and no commit has counted on this replica.
+    // The directory durably records a new log before its first use. Without that record the creation never finished, and no
+    // commit has relied on this replica.
     if (!directory.hadLog(target)) return
     this.#offline.set(key, target)
     environment.log.error('log-missing', { topic: topic.name, ...target })
   }
 
-  /** Once this broker is not eligible, it may replace a missing log by an empty one. A damaged log stays for the operator. */
+  /** Once this broker has left the ISR and ELR, it may recreate a missing log. A corrupt log stays offline for the operator. */
   releaseMissing(key: PartitionKey, { image }: Assignment): void {
     if (!this.#onDisk.has(key) && !isEligible(image, this.#options.nodeId)) this.#offline.delete(key)
   }
 
-  /** Opens or creates a log. @returns a partition without a role; null when the log is damaged and now offline. */
+  /** Opens or creates a log. @returns a partition without a role; null if the log is corrupt and now offline */
   async open(key: PartitionKey, { topic }: Assignment): Promise<Partition | null> {
     const { directory, environment, onDamaged } = this.#options
     const target = partitionOfKey(key)
     let partition: Partition | null = null
     this.#onDisk.add(key)
     try {
-      // The log is still open if the partition has moved away and back before its deletion began.
+      // The log is still open if the partition was reassigned away and back before its deletion began.
       await directory.closePartition(target)
       const log = await directory.openPartition(target, {
         create: true,
@@ -106,7 +106,7 @@ export class LocalLogs {
         },
       })
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
-      // Records may have been deleted since it was saved, and only committed records are.
+      // Records may have been deleted since the checkpoint, and only committed records are deleted.
       const highWatermark = Math.max(stored, log.logStartOffset)
       partition = new Partition(log, highWatermark, this.#options)
       if (log.health.isEndLost || log.health.damagedRanges.length > 0) this.#ailing.add(partition)
@@ -123,13 +123,13 @@ export class LocalLogs {
     }
   }
 
-  /** Ends the role of a partition for good. Its log stays open until it is deleted or opened again. */
+  /** Ends the role of a partition permanently. Its log stays open until it is deleted or reopened. */
   end(partition: Partition): Promise<void> {
     this.#ailing.delete(partition)
     return partition.end()
   }
 
-  /** @param topic null: the topic was deleted. Otherwise the partition has moved to other brokers. */
+  /** @param topic null if the topic was deleted; otherwise the partition was reassigned to other brokers */
   async delete(key: PartitionKey, topic: TopicImage | null): Promise<void> {
     const { directory, environment } = this.#options
     const target = partitionOfKey(key)
@@ -149,7 +149,6 @@ export class LocalLogs {
   }
 }
 
-/** The settings of a topic that its logs need. */
 export function logSettingsOf(config: TopicConfig): LogSettings {
   const {
     minInsyncReplicas: _isr,

@@ -1,5 +1,5 @@
-// Hosts the partitions that metadata gives this broker. Each partition follows the newest image by itself: it gets a log and a
-// role, or loses both when it was deleted or moved away. So no partition waits for the disk work of another.
+// Hosts the partitions that the metadata assigns to this broker. Each partition converges on the newest image independently: it
+// gets a log and a role, or loses both when it is deleted or reassigned. So none waits for the disk I/O of another.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -26,18 +26,18 @@ import type { Partition } from './partition.ts'
 import { PartitionScheduler, type Priority, type Step, type StepKind } from './partition-scheduler.ts'
 import { areTailsReported, tailReports } from './tail-reports.ts'
 
-/** The pause after a failure for lack of space, file descriptors or permission. */
+/** The backoff after a failure for lack of disk space, file descriptors or permissions. */
 const RETRY_MS = 1_000
-/** A start logs its progress after this many logs. Opening one takes from a tenth of a millisecond to seconds. */
+/** Startup logs its progress after this many logs. Opening one takes from 0.1 ms to seconds. */
 const PROGRESS_EVERY = 1_000
-/** Role changes that end after their image was published are reported together, after this delay. */
+/** Role changes that finish after their image was published are reported together, after this delay. */
 const LATE_ROLES_DELAY_MS = 50
 
 export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
-  /** Called when an image is published. The hosted partitions have no role of a newer image then. */
+  /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
   readonly onApplied: (before: ClusterImage, after: ClusterImage) => void
-  /** Called when partitions have taken their roles after their image was published. The same condition holds. */
+  /** Called when partitions took their roles after their image was published, with the same guarantee as `onApplied`. */
   readonly onLateRoles: () => void
 }
 
@@ -47,24 +47,24 @@ export class PartitionRegistry {
   readonly #scheduler: PartitionScheduler
   readonly #publisher: ImagePublisher
   readonly #hosted = new Map<PartitionKey, Partition>()
-  /** Assigned partitions that have no log yet, or have not taken their first role, with the produce requests that wait for them. */
+  /** Assigned partitions without a log or a first role yet, with the produce requests that wait for them. */
   readonly #pending = new Map<PartitionKey, ThresholdWaiters | null>()
-  /** Assigned partitions that have not seen the target image although it concerns them. */
+  /** Assigned partitions that have yet to apply their changes in the target image. */
   readonly #outdated = new Set<PartitionKey>()
-  /** Partitions that committed metadata deleted or moved to other brokers. Only their files may be deleted. */
+  /** Partitions that committed metadata deleted or reassigned. No other partition's files may be deleted. */
   readonly #unwanted = new Set<PartitionKey>()
-  /** Committed deletions that the next image includes. */
+  /** Topics whose deletion is committed and included in the next image. */
   readonly #deletedTopics = new Set<TopicId>()
-  /** Partitions whose last step failed for a reason that may pass. */
+  /** Partitions whose last step failed with a transient error. */
   readonly #failed = new Set<PartitionKey>()
-  /** Assigned logs that existed at the start and are not open yet. Until they are, the broker does not know which logs are lost. */
+  /** Assigned logs that existed at startup and are not open yet. Until they are, the broker cannot tell which logs are lost. */
   readonly #unopened = new Set<PartitionKey>()
   #logsAtStart = 0
   readonly #retryTimer: WakeTimer
   readonly #lateRolesTimer: WakeTimer
-  /** The image that the partitions follow. */
+  /** The image that the partitions converge on. */
   #target: ClusterImage = EMPTY_IMAGE
-  /** An image that waits for the registration of this broker. */
+  /** An image that is held back until this broker has registered. */
   #held: ClusterImage | null = null
   #stopping: Promise<void> | null = null
 
@@ -83,7 +83,7 @@ export class PartitionRegistry {
     })
   }
 
-  /** The image that clients see. Partitions with disk work in progress may not have its roles yet. */
+  /** The image that clients see. Partitions with disk I/O in progress may not have their roles from it yet. */
   get applied(): ClusterImage {
     return this.#publisher.published
   }
@@ -92,22 +92,21 @@ export class PartitionRegistry {
     return this.applied.metadataOffset
   }
 
-  /** Whether the broker has its metadata, and has opened the logs that existed at the start, except the damaged ones. */
+  /** Whether the broker has its metadata and has opened the logs that existed at startup, except corrupt ones. */
   get isOpened(): boolean {
     return this.applied !== EMPTY_IMAGE && this.#unopened.size === 0
   }
 
-  /** Logs that are damaged, missing or lost their end; null until `isOpened`. */
+  /** See `LocalLogs.offlineLogs`; null until `isOpened`. */
   get offlineLogs(): readonly TopicPartition[] | null {
     return this.isOpened ? this.#logs.offlineLogs : null
   }
 
-  /** Logs with a damaged part. */
   get damagedLogs(): readonly TopicPartition[] {
     return this.#logs.damagedLogs
   }
 
-  /** Logs whose tail was dropped at the start, for the controller. Complete once `isOpened`. */
+  /** Logs whose tail was truncated by recovery, to report to the controller. Complete once `isOpened`. */
   get droppedTails(): readonly ReportedTail[] {
     return tailReports({ nodeId: this.#options.nodeId, image: this.applied, hosted: this.#hosted.values() })
   }
@@ -126,7 +125,7 @@ export class PartitionRegistry {
   }
 
   /**
-   * @param priority for the creation of the log, if it does not exist yet.
+   * @param priority the priority for creating the log, if it does not exist yet
    * @throws VltavaError BROKER_FENCED, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER or STORAGE_ERROR, all definite.
    */
   require(key: PartitionKey, priority: Priority = 'read'): Partition {
@@ -136,7 +135,7 @@ export class PartitionRegistry {
     throw this.#notHostedError(key)
   }
 
-  /** Creates the log of a partition before those with a lower priority. @returns whether the partition waits for its log. */
+  /** Raises the priority for creating a partition's log. @returns whether the log is still pending */
   prioritize(key: PartitionKey, priority: Priority): boolean {
     if (!this.#pending.has(key)) return false
     this.#scheduler.prioritize(key, priority)
@@ -144,9 +143,9 @@ export class PartitionRegistry {
   }
 
   /**
-   * Lets a produce request wait for the log of a partition that this broker is to lead. Requests resume in the order of their calls.
-   * @returns null when there is nothing to wait for. Otherwise it resolves when the broker leads, when it no longer will, when the
-   *   creation has failed, or after the timeout.
+   * Lets a produce request wait for the log of a partition that this broker is about to lead. Requests resume in call order.
+   * @returns null if there is nothing to wait for; else resolves when the broker leads or no longer will, when the creation
+   * fails, or after the timeout
    */
   whenLogCreated(key: PartitionKey, timeoutMs: number): Promise<void> | null {
     if (this.#pending.size === 0 || !this.#pending.has(key) || !this.#isAboutToLead(key)) return null
@@ -156,20 +155,23 @@ export class PartitionRegistry {
     return waiters.when(1, timeoutMs)
   }
 
-  /** Lets a command wait briefly for the logs that its metadata record, which is published, creates or deletes on this broker. */
+  /** Lets an admin request wait briefly for the local logs that its published metadata record creates or deletes. */
   async whenLogsSettled(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const work = this.#publisher.workFor(offset)
     if (work !== null) await settledWithin(this.#options.environment.clock, [work], timeoutMs)
   }
 
-  /** A deletion was committed; only then may data on disk be deleted. Call it before `apply` with the image that lacks the topic. */
+  /**
+   * Records a committed topic deletion, which permits deleting its files. Call it before `apply` with the image that lacks the
+   * topic.
+   */
   topicDeleted(topicId: TopicId): void {
     this.#deletedTopics.add(topicId)
   }
 
   /**
-   * Makes the partitions follow the image. A partition that is busy skips to the newest image (REP-42). No image is applied that
-   * is older than this broker's registration (REP-27).
+   * Makes the partitions converge on the image. A busy partition skips to the newest image (REP-42). An image older than this
+   * broker's registration is never applied (REP-27).
    */
   apply(image: ClusterImage): void {
     if (this.#stopping !== null) return
@@ -183,7 +185,7 @@ export class PartitionRegistry {
     const changed = this.#markChanged(before, delta)
     const awaited: Promise<void>[] = []
     for (const key of [...removed, ...changed]) {
-      // An image does not wait for disk work that an earlier one caused. A start waits only for the logs that exist.
+      // An image does not wait for disk I/O that an earlier one caused. Startup waits only for existing logs.
       const isAwaited =
         before === EMPTY_IMAGE ? this.#unopened.has(key) : this.#hosted.has(key) || !this.#scheduler.has(key)
       const done = this.#schedule(key)
@@ -200,7 +202,7 @@ export class PartitionRegistry {
     if (this.#held !== null) this.apply(this.#held)
   }
 
-  /** Starts no more steps; the next start creates and deletes the remaining logs. Resolves when no step is in flight. */
+  /** Starts no more steps; the next startup creates and deletes the remaining logs. Resolves when no step is in flight. */
   stop(): Promise<void> {
     this.#stopping ??= this.#scheduler.stop()
     this.#publisher.stop()
@@ -217,7 +219,7 @@ export class PartitionRegistry {
     this.#hosted.clear()
   }
 
-  /** @returns the partitions that the target image takes away from this broker. */
+  /** @returns the partitions that the target image removes from this broker */
   #markRemoved(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const removed = new Set(
       delta.stop.map(({ topic, before }) => partitionKey(topic.topicId, before.partition)),
@@ -225,7 +227,8 @@ export class PartitionRegistry {
     for (const { topicId, partitions } of delta.deletedTopics)
       for (const { partition, replicas } of partitions)
         if (replicas.includes(this.#options.nodeId)) removed.add(partitionKey(topicId, partition))
-    // While this broker was away, topics may have been deleted and partitions moved, and a snapshot may have replaced those records.
+    // While this broker was down, topics may have been deleted and partitions reassigned, and a snapshot may have replaced those
+    // records.
     if (before === EMPTY_IMAGE) {
       for (const key of this.#logs.onDisk) {
         const { topicId, partition } = partitionOfKey(key)
@@ -243,14 +246,14 @@ export class PartitionRegistry {
     return removed
   }
 
-  /** @returns the assigned partitions that the target image concerns. */
+  /** @returns the assigned partitions that changed in the target image */
   #markChanged(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const changed = new Set<PartitionKey>()
-    // In the order of the partitions, not leaders first: then the brokers create the replicas of a partition at about the same time.
+    // Partition order, not leaders first, so that all brokers create the replicas of a partition at about the same time.
     for (const { topic, after } of [...delta.changed, ...delta.configured])
       if (after.replicas.includes(this.#options.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
-    // A change of brokers decides which replicas may join the ISR. A partition that is taking its role has the earlier brokers.
+    // Broker changes affect which replicas may join the ISR. This includes partitions that are still becoming leader.
     if (delta.brokers.length > 0)
       for (const key of this.#hosted.keys()) if (this.#isAssignedLeader(key)) changed.add(key)
     for (const key of changed) {
@@ -296,7 +299,7 @@ export class PartitionRegistry {
       : null
   }
 
-  /** A partition whose step fails for lack of space or file descriptors waits, and the others go on. A restart would not help. */
+  /** If a step fails for lack of space or file descriptors, only its partition waits and retries. A restart would not help. */
   async #attempt(key: PartitionKey, work: () => Promise<void>): Promise<boolean> {
     const { clock, log } = this.#options.environment
     try {
@@ -342,7 +345,7 @@ export class PartitionRegistry {
       minInsyncReplicas: minIsrOf(topic, image),
       isInternal: topic.name === OFFSETS_TOPIC,
     }
-    // First, so that an image that arrives during the step marks the partition again.
+    // Clear the flag first, so that an image that arrives during this step sets it again.
     this.#outdated.delete(key)
     try {
       if (log.health.isEndLost && !image.isr.includes(nodeId)) await log.health.endLossReported()
@@ -376,7 +379,7 @@ export class PartitionRegistry {
     this.#pending.delete(key)
   }
 
-  /** null: the target image gives this broker no replica of the partition. */
+  /** null if the target image assigns no replica of the partition to this broker. */
   #assignmentOf(key: PartitionKey): Assignment | null {
     const { topicId, partition } = partitionOfKey(key)
     const topic = this.#target.topics.get(topicId)
@@ -409,7 +412,7 @@ export class PartitionRegistry {
         'STORAGE_ERROR',
         `The log of partition ${partition} is damaged or missing on broker ${nodeId}.`,
       )
-    // Without its metadata the broker cannot say that a topic does not exist.
+    // Without metadata, the broker cannot tell that a topic does not exist.
     if (this.#target === EMPTY_IMAGE)
       return new VltavaError(
         'BROKER_FENCED',

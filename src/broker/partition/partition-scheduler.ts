@@ -1,6 +1,6 @@
-// Runs the steps that bring the partitions of a broker to the state in the metadata. The steps of one partition never overlap, and
-// each is chosen when it starts, so a creation, a deletion and a leader change of one partition cannot race. A role change starts
-// at once. Disk work waits in a queue, because thousands of fsyncs at once would delay those of the producers.
+// Runs the steps that bring a broker's partitions to the state in the metadata. The steps of one partition never overlap, and
+// each is chosen when it starts, so creation, deletion and leader changes cannot race. A role change starts at once. Disk I/O is
+// queued, because thousands of concurrent fsyncs would delay those of producers.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { type PartitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 
@@ -14,19 +14,19 @@ type QueuedKind = Exclude<StepKind, 'role'>
 
 const PRIORITIES: readonly Priority[] = ['write', 'read', 'background']
 
-/** Steps in flight. Deletions change the directory one at a time anyway, and more of them would only delay creations. */
+/** Concurrency limits. Deletions are serialized by the directory anyway, and more of them would only delay creations. */
 const IN_FLIGHT_MAX: Readonly<Record<QueuedKind, number>> = { recover: 16, create: 8, cleanup: 1 }
 
 export interface Step {
   readonly kind: StepKind
-  /** Resolves to false when the step failed and the caller will schedule the partition again. */
+  /** Resolves to false if the step failed and the caller will schedule the partition again. */
   run(): Promise<boolean>
 }
 
 export interface PartitionSchedulerOptions {
-  /** The next step for a partition as things are now; null when it has reached its state. Must have no side effects. */
+  /** The next step for a partition; null if it has reached its target state. Must have no side effects. */
   readonly nextStep: (key: PartitionKey) => Step | null
-  /** A step threw. No further step starts. */
+  /** Called if a step throws. No further steps start. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -35,7 +35,7 @@ interface Job {
   readonly key: PartitionKey
   readonly done: Deferred<void>
   priority: Priority
-  /** The queue in which it waits; null while a step is in flight. */
+  /** The queue that holds the job; null while a step is in flight. */
   queue: FairQueue | null
   kind: QueuedKind | null
 }
@@ -55,7 +55,6 @@ export class PartitionScheduler {
     this.#options = options
   }
 
-  /** The number of partitions with unfinished steps. */
   get size(): number {
     return this.#jobs.size
   }
@@ -66,13 +65,13 @@ export class PartitionScheduler {
 
   /**
    * Call it whenever the next step of a partition may have changed.
-   * @returns resolves when no step is left, when one has failed, or when the scheduler stops. Never rejects.
+   * @returns resolves when no step is left, a step has failed, or the scheduler stops. Never rejects.
    */
   schedule(key: PartitionKey): Promise<void> {
     const known = this.#jobs.get(key)
     const job = known ?? { key, done: deferred<void>(), priority: 'background', queue: null, kind: null }
     this.#jobs.set(key, job)
-    // A step in flight is followed by a new choice anyway.
+    // If a step is in flight, the next one is chosen when it finishes.
     if (known === undefined || known.queue !== null) this.#advance(job)
     return job.done.promise
   }
@@ -161,7 +160,7 @@ function lane(): Lane {
   }
 }
 
-/** Topics take turns, so a small topic does not wait for a large one. Within a topic the order of arrival holds. */
+/** Round-robin over topics, so that a small topic does not wait for a large one. FIFO within a topic. */
 class FairQueue {
   readonly #byTopic = new Map<TopicId, Set<Job>>()
 
@@ -176,7 +175,7 @@ class FairQueue {
     if (jobs?.delete(job) === true && jobs.size === 0) this.#byTopic.delete(topicId)
   }
 
-  /** The job whose turn it is. It stays in the queue, and its topic moves to the end. */
+  /** Returns the next job without removing it, and moves its topic to the back. */
   next(): Job | null {
     const [first] = this.#byTopic
     if (first === undefined) return null

@@ -1,5 +1,4 @@
-// This room holds the partitions of a broker, as leader or follower. A Partition owns its log and its present role, and takes
-// another role when metadata says so. leader-role.ts and follower-role.ts have what a role does.
+// A hosted partition. It owns its log and its current role (LeaderRole or FollowerRole), and changes roles with the metadata.
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -30,7 +29,7 @@ import { LeaderRole, type TopicLimits } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
 
-/** The state that metadata gives a partition, and the settings and brokers that go with it. */
+/** The desired state of a partition according to the metadata. */
 export interface PartitionTarget {
   readonly image: PartitionImage
   readonly brokerEpoch: BrokerEpoch
@@ -38,18 +37,17 @@ export interface PartitionTarget {
   readonly limits: TopicLimits
 }
 
-/** Fetches from the leaders that partitions of this broker follow. */
+/** The replica fetchers, as a partition uses them. */
 export interface LeaderFetchers {
-  /** Begins to fetch the partition from the leader that the role follows. */
   follow(partition: Partition, role: FollowerRole): void
   unfollow(partition: Partition): void
-  /** Tells the leader of an fsync, also while the fetch is parked. */
+  /** Reports an fsync to the leader, even while the fetch is parked. */
   reportFlush(partition: Partition, flushedOffset: Offset): void
-  /** Makes the next fetch tell the leader about a change of the log. */
+  /** Makes the next fetch report the changed state of the log. */
   markChanged(partition: Partition): void
 }
 
-/** The parts of the broker that all its partitions share. */
+/** The broker components that all partitions share. */
 export interface PartitionServices {
   readonly nodeId: NodeId
   readonly environment: BrokerEnvironment
@@ -71,13 +69,13 @@ export class Partition implements TopicPartition, Aging {
   readonly writtenFetches = new ParkedFetches()
   #role: LeaderRole | FollowerRole | null = null
   #highWatermark: Offset
-  /** The leader epoch in the metadata that was applied last; -1 before the first. */
+  /** The leader epoch of the last applied metadata; -1 before the first. */
   #leaderEpoch: LeaderEpoch = -1
-  /** Requests that know a newer leader epoch. Created at the first use, because a broker can have ten thousand partitions. */
+  /** Requests that wait for a newer leader epoch. Created lazily, because a broker can host ten thousand partitions. */
   #epochWaiters: ThresholdWaiters | null = null
   #isClosed = false
 
-  /** @param highWatermark as saved before the last stop, within the log. */
+  /** @param highWatermark from the last checkpoint, clamped to the log */
   constructor(log: PartitionLog, highWatermark: Offset, services: PartitionServices) {
     this.key = partitionKey(log.topicId, log.partition)
     this.log = log
@@ -89,12 +87,10 @@ export class Partition implements TopicPartition, Aging {
     return this.log.topicId
   }
 
-  /** The index of the partition in its topic. */
   get partition(): PartitionIndex {
     return this.log.partition
   }
 
-  /** Whether `end` was called. */
   get isClosed(): boolean {
     return this.#isClosed
   }
@@ -108,15 +104,15 @@ export class Partition implements TopicPartition, Aging {
   }
 
   /**
-   * The high watermark that this replica knows. It may fall when a role ends: after an unclean election truncated records below
-   * it, the old value would call other records committed. It is never below the log start, because only committed records are
-   * deleted.
+   * The high watermark as this replica knows it. It may decrease when a role ends: after an unclean election truncated the log,
+   * the old value would mark different records as committed. It is never below the log start offset, because only committed
+   * records are deleted.
    */
   get highWatermark(): Offset {
     return Math.max(this.#role?.highWatermark ?? this.#highWatermark, this.log.logStartOffset)
   }
 
-  /** The role that serves consumers; null without one. @param fromReplica whether the consumer reads from followers. */
+  /** The replica that serves a consumer, or null. @param fromReplica whether the consumer accepts a follower */
   readsOf(fromReplica: boolean): ReadableReplica | null {
     return fromReplica && this.#role?.kind === 'follower' ? this.#role.reads : this.leader
   }
@@ -141,9 +137,8 @@ export class Partition implements TopicPartition, Aging {
   }
 
   /**
-   * Lets a request with a newer leader epoch wait for it, because metadata reaches clients and brokers in any order.
-   * @returns null where the epoch is known, else a promise that resolves when it is, after the timeout, or when the partition
-   *   closes.
+   * Lets a request wait for a newer leader epoch, because metadata can reach a client before it reaches the broker.
+   * @returns null if the epoch is known; else resolves when it is, after the timeout, or when the partition closes
    */
   whenEpochKnown(leaderEpoch: LeaderEpoch, timeoutMs: number): Promise<void> | null {
     if (leaderEpoch <= this.#leaderEpoch || this.#isClosed) return null
@@ -151,14 +146,14 @@ export class Partition implements TopicPartition, Aging {
     return this.#epochWaiters.when(leaderEpoch, timeoutMs)
   }
 
-  /** The log's write up to the offset returned. */
+  /** Called when the log has been written up to the offset. */
   written(endOffset: Offset): void {
     this.#role?.written(endOffset)
     this.writtenFetches.wakeAll()
     this.#notifyMissingFollowers()
   }
 
-  /** The log's fsync up to the offset returned. */
+  /** Called when the log has been fsynced up to the offset. */
   flushed(flushedOffset: Offset): void {
     if (this.#role?.kind === 'leader') this.#role.flushed(flushedOffset)
     else if (this.#role?.kind === 'follower') {
@@ -168,20 +163,19 @@ export class Partition implements TopicPartition, Aging {
     }
   }
 
-  /** Records were deleted from the start of the log. */
   logStartMoved(startOffset: Offset): void {
     this.leader?.logStartMoved(startOffset)
     this.#services.fetchers.markChanged(this)
-    // Parked followers must delete them as well.
+    // Parked followers must learn the new log start offset.
     this.writtenFetches.wakeAll()
   }
 
-  /** Damage was found in the log, or repaired. */
+  /** Called when corruption in the log was found or repaired. */
   damageChanged(): void {
     this.#services.fetchers.markChanged(this)
   }
 
-  /** Takes the role that metadata gives. Calls must not overlap; the registry awaits each. */
+  /** Switches to the role that the metadata assigns. Calls must not overlap; the registry awaits each. */
   async update(target: PartitionTarget): Promise<void> {
     if (this.#isClosed) return
     const { image } = target
@@ -208,14 +202,14 @@ export class Partition implements TopicPartition, Aging {
     this.#notifyMissingFollowers()
   }
 
-  /** Ends the role for good. The log stays open; the registry closes it. */
+  /** Ends the role permanently. The log stays open until the registry closes it. */
   async end(): Promise<void> {
     this.#isClosed = true
     this.#epochWaiters?.close()
     await this.#endRole()
   }
 
-  /** Until the first commit, a member of the ISR that has never fetched may not have created its log. */
+  /** Before the first commit, an ISR member that has never fetched may not have created its log yet. */
   #notifyMissingFollowers(): void {
     const role = this.leader
     if (role === null || role.highWatermark > 0 || this.log.logEndOffset === 0) return
@@ -259,7 +253,7 @@ export class Partition implements TopicPartition, Aging {
     }
     this.committedFetches.wakeAll()
     this.writtenFetches.wakeAll()
-    // A write under way belongs to the old epoch, and the next role begins with the log after it.
+    // Writes in flight belong to the old epoch, so they must finish before the next role starts.
     if (role.kind === 'leader') {
       await this.log.flush()
       return
@@ -272,7 +266,7 @@ export class Partition implements TopicPartition, Aging {
     const { image, brokers, brokerEpoch, limits } = target
     const { environment, settings, nodeId, contacts, isrProposer, lagCheck } = this.#services
     const { log, committedFetches } = this
-    // Stored before the leader serves, so that a follower with an older tail finds where this epoch began (REP-08).
+    // Persist the epoch before serving, so that a follower with a stale tail can find where it began (REP-08).
     await log.beginEpoch(image.leaderEpoch)
     if (this.#isClosed) return
     const core = new PartitionLeader({
@@ -347,7 +341,7 @@ export class Partition implements TopicPartition, Aging {
   }
 }
 
-/** Consumers may read from in-sync replicas, and from observers, which they know to lag. */
+/** Consumers may read from ISR members, and from observers, which they expect to lag. */
 function servesConsumers({ isr, observers }: PartitionImage, nodeId: NodeId): boolean {
   return isr.includes(nodeId) || observers.includes(nodeId)
 }

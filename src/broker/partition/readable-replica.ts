@@ -1,4 +1,4 @@
-// A replica as consumers read it: a leader, or a follower (KIP-392).
+// The replicas that consumers can read from: a leader, or a follower (KIP-392).
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -29,16 +29,13 @@ export interface ReadableReplica extends Replica {
   /** @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH. -1 skips the check. */
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void
   /**
-   * @returns null where the consumer may read on from the position.
-   * @throws VltavaError when the replica serves no position at the moment.
+   * @returns null if a consumer may read from the position
+   * @throws VltavaError if the replica cannot serve reads right now
    */
   readCheck(position: FetchPosition): ReadError | Diverging | null
 }
 
-/**
- * Checks that a request and a replica are in the same leader epoch.
- * @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH. -1 skips the check.
- */
+/** @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if the epochs differ. -1 skips the check. */
 export function requireLeaderEpoch(
   currentLeaderEpoch: LeaderEpoch,
   own: { readonly kind: 'leader' | 'follower'; readonly leaderEpoch: LeaderEpoch },
@@ -50,9 +47,8 @@ export function requireLeaderEpoch(
   throw new VltavaError(code, detail)
 }
 
-/** A follower's view of the connection to its leader. */
 export interface LeaderContact {
-  /** When the leader last answered any fetch. */
+  /** When the leader last responded to a fetch. */
   readonly heardAtMs: number
 }
 
@@ -62,27 +58,27 @@ export interface ReadableFollowerOptions {
   readonly log: PartitionLog
   /** Consumers that wait for the high watermark. */
   readonly committedFetches: ParkedFetches
-  /** After `replicaLagTimeMaxMs` without news from its leader a follower sends waiting consumers to the leader. */
+  /** If its leader is silent for `replicaLagTimeMaxMs`, a follower redirects waiting consumers to the leader. */
   readonly settings: Pick<BrokerSettings, 'replicaLagTimeMaxMs'>
-  /** Whether this replica is in sync or an observer; consumers may read from no other follower. */
+  /** Whether this replica is in the ISR or an observer. Other followers serve no consumers. */
   readonly servesConsumers: boolean
 }
 
 /**
- * Serves committed records, up to the follower's own high watermark. It serves nothing before the leader of this epoch has found
- * this log to be a prefix of its own, and nothing during a truncation. A consumer that is refused asks the leader.
+ * Serves committed records up to the follower's own high watermark. It rejects reads until the current leader has confirmed that
+ * this log is a prefix of its own, and during a truncation. A rejected consumer falls back to the leader.
  */
 export class ReadableFollower implements ReadableReplica {
   readonly #options: ReadableFollowerOptions
   #servesConsumers: boolean
   #hasEnded = false
   #truncations = 0
-  /** While true, records are still here that the leader has deleted; they may differ from the committed ones. */
+  /** Whether the log still has records that the leader has deleted. They may differ from the committed ones. */
   #awaitsTrim = false
   #contact: LeaderContact
-  /** Since when the partition has made no progress although the leader answers; null while it does. */
+  /** Since when replication has been failing although the leader responds; null while it makes progress. */
   #stuckSinceMs: number | null = null
-  /** The state for which waiting consumers were last woken. */
+  /** The state when waiting consumers were last woken. */
   #shown: { readonly highWatermark: Offset; readonly isServed: boolean }
 
   constructor(options: ReadableFollowerOptions) {
@@ -122,7 +118,7 @@ export class ReadableFollower implements ReadableReplica {
     requireLeaderEpoch(currentLeaderEpoch, { kind: 'follower', leaderEpoch })
   }
 
-  /** Why this follower serves no read from the offset at the moment; null when it does. */
+  /** The reason why this follower cannot serve a read from the offset right now; null if it can. */
   refusalAt(offset: Offset): VltavaError | null {
     const { core } = this.#options
     if (this.#hasEnded || !this.#servesConsumers) {
@@ -159,13 +155,12 @@ export class ReadableFollower implements ReadableReplica {
     this.#contact = contact
   }
 
-  /** @param servesConsumers whether this replica is in sync or an observer, by the newest metadata. */
   setServesConsumers(servesConsumers: boolean): void {
     this.#servesConsumers = servesConsumers
     this.wakeIfChanged()
   }
 
-  /** Makes reads that are under way void, before records are truncated. */
+  /** Call before a truncation, to invalidate the reads in flight. */
   voidReads(): void {
     this.#truncations++
   }
@@ -174,7 +169,7 @@ export class ReadableFollower implements ReadableReplica {
     this.#awaitsTrim = awaitsTrim
   }
 
-  /** The leader or the disk refused: until the next progress this replica may lag without knowing it. */
+  /** Records a failed fetch or write. Until the next progress, this replica may lag without knowing it. */
   markStuck(): void {
     this.#stuckSinceMs ??= this.#options.clock.monotonicMs()
   }
@@ -183,11 +178,11 @@ export class ReadableFollower implements ReadableReplica {
     this.#stuckSinceMs = null
   }
 
-  /** Wakes the waiting consumers if the high watermark moved, or if this replica began or ceased to serve them. */
+  /** Wakes waiting consumers if the high watermark moved, or this replica started or stopped serving reads. */
   wakeIfChanged(): void {
     if (this.#hasEnded) return
     const { highWatermark: shown, isServed: wasServed } = this.#shown
-    // During a truncation or trim the consumers go on waiting; woken, they would be refused for a moment.
+    // Consumers stay parked during a truncation or trim. If woken, they would get a transient error.
     const highWatermark = this.#isChanging ? shown : this.highWatermark
     const isServed = this.#servesConsumers && this.#options.core.matchesLeader && !this.#isSilent()
     if (highWatermark === shown && isServed === wasServed) return

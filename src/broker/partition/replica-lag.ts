@@ -8,18 +8,15 @@ import type { LeaderRole } from './leader-role.ts'
 
 export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][number]['replicas'][number]
 
-/** Segments may be deleted while their sizes are added up; then it begins again. */
+/** The size calculation is retried if a segment is deleted while it runs. */
 const ATTEMPTS = 3
 
-/** All replicas, the leader first, without the lag in bytes, which only the files tell. */
+/** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */
 export function replicaPlaces(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
   return role.core.describe().map((replica) => placeOf(role, replica))
 }
 
-/**
- * All replicas, the leader first.
- * @throws VltavaError STORAGE_ERROR
- */
+/** The lag of all replicas, leader first. @throws VltavaError STORAGE_ERROR */
 export async function replicaLags(role: LeaderRole): Promise<readonly ReplicaLag[]> {
   return Promise.all(
     replicaPlaces(role).map(async (place) => ({ ...place, lagBytes: await lagBytes(role, place) })),

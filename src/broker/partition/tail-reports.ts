@@ -1,4 +1,4 @@
-// A log whose tail was dropped at the start may lack acknowledged records. The controller must hear of such logs before it
+// A log whose tail was truncated by recovery may lack acknowledged records. The controller must learn of such logs before it
 // unfences this broker.
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
 import type { ReportedTail } from '../../metadata/decisions/decide-heartbeat.ts'
@@ -7,14 +7,13 @@ import type { Partition } from './partition.ts'
 
 export interface TailReportsOptions {
   readonly nodeId: NodeId
-  /** The image that is applied to the hosted partitions. */
   readonly image: ClusterImage
   readonly hosted: Iterable<Partition>
 }
 
 /**
- * The logs whose tail was dropped when they were opened, and those that the metadata still lists from an earlier run, because
- * they may end elsewhere now.
+ * The logs whose tail was truncated when they were opened, plus those that the metadata still lists from an earlier run, because
+ * their end offset may have changed.
  */
 export function tailReports({ nodeId, image, hosted }: TailReportsOptions): readonly ReportedTail[] {
   const reports: ReportedTail[] = []
@@ -30,8 +29,7 @@ export function tailReports({ nodeId, image, hosted }: TailReportsOptions): read
 }
 
 /**
- * Whether the metadata shows that this run was unfenced. The batch that unfenced it has the reports, so the logs may forget their
- * dropped tails.
+ * Whether the metadata shows this run as unfenced. The unfencing batch includes the reports, so the logs may clear their flags.
  */
 export function areTailsReported(
   options: Omit<TailReportsOptions, 'hosted'> & { readonly brokerEpoch: BrokerEpoch },

@@ -14,7 +14,7 @@ type PartitionRequest = Request['partitions'][number]
 type Response = ResponseOf<typeof deleteRecords>
 type PartitionResponse = Response['partitions'][number]
 
-/** Deletes the records below an offset, and answers when all in-sync replicas have durably deleted them. */
+/** Deletes the records below an offset, and responds once all ISR members have durably deleted them. */
 export class DeleteRecordsFlow {
   readonly #environment: BrokerEnvironment
   readonly #registry: PartitionRegistry
@@ -46,7 +46,7 @@ export class DeleteRecordsFlow {
             'tombstones instead, or create the topic with cleanup.policy=compact,delete.',
         )
       const offset = offsetOf(role, request.beforeOffset)
-      // No await before this line: the log to trim must be that of the role that was checked.
+      // There must be no await between the leader check and this call.
       await log.trimTo(offset)
       if (role.hasEnded)
         throw new VltavaError(
@@ -86,9 +86,9 @@ export class DeleteRecordsFlow {
 }
 
 /**
- * The end of the records to delete, exclusive.
- * @throws VltavaError OFFSET_OUT_OF_RANGE beyond the high watermark; OFFSET_NOT_AVAILABLE while a new leader does not
- *   know yet what is committed.
+ * The exclusive end of the records to delete.
+ * @throws VltavaError OFFSET_OUT_OF_RANGE beyond the high watermark; OFFSET_NOT_AVAILABLE while a new leader does not know yet
+ * what is committed
  */
 function offsetOf(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const { bounds, core } = role

@@ -37,23 +37,22 @@ function unknownTopic(name: string): TopicMetadata {
 }
 
 /**
- * A topic that was just created, in the moment before this broker publishes the image that has it.
- * Clients wait for a topic without leaders, but give up on an unknown one.
+ * For a new topic that is not in this broker's published image yet. Clients wait for a topic without leaders, but give up on an
+ * unknown one.
  */
 function topicToCome(name: string): TopicMetadata {
   const detail = `The topic ${JSON.stringify(name)} was just created; this broker is about to know it.`
   return { ...unknownTopic(name), error: wireError('LEADER_NOT_AVAILABLE', detail) }
 }
 
-/** The images of a broker. */
 export interface BrokerImages {
-  /** The image that its partitions have applied. */
+  /** The image that clients see. */
   readonly applied: ClusterImage
-  /** The newest image that it received. */
+  /** The newest image that the broker has received. */
   readonly newest: ClusterImage
 }
 
-/** Answers cluster-metadata from the image this broker has applied. */
+/** Builds the cluster-metadata response from the published image. */
 export function describeCluster(
   { applied: image, newest }: BrokerImages,
   request: Request,
@@ -87,14 +86,14 @@ export function describeCluster(
   }
 }
 
-/** Replaces the URL of this broker by the one that the client used; null: the client used the registered one. */
+/** Replaces this broker's URL with the one that the client dialed, unless `url` is null. */
 export function reachedAt(answer: Response, brokerId: NodeId, url: string | null): Response {
   if (url === null) return answer
   const brokers = answer.brokers.map((broker) => (broker.brokerId === brokerId ? { ...broker, url } : broker))
   return { ...answer, brokers }
 }
 
-/** Nodes advertise ws:// while they admit plain. That must not lead a client out of TLS. */
+/** Nodes advertise ws:// while they also accept plaintext. That must not downgrade a client that uses TLS. */
 export function withinTls(answer: Response): Response {
   return { ...answer, brokers: answer.brokers.map((broker) => ({ ...broker, url: secureUrlOf(broker.url) })) }
 }

@@ -29,8 +29,8 @@ export interface DescribedNode {
 }
 
 /**
- * Answers describe-configs from the image this broker has applied.
- * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_REQUEST for another broker, which alone knows its start settings
+ * Builds the describe-configs response from the published image.
+ * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_REQUEST for another broker, whose static settings are not known here
  */
 export function describeConfigsOf(node: DescribedNode, { resource, name }: Request): Response {
   if (resource === 'topic') return describeTopicConfigs(node.image, name)
@@ -49,7 +49,7 @@ function describeTopicConfigs(image: ClusterImage, name: string): Response {
   }
 }
 
-/** Every setting of a topic that has these values of its own. */
+/** Describes every topic config, given the topic's overrides. */
 export function shownTopicSettings(configs: ReadonlyMap<string, string>): Response['configs'] {
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
   return names.toSorted().map((setting) => {

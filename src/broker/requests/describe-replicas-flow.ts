@@ -9,7 +9,7 @@ import { replicaLags } from '../partition/replica-lag.ts'
 type Request = RequestOf<typeof describeReplicas>
 type Response = ResponseOf<typeof describeReplicas>
 
-/** Tells how far each replica of the partitions is that this broker leads. */
+/** Reports the lag of each replica of the partitions that this broker leads. */
 export class DescribeReplicasFlow {
   readonly #registry: PartitionRegistry
 

@@ -1,19 +1,19 @@
-// Spreads the appends of compressed batches over turns of the event loop (SEC-14). A few hundred bytes can expand to 8 MiB, so one
-// read of a socket could otherwise hold up heartbeats and all other clients for seconds.
+// Spreads appends of compressed batches over event loop iterations (SEC-14). A few hundred bytes can decompress to 8 MiB, so one
+// socket read could otherwise block heartbeats and all other clients for seconds.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { EXPANSIONS_WAITING_MAX, EXPANSIONS_WAITING_MAX_BYTES } from '../../model/limits.ts'
 import { hasCompressedBatch } from '../../record/batch-compression.ts'
 
-/** No further append begins in a turn that has spent this long on them. Simulated time stands still meanwhile. */
+/** The time budget for these appends in one event loop iteration. Simulated time does not advance during an append. */
 const TURN_MS = 10
 
 type TurnClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>
 
-/** The appends of a partition keep their order, and partitions take turns. */
+/** Keeps the order of appends within a partition, and serves partitions round-robin. */
 export class ExpansionTurns {
   readonly #clock: TurnClock
-  /** By partition. Appends wait only while the time of this turn is spent, so the next turn is always planned. */
+  /** Queued appends by partition. They queue only once the time budget is spent, so the next iteration is always scheduled. */
   readonly #waiting = new Map<string, (() => void)[]>()
   #waitingCount = 0
   #waitingBytes = 0
@@ -24,7 +24,7 @@ export class ExpansionTurns {
   }
 
   /**
-   * Calls `append` now or in a later turn. Plain batches wait only behind batches of their own partition.
+   * Calls `append` now or in a later iteration. Uncompressed batches wait only for earlier batches of their own partition.
    * @throws VltavaError SERVER_BUSY
    */
   run<T>(partition: string, batches: Uint8Array, append: () => Promise<T>): Promise<T> {
@@ -52,7 +52,7 @@ export class ExpansionTurns {
     })
   }
 
-  /** Counts the part of `append` before its first await. */
+  /** Charges the synchronous part of `append` to the time budget. */
   #timed<T>(append: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.monotonicMs()
     const result = append()
@@ -64,7 +64,7 @@ export class ExpansionTurns {
 
   #nextTurn(): void {
     this.#spentMs = 0
-    // The loop also visits the partitions that it puts back at the end.
+    // The loop also visits the partitions that it re-inserts at the end of the map.
     for (const [partition, queue] of this.#waiting) {
       if (this.#spentMs >= TURN_MS) return
       const begin = queue.shift()!

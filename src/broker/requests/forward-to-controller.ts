@@ -6,13 +6,13 @@ import type { ControllerLink } from '../cluster/controller-link.ts'
 export interface ForwardingOptions {
   readonly clock: Clock
   readonly link: ControllerLink
-  /** Resolves when this broker has applied the metadata up to the offset, or when the time is up. */
+  /** Resolves when this broker has applied the metadata up to the offset, or after the timeout. */
   readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
 
 /**
- * Forwards a client's request to the active controller, for any API that is `controller through any broker`.
- * @throws VltavaError of the controller's answer; REQUEST_TIMED_OUT where no controller was found in time
+ * Forwards a client's request to the active controller.
+ * @throws VltavaError from the controller; REQUEST_TIMED_OUT if no controller was found in time
  */
 export async function forwardToController<A extends AnyApi>(
   api: A,

@@ -1,4 +1,4 @@
-// Measures how far positions are behind. Offsets cost nothing; each age costs the read of a batch, so ages have a budget of time.
+// Measures consumer lag. The lag in records is free; the lag in time needs the read of a batch, so it has a time budget.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type NodeId, partitionKey } from '../../model/ids.ts'
@@ -8,13 +8,13 @@ import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environmen
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type LedOffset, RecordTimes } from './record-times.ts'
 
-/** No read begins later after a request. */
+/** No batch read starts later than this after the request arrived. */
 const READING_MS = 1_000
-/** Far below the 10 s that Prometheus gives a scrape by default. */
+/** Well below Prometheus's default scrape timeout of 10 s. */
 const ANSWER_MS = 3_000
-/** Reads of the hot tail never wait, so they give the event loop a turn after this time. */
+/** Cached reads never block, so the loop yields to the event loop after this time. */
 const TURN_MS = 5
-/** A record from further in the future has no age. An age of 0 would hide a stall. */
+/** A timestamp further in the future gives an unknown lag, because a lag of 0 would hide a stall. */
 const CLOCK_SKEW_MS = 10_000
 
 type Position = RequestOf<typeof measureLag>['positions'][number]
@@ -33,7 +33,7 @@ interface Waiting extends LedOffset {
 export class LagMeter {
   readonly #options: LagMeterOptions
   readonly #times: RecordTimes
-  /** Requests read one after the other, so that many hold no more batches than one. */
+  /** Serializes the reads of all requests, so that only one batch is in memory at a time. */
   #reading: Promise<unknown> = Promise.resolve()
 
   constructor(options: LagMeterOptions) {
@@ -87,7 +87,7 @@ export class LagMeter {
     return { key, role, offset, found: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null } }
   }
 
-  /** The largest lags come first, in case the time does not do for all. */
+  /** Fills in `lagMs`, the largest lags first in case the time runs out. */
   async #addAges(waiting: readonly Waiting[], deadlineMs: number): Promise<void> {
     const { clock } = this.#options.environment
     let turnEndMs = clock.monotonicMs() + TURN_MS

@@ -16,7 +16,7 @@ type Target = Omit<PartitionRequest, 'spec'>
 
 export type OffsetSpec = PartitionRequest['spec'] | { readonly type: 'max-timestamp' }
 
-/** Finds offsets by place or time in partitions that this broker leads. */
+/** Looks up the earliest or latest offset, or the offset for a timestamp, in partitions that this broker leads. */
 export class ListOffsetsFlow {
   readonly #registry: PartitionRegistry
 
@@ -28,7 +28,7 @@ export class ListOffsetsFlow {
     return { partitions: await Promise.all(request.partitions.map((partition) => this.#find(partition))) }
   }
 
-  /** An offset with the leader epoch at it. Only a search by time gives a timestamp other than -1. */
+  /** Returns an offset with its leader epoch. The timestamp is -1 unless the lookup is by time. */
   async locate(
     target: Target,
     spec: OffsetSpec,
@@ -39,7 +39,7 @@ export class ListOffsetsFlow {
     return found === null ? null : { ...found, leaderEpoch: role.log.epochs.epochAt(found.offset) }
   }
 
-  /** The end of the newest epoch that is not above the given one; null for an epoch that the log does not know yet. */
+  /** The end of the largest epoch at or below the given one; null if the log does not know the epoch yet. */
   endOfEpoch(target: Target, leaderEpoch: LeaderEpoch): EpochEnd | null {
     const { log } = this.#leaderOf(target)
     return log.epochs.endOffsetFor(leaderEpoch, log.logEndOffset)
@@ -73,8 +73,8 @@ export class ListOffsetsFlow {
 }
 
 /**
- * Right after a failover the high watermark of the new leader may be below what its predecessor acknowledged. Until
- * it has reached the start of this leader epoch, "latest" and times have no certain answer (REP-32).
+ * After a failover, the new leader's high watermark may be below offsets that the old leader acknowledged. Until it reaches the
+ * start of the new leader epoch, "latest" and timestamp lookups may be unavailable (REP-32).
  */
 async function offsetOf(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAndOffset | null> {
   const { log, core } = role
@@ -89,7 +89,7 @@ async function offsetOf(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAn
   return found
 }
 
-/** Bisects the time, because the largest timestamp of a segment may belong to a record that is deleted or not committed. */
+/** Binary search over time, because the largest timestamp of a segment may belong to a deleted or uncommitted record. */
 async function newestRecordOf({
   log,
   highWatermark: endOffset,

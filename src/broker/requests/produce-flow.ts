@@ -1,4 +1,3 @@
-// This room answers the requests of clients beside fetches, with one file for each API. This file appends what producers send.
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -21,18 +20,18 @@ type Response = ResponseOf<typeof produce>
 type PartitionResponse = Response['partitions'][number]
 
 /**
- * How long a batch may wait until this broker knows its leader epoch. Metadata is usually a few milliseconds behind that of the
- * client. A broker that the controller does not reach must not hold the batch back from the next leader.
+ * How long a batch may wait for this broker to learn its leader epoch. The broker's metadata is usually only milliseconds behind
+ * the client's. A broker that has lost the controller must not keep the batch from the next leader.
  */
 const EPOCH_WAIT_MAX_MS = 500
 
-/** Errors in the records themselves. */
+/** The errors that count toward `bytesRejected`. */
 const REJECTING: ReadonlySet<ErrorName> = new Set(['CORRUPT_MESSAGE', 'INVALID_RECORD', 'MESSAGE_TOO_LARGE'])
 
 export interface PartitionAppend extends Omit<Request['partitions'][number], 'batchesBytes'> {
-  /** The log stamps and keeps these very bytes. */
+  /** The log writes offsets into this buffer and keeps it, without a copy. */
   readonly batches: Uint8Array
-  /** Whether more batches are likely to follow at once, with which these should share their write, fetch and fsync. */
+  /** Whether more batches are likely to follow at once, and should share a write, fetch and fsync with these. */
   readonly expectsMore?: boolean
 }
 
@@ -42,7 +41,7 @@ export interface ProduceFlowOptions {
   readonly counters: BrokerCounters
 }
 
-/** Appends record batches, and answers when they are as safe as `acks` asks. */
+/** Appends record batches, and responds once they are as durable as `acks` requires. */
 export class ProduceFlow {
   readonly #options: ProduceFlowOptions
   readonly #turns: ExpansionTurns
@@ -72,14 +71,14 @@ export class ProduceFlow {
     return this.append(appends, request)
   }
 
-  /** The results come in the order of the appends. */
+  /** The results are in the order of `appends`. */
   append(
     appends: readonly PartitionAppend[],
     { acks, timeoutMs }: Pick<Request, 'acks' | 'timeoutMs'>,
   ): Promise<Response> {
     const deadline = new ProduceDeadline(this.#options.environment, timeoutMs)
     const responses = appends.map((target) => this.#append(target, acks, deadline))
-    // The listener counts the batches. For small ones, the objects that wait with them take many times as much.
+    // The listener accounts only for the batch bytes. For small batches, the request objects take many times as much memory.
     const intake = this.#options.environment.listenerCapacity?.intake
     const objectsBytes = appends.length * ITEM_BYTES.append
     intake?.hold(objectsBytes)
@@ -118,7 +117,7 @@ export class ProduceFlow {
           throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
         role.checkEpoch(currentLeaderEpoch)
         if (target.expectsMore === true) role.log.gatherAppends()
-        // No await from here: the role that was checked is the one that appends.
+        // No await since the checks, so the role that was checked is the one that appends.
         const appended = role.append(batches, acks, target.pipelined)
         if (!appended.isDuplicate) topicCounters.messagesIn += appended.endOffset - appended.baseOffset
         topicCounters.bytesIn += batches.length
@@ -141,7 +140,8 @@ export class ProduceFlow {
 
   #whenCommitted(role: LeaderRole, appended: LeaderAppended, deadline: ProduceDeadline): Promise<void> {
     return new Promise((resolve, reject) => {
-      // The original of a duplicate may be of an earlier epoch, whose records are final once this one's start is committed (REP-46).
+      // A duplicate's original may be from an earlier epoch, whose records are final only once this epoch's start is committed
+      // (REP-46).
       const endOffset = Math.max(appended.endOffset, role.core.leaderEpochStartOffset)
       let settled = false
       const ack: PendingAck = {
@@ -164,7 +164,7 @@ export class ProduceFlow {
           ),
         )
       })
-      // A failed write never becomes visible to the high watermark; without this the request would wait in vain.
+      // After a failed write the high watermark never reaches the offset, so fail the request now.
       appended.written.catch((error: unknown) => {
         role.pendingAcks.remove(ack)
         ack.settle(toVltavaError(error))
@@ -176,7 +176,7 @@ export class ProduceFlow {
 
 function failedResponse(thrown: unknown): PartitionResponse {
   const producerEvicted = thrown instanceof VltavaError && thrown.code === 'UNKNOWN_PRODUCER_ID'
-  // Clients of 0.2.0 would keep their producer id after UNKNOWN_PRODUCER_ID, and be refused again and again.
+  // 0.2.0 clients would keep their producer id after UNKNOWN_PRODUCER_ID, and be rejected forever.
   const error = producerEvicted
     ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
     : partitionErrorOf(thrown)
@@ -203,7 +203,7 @@ class ProduceDeadline {
     this.#startedAtMs = environment.clock.monotonicMs()
   }
 
-  /** The time that a batch has waited for its leader epoch counts as well. */
+  /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
   onDue(callback: () => void): void {
     const { clock } = this.#environment
     this.#callbacks.push(callback)

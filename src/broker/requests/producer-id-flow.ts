@@ -1,5 +1,5 @@
-// Gives out producer ids from blocks that the controller grants. The number of a block is the metadata offset of its grant. The
-// registration of a broker grants its first block, so producers can start while no controller is active.
+// Allocates producer ids from blocks that the controller grants. A block's number is the metadata offset of its grant. A broker's
+// registration grants its first block, so producers can start while no controller is active.
 import { VltavaError } from '../../model/errors.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
 import type { ResponseOf } from '../../protocol/api.ts'

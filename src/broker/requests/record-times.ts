@@ -1,4 +1,4 @@
-// Reads the timestamps of the records at which groups stand. It remembers them, because a stopped group stands at cold data.
+// Reads the timestamps of the records at committed offsets. It caches them, because an idle group points at cold data.
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
@@ -8,7 +8,7 @@ import { baseOffsetOf, batchSizeOf, lastOffsetDeltaOf } from '../../record/batch
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
-/** Compaction leaves batches without records. The search gives up after this many of them. */
+/** Compaction leaves empty batches. The search gives up after this many batches. */
 const BATCHES_MAX = 8
 
 export interface LedOffset {
@@ -17,12 +17,12 @@ export interface LedOffset {
   readonly offset: Offset
 }
 
-/** An unclean election may put another record at an offset. */
+/** Includes the leader epoch, because an unclean election may put a different record at an offset. */
 const nameOf = ({ key, role, offset }: LedOffset): string => `${key} ${role.leaderEpoch} ${offset}`
 
 export class RecordTimes {
   readonly #cpu: Cpu
-  /** Two generations: a time that no request asked for while the newer one filled is forgotten. */
+  /** A two-generation cache: an entry is evicted if it was not used while the newer generation filled up. */
   #newer = new Map<string, number>()
   #older = new Map<string, number>()
 
@@ -36,7 +36,7 @@ export class RecordTimes {
     return timestampMs === undefined ? null : this.#keep(name, timestampMs)
   }
 
-  /** The time of the first committed record from the offset on; null if it cannot be read. */
+  /** The timestamp of the first committed record at or after the offset; null if it cannot be read. */
   async read(place: LedOffset): Promise<number | null> {
     const { role } = place
     let { offset } = place

@@ -1,5 +1,5 @@
-// Gives retention and compaction the time by which they delete records, and says whether that time can be trusted
-// (log/clock-trust.ts decides). The broker logs each change of that trust.
+// Provides the time by which retention and compaction delete records, and whether the wall clock can be trusted (decided by
+// log/clock-trust.ts). Logs each change of that trust.
 import { AssertionError } from '../../base/assert.ts'
 import { utcText } from '../../base/utc-text.ts'
 import { type ClockDoubt, ClockTrust, isConfirmed, type VoterTime } from '../../log/clock-trust.ts'
@@ -8,7 +8,7 @@ import type { VoterTimes } from '../cluster/voter-times.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** A trusted time is not checked again for this long; the monotonic clock continues it. */
+/** A trusted time is not rechecked for this long; it is extrapolated with the monotonic clock. */
 const TRUSTED_FOR_MS = 10_000
 
 export interface ClockCheckOptions {
@@ -20,11 +20,11 @@ export interface ClockCheckOptions {
 export class ClockCheck {
   readonly #options: ClockCheckOptions
   readonly #trust = new ClockTrust()
-  /** The latest timestamp of a record in this run, also of segments that were deleted since; -1 before the first. */
+  /** The largest record timestamp seen since startup, including deleted segments; -1 before the first. */
   #newestRecordMs = -1
-  /** The last trusted time; null when the last check trusted none. */
+  /** The last trusted time; null if the last check failed. */
   #trusted: RetentionTime | null = null
-  /** As logged last. */
+  /** The last logged reason to distrust the clock. */
   #doubt: ClockDoubt | null = null
   #checking: Promise<RetentionTime> | null = null
 
@@ -49,7 +49,7 @@ export class ClockCheck {
     const voters = await voterTimes.ask((answers) => isConfirmed(this.#read(), answers))
     const now = this.#read()
     const doubt = this.#trust.look({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
-    // Without records there is nothing to delete, and a stopping broker gets no answers.
+    // Without records there is nothing to delete, and a stopping broker gets no responses.
     if (this.#newestRecordMs >= 0 && !voterTimes.isStopped) this.#logChange(doubt, { ...now, voters })
     const time = { ...now, isTrusted: doubt === null }
     this.#trusted = time.isTrusted ? time : null
@@ -66,7 +66,7 @@ export class ClockCheck {
       try {
         this.#newestRecordMs = Math.max(this.#newestRecordMs, await log.retained.newestTimestampMs())
       } catch (error) {
-        // The log was closed meanwhile, or it is damaged, which the scrub reports.
+        // The log was closed in the meantime, or is corrupt, which the scrubber reports.
         if (error instanceof AssertionError) throw error
       }
     }

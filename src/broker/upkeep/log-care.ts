@@ -1,5 +1,4 @@
-// This room looks after the logs of a broker beside serving them: damage is found and repaired, old records are deleted, and
-// compacted topics are cleaned.
+// Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention and compaction.
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import { type ControllerAddress, controllersKnown } from '../cluster/controller-link.ts'
@@ -12,7 +11,7 @@ import { RetentionCheck } from './retention-check.ts'
 
 export interface LogCareOptions extends ReplicaRepairerOptions {
   readonly settings: BrokerSettings
-  /** The controllers this node was given. */
+  /** The configured controllers. */
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
 }
 
@@ -47,29 +46,28 @@ export class LogCare {
     return this.#cleaner.memory
   }
 
-  /** Goes on until `stop`. */
+  /** Runs until `stop`. */
   async run(): Promise<void> {
     this.#retention.start()
     await Promise.all([this.#repairer.run(), this.#scrub.run()])
   }
 
-  /** Damage was found, or may have become repairable. */
+  /** Call it when corruption was found, or may have become repairable. */
   wake(): void {
     this.#repairer.wake()
   }
 
-  /** The hosted partitions changed. */
   partitionsChanged(): void {
     this.#cleaner.partitionsChanged()
   }
 
-  /** Settings of this broker changed: timers begin anew. */
+  /** Restarts the timers with the new settings. */
   settingsChanged(): void {
     this.#retention.settingsChanged()
     this.#cleaner.settingsChanged()
   }
 
-  /** Resolves when no work on the logs is under way. */
+  /** Resolves when no task is in progress. */
   async stop(): Promise<void> {
     this.#repairer.stop()
     this.#scrub.stop()

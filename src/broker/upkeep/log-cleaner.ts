@@ -1,5 +1,5 @@
-// Compacts the logs of compacted topics, one at a time, the log with the largest dirty ratio first. Each replica compacts by
-// itself, below its own high watermark. The work is done in small pieces, and other work of the broker goes first.
+// Compacts the logs of compacted topics one at a time, the largest dirty ratio first. Each replica compacts independently, below
+// its own high watermark. The work is done in small steps that yield to the rest of the broker.
 import { AssertionError } from '../../base/assert.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { type RetentionTime, wallTimeAt } from '../../log/retention-plan.ts'
@@ -10,7 +10,7 @@ import type { BrokerEnvironment, CleanerSettings } from '../common/broker-enviro
 import type { Partition } from '../partition/partition.ts'
 import type { ClockCheck } from './clock-check.ts'
 
-/** The pause for a log that could not be compacted, because it is damaged or the disk is full. */
+/** The backoff for a log whose compaction failed, because of corruption or a full disk. */
 const FAILURE_PAUSE_MS = 10 * 60_000
 
 type CleanedPartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
@@ -25,10 +25,10 @@ export interface LogCleanerOptions {
 export class LogCleaner {
   readonly #options: LogCleanerOptions
   readonly #sleeper: Sleeper
-  /** For logs that failed: when to try again. */
+  /** The retry time of each log whose compaction failed. */
   readonly #notBeforeMs = new Map<PartitionKey, number>()
   #running: Promise<void> | null = null
-  /** How far the work is ahead of `ioMaxBytesPerSecond`. */
+  /** How far the cleaner is ahead of the rate that `ioMaxBytesPerSecond` allows. */
   #aheadMs = 0
   #keyMapBytes = 0
 
@@ -37,12 +37,12 @@ export class LogCleaner {
     this.#sleeper = new Sleeper(options.environment.clock)
   }
 
-  /** A compaction counts with its whole buffer, which it allocates as it needs it. */
+  /** A running compaction counts with its whole dedupe buffer, although it allocates that lazily. */
   get memory(): MemoryUse {
     return { usedBytes: this.#keyMapBytes, limitBytes: this.#options.settings.dedupeBufferBytes }
   }
 
-  /** Starts the cleaner if a log is compacted. Call it when the hosted partitions changed. */
+  /** Starts the cleaner if any hosted topic is compacted. */
   partitionsChanged(): void {
     if (this.#running !== null || this.#sleeper.isStopped) return
     // Most brokers have no compacted topic, and need no timer.
@@ -54,12 +54,12 @@ export class LogCleaner {
       })
   }
 
-  /** Checks the logs at once, and then by the new settings. */
+  /** Rechecks the logs now, with the new settings. */
   settingsChanged(): void {
     this.#sleeper.wake()
   }
 
-  /** Resolves when the compaction under way has stopped. */
+  /** Resolves when the compaction in progress has stopped. */
   async stop(): Promise<void> {
     this.#sleeper.stop()
     await this.#running
@@ -79,11 +79,11 @@ export class LogCleaner {
     }
   }
 
-  /** The log that is due and has the largest dirty ratio. */
+  /** The log with the largest dirty ratio among those due for compaction. */
   async #dirtiest(time: RetentionTime): Promise<CleanedPartition | null> {
     const { clock } = this.#options.environment
     let dirtiest: { readonly partition: CleanedPartition; readonly dirtyRatio: number } | null = null
-    // By time and not by partition, so that the entries of deleted topics go too.
+    // Expire entries by time, not by partition, so that those of deleted topics are removed too.
     for (const [key, notBeforeMs] of this.#notBeforeMs)
       if (notBeforeMs <= clock.monotonicMs()) this.#notBeforeMs.delete(key)
     for (const partition of this.#compacted()) {
@@ -121,7 +121,7 @@ export class LogCleaner {
       })
       this.#keyMapBytes = 0
       if (outcome === null) {
-        // The log was truncated or closed during the compaction, and that may go on.
+        // The log was truncated or closed during the compaction. Back off in case that repeats.
         await this.#sleeper.sleep(settings.backoffMs)
         return
       }
@@ -142,7 +142,7 @@ export class LogCleaner {
     else log.error('compaction-failed', fields)
   }
 
-  /** Lets pending I/O go first, and keeps to `ioMaxBytesPerSecond`. */
+  /** Yields to pending I/O, and enforces `ioMaxBytesPerSecond`. */
   async #pause(bytes: number): Promise<void> {
     const { environment, settings } = this.#options
     const { ioMaxBytesPerSecond } = settings

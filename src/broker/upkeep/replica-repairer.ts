@@ -1,5 +1,5 @@
-// Repairs damaged parts of this broker's logs from other replicas. A batch with the same offset and leader epoch and a sound
-// checksum is the lost batch, whether its replica leads, follows or is outside of the ISR.
+// Repairs corrupt ranges of this broker's logs from other replicas. A batch with the same offset and leader epoch and a valid
+// checksum is identical to the lost one, so any replica can supply it, even one outside the ISR.
 import { AssertionError } from '../../base/assert.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { isActive } from '../../metadata/cluster-image.ts'
@@ -15,13 +15,12 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024
-/** The pause after a repair that failed. It doubles each time, up to the maximum. */
+/** The backoff after a failed repair. It doubles each time, up to the maximum. */
 const RETRY_PAUSE_MS = 200
 const RETRY_PAUSE_MAX_MS = 30_000
 
 export interface ReplicaRepairerOptions {
   readonly environment: BrokerEnvironment
-  /** Of this broker. */
   readonly identity: BrokerIdentity
   readonly connectPeer: ConnectPeer
   readonly registry: PartitionRegistry
@@ -39,7 +38,7 @@ export class ReplicaRepairer {
     this.#sleeper = new Sleeper(options.environment.clock)
   }
 
-  /** Begins a round at once: damage was found, or may have become repairable. */
+  /** Starts a repair round now. */
   wake(): void {
     this.#isWoken = true
     this.#failures = 0
@@ -50,7 +49,7 @@ export class ReplicaRepairer {
     this.#sleeper.stop()
   }
 
-  /** Goes on until `stop`. */
+  /** Runs until `stop`. */
   async run(): Promise<void> {
     while (!this.#sleeper.isStopped) {
       this.#isWoken = false
@@ -63,7 +62,7 @@ export class ReplicaRepairer {
     }
   }
 
-  /** @returns whether all logs are whole. */
+  /** @returns whether no corruption is left */
   async #repairAll(): Promise<boolean> {
     let isWhole = true
     for (const partition of [...this.#options.registry.hosted]) {
@@ -75,7 +74,7 @@ export class ReplicaRepairer {
     return isWhole
   }
 
-  /** Asks one replica after the other. */
+  /** Tries the other replicas one by one. */
   async #repair(partition: Partition, range: DamagedRange): Promise<boolean> {
     const { environment } = this.#options
     const { topicId, partition: index } = partition

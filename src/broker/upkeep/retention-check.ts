@@ -1,6 +1,6 @@
-// Retention: at each interval, old active segments are rolled, and records beyond retention.ms or retention.bytes are deleted
-// from the logs that this broker leads. Followers trim their logs to the leader's log start. So one clock decides instead of
-// three, and a replica without a leader deletes nothing.
+// Periodically rolls old active segments, and deletes records beyond retention.ms or retention.bytes from the logs that this
+// broker leads. Followers trim their logs to the leader's log start offset. So only the leader's clock decides, and a replica
+// without a leader deletes nothing.
 import { AssertionError } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
 import { isExpired, planRetention, type RetentionTime } from '../../log/retention-plan.ts'
@@ -20,7 +20,7 @@ export interface RetentionCheckOptions {
 export class RetentionCheck {
   readonly #options: RetentionCheckOptions
   #timer: Timer | null = null
-  /** The interval of the present timer. */
+  /** The interval of the current timer. */
   #intervalMs = 0
   #round: Promise<void> = Promise.resolve()
   #isStopped = false
@@ -42,7 +42,7 @@ export class RetentionCheck {
     })
   }
 
-  /** A new interval counts from now on, or from the end of the round under way. */
+  /** A changed interval starts now, or when the check in progress ends. */
   settingsChanged(): void {
     const isSame = this.#options.settings.retentionCheckIntervalMs === this.#intervalMs
     if (this.#timer === null || this.#isStopped || isSame) return
@@ -50,7 +50,7 @@ export class RetentionCheck {
     this.start()
   }
 
-  /** Resolves when no round is under way. */
+  /** Resolves when no check is in progress. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -88,13 +88,13 @@ export class RetentionCheck {
     await log.trimTo(plan.logStartOffset)
   }
 
-  /** A failure in one log, such as a damaged file, must not stop the others. */
+  /** A failure in one log, such as a corrupt file, must not stop retention for the others. */
   async #attempt(partition: Partition, work: () => Promise<void>): Promise<void> {
     try {
       await work()
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      // Segments were deleted meanwhile, or the log was closed; the next round checks the rest.
+      // Segments were deleted in the meantime, or the log was closed. The next check handles the rest.
       if (error instanceof SegmentRetiredError) return
       const { topicId, partition: index } = partition
       this.#options.environment.log.warn('retention-failed', { topicId, partition: index, error })

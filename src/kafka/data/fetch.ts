@@ -1,4 +1,4 @@
-// Answers Fetch. Sessions are declined, which the protocol allows: every request and every answer names all its partitions.
+// Handles Kafka's Fetch. It declines fetch sessions, as the protocol allows, so every request and response lists all partitions.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/partition-data.ts'
@@ -31,7 +31,7 @@ interface Fetching {
 }
 
 interface Read extends ConsumerPosition {
-  /** The replica to which the client is sent instead of getting records. */
+  /** The preferred read replica, to which the client is redirected instead of getting records. */
   readonly nearer: NodeId | null
 }
 
@@ -75,10 +75,10 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
   return { responses, nodeEndpoints: fetching.hints.nodeEndpoints }
 }
 
-/** @returns an error code where there is nothing to read. */
+/** @returns the position to read from, or an error code */
 function planOf(fetching: Fetching, topic: TopicImage | null, asked: Asked): Read | number {
   const { request, version } = fetching.call
-  // A broker of Apache Kafka cannot follow: replicas prove the cluster secret on the native port.
+  // An Apache Kafka broker cannot be a follower: replicas authenticate with the cluster secret on the native port.
   if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
     return KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
   if (topic === null && version >= TOPIC_IDS_FROM_VERSION) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
@@ -93,7 +93,7 @@ function planOf(fetching: Fetching, topic: TopicImage | null, asked: Asked): Rea
     currentLeaderEpoch: Math.max(-1, asked.currentLeaderEpoch),
     fetchOffset: asked.fetchOffset,
     lastFetchedEpoch: Math.max(-1, asked.lastFetchedEpoch),
-    // The leader still checks the position: a client whose offset is out of range comes back to it for that answer.
+    // On a redirect the leader still validates the offset, because a client with an out-of-range offset returns to it.
     maxBytes: nearer === null ? within(asked.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
     fromReplica: isNear,
     awaitsCommit: true,
@@ -101,7 +101,7 @@ function planOf(fetching: Fetching, topic: TopicImage | null, asked: Asked): Rea
   }
 }
 
-/** The in-sync replicas in the rack of the client (KIP-392). */
+/** The ISR members in the client's rack (KIP-392). */
 function inSyncNear({ broker, call }: Fetching, { isr }: PartitionImage): readonly NodeId[] {
   const { rackId } = call.request
   return rackId === ''
