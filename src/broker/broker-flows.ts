@@ -7,7 +7,7 @@ import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerEnvironment, BrokerSettings } from './common/broker-environment.ts'
 import type { GroupCoordinator } from './coordinator/group-coordinator.ts'
 import type { ConsumerFetch } from './fetch/consumer-fetch.ts'
-import type { LeaderDoubts } from './following/leader-doubts.ts'
+import type { MetadataDelay } from './following/leader-doubts.ts'
 import type { PartitionRegistry } from './partition/partition-registry.ts'
 import type { DeleteRecordsFlow } from './requests/delete-records-flow.ts'
 import type { DescribeReplicasFlow } from './requests/describe-replicas-flow.ts'
@@ -28,7 +28,7 @@ export interface BrokerFlows {
   readonly directory: LogDirectory
   readonly guard: Guard
   readonly groups: GroupCoordinator
-  readonly leaderDoubts: LeaderDoubts
+  readonly leaderDoubts: MetadataDelay
   readonly produce: ProduceFlow
   readonly producerIds: ProducerIdFlow
   readonly fetch: ConsumerFetch

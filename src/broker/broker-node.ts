@@ -30,14 +30,13 @@ import { APIS } from '../protocol/wire/api-table.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerFlows } from './broker-flows.ts'
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
-import { type ControllerAddress, ControllerLink, controllersKnown } from './cluster/controller-link.ts'
+import { type ControllerAddress, ControllerLink, knownControllers } from './cluster/controller-link.ts'
 import type { ConnectVia } from './cluster/controller-relay.ts'
-import { followSettings } from './cluster/follow-settings.ts'
 import { FollowerContacts } from './cluster/follower-contacts.ts'
 import { FollowerNotifier } from './cluster/follower-notifier.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
-import { MetadataHints } from './cluster/metadata-hints.ts'
-import { PeerSurvey } from './cluster/peer-survey.ts'
+import { MetadataNotifier } from './cluster/metadata-hints.ts'
+import { PeerProber } from './cluster/peer-survey.ts'
 import { BrokerCounters } from './common/broker-counters.ts'
 import type {
   BrokerEnvironment,
@@ -53,34 +52,33 @@ import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
 import { RepairRead } from './fetch/repair-read.ts'
 import { ResponseBudget } from './fetch/response-budget.ts'
-import { LeaderDoubts } from './following/leader-doubts.ts'
-import { MovingThrottle } from './following/moving-throttle.ts'
+import { MetadataDelay } from './following/leader-doubts.ts'
+import { ReassignmentThrottle } from './following/moving-throttle.ts'
 import { ReplicaFetchers } from './following/replica-fetchers.ts'
 import { IsrProposer } from './partition/isr-proposer.ts'
 import { LagCheck } from './partition/lag-check.ts'
 import type { Partition } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
 import { DeleteRecordsFlow } from './requests/delete-records-flow.ts'
-import { describeCluster, reachedAt, withinTls } from './requests/describe-cluster.ts'
-import { describeConfigsOf } from './requests/describe-configs.ts'
+import { describeCluster, withDialedUrl, withTlsUrls } from './requests/describe-cluster.ts'
+import { describeResourceConfigs } from './requests/describe-configs.ts'
 import { DescribeReplicasFlow } from './requests/describe-replicas-flow.ts'
 import { forwardToController } from './requests/forward-to-controller.ts'
 import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsFlow } from './requests/list-offsets-flow.ts'
 import { ProduceFlow } from './requests/produce-flow.ts'
 import { ProducerIdFlow } from './requests/producer-id-flow.ts'
-import { LogCare } from './upkeep/log-care.ts'
+import { LogMaintenance } from './upkeep/log-care.ts'
 
 export interface BrokerNodeOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
   /** All settings of the node. The broker applies dynamic changes from the metadata to them. */
   readonly current: CurrentSettings
-  /** The broker passes each metadata image to it. */
+  /** Authentication, ACLs and quotas. The broker feeds it each metadata image. */
   readonly guard: Guard
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
-  /** The configured controllers. */
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectVia
@@ -107,19 +105,19 @@ export class BrokerNode {
   readonly #link: ControllerLink
   readonly #lifecycle: BrokerLifecycle
   readonly #metadata: MetadataFollower
-  readonly #care: LogCare
-  readonly #leaderThrottle: MovingThrottle
-  readonly #followerThrottle: MovingThrottle
+  readonly #maintenance: LogMaintenance
+  readonly #leaderThrottle: ReassignmentThrottle
+  readonly #followerThrottle: ReassignmentThrottle
   readonly #followerFetch: FollowerFetch
-  readonly #hints: MetadataHints
+  readonly #notifier: MetadataNotifier
   /** Requests that wait for this broker to apply a metadata offset. */
-  readonly #waiters: ThresholdWaiters
+  readonly #offsetWaiters: ThresholdWaiters
   /** Whether the previous run flushed every log before it exited. */
   readonly #wasClean: boolean
   readonly #running: Promise<void>[] = []
   readonly #lagCheck: LagCheck
   readonly #contacts: FollowerContacts
-  readonly #survey: PeerSurvey
+  readonly #prober: PeerProber
   #wasDiskFull = false
   #checkpointTimer: Timer | null = null
   #checkpointing: Promise<void> = Promise.resolve()
@@ -131,38 +129,37 @@ export class BrokerNode {
     const { nodeId } = identity
     const { counters } = this
     const brokerEpoch = (): number | null => this.#lifecycle.brokerEpoch
-    const urlOf = (peerId: NodeId): string | null => metadata.image.brokers.get(peerId)?.url ?? null
-    const connect = (peerId: NodeId): Promise<Connection> => connectPeer(peerId, urlOf(peerId))
+    const connect = (peerId: NodeId): Promise<Connection> =>
+      connectPeer(peerId, metadata.image.brokers.get(peerId)?.url ?? null)
     const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
       this.#whenApplied(offset, timeoutMs)
     this.#options = options
     this.#wasClean =
       directory.lastBrokerEpoch !== null && directory.cleanShutdownBrokerEpoch === directory.lastBrokerEpoch
-    this.#hints = new MetadataHints(guard.authorizer)
+    this.#notifier = new MetadataNotifier(guard.authorizer)
     this.#sleeper = new Sleeper(clock)
     this.#proposerSleeper = new Sleeper(clock)
-    this.#waiters = new ThresholdWaiters(clock)
-    const voters = (): readonly ControllerAddress[] => controllersKnown(options.voters, metadata.image)
+    this.#offsetWaiters = new ThresholdWaiters(clock)
+    const voters = (): readonly ControllerAddress[] => knownControllers(options.voters, metadata.image)
     const link = new ControllerLink({ environment, connectPeer, connectVia, voters })
     this.#link = link
 
     // Replication
-    const throttle = (bytesPerSecond: () => number | null): MovingThrottle =>
-      new MovingThrottle({ clock, image: () => registry.applied, bytesPerSecond })
+    const throttle = (bytesPerSecond: () => number | null): ReassignmentThrottle =>
+      new ReassignmentThrottle({ clock, image: () => registry.applied, bytesPerSecond })
     this.#leaderThrottle = throttle(() => settings.leaderThrottledBytesPerSecond)
     this.#followerThrottle = throttle(() => settings.followerThrottledBytesPerSecond)
     this.fetchers = new ReplicaFetchers({
       nodeId,
       environment,
       settings,
-      connectPeer,
-      urlOf,
+      connect,
       brokerEpoch,
       counters,
       throttle: this.#followerThrottle,
       isDiskFull: () => this.#isDiskFull,
     })
-    this.#survey = new PeerSurvey({
+    this.#prober = new PeerProber({
       clock,
       log,
       connect,
@@ -170,17 +167,17 @@ export class BrokerNode {
         [...this.image.brokers.values()]
           .filter((broker) => isServing(broker) && broker.brokerId !== nodeId)
           .map(({ brokerId }) => brokerId),
-      onChanged: () => this.#lifecycle.hurry(),
+      onChanged: () => this.#lifecycle.heartbeatNow(),
       onError: (error) => environment.process.fail('asking the other brokers stopped', error),
     })
     const contacts = new FollowerContacts({
       clock,
       fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
-      onSilent: () => this.#survey.start(),
+      onSilent: () => this.#prober.start(),
     })
     this.#contacts = contacts
     const hosted = (): Iterable<Partition> => registry.hosted
-    this.#lagCheck = new LagCheck(clock, hosted, () => this.#lookAround())
+    this.#lagCheck = new LagCheck(clock, hosted, () => this.#checkPeersAndDisk())
     const registry = new PartitionRegistry({
       nodeId,
       environment,
@@ -198,11 +195,11 @@ export class BrokerNode {
       followerNotifier: new FollowerNotifier({ clock, connect }),
       fetchers: this.fetchers,
       lagCheck: this.#lagCheck,
-      onApplied: (before, after) => this.#applied(before, after),
+      onApplied: (before, after) => this.#onImagePublished(before, after),
       onLateRoles: () => this.#rolesChanged(),
-      onDamaged: () => {
-        this.#lifecycle.hurry()
-        this.#care.wake()
+      onCorruption: () => {
+        this.#lifecycle.heartbeatNow()
+        this.#maintenance.startRepair()
       },
     })
     this.registry = registry
@@ -215,7 +212,7 @@ export class BrokerNode {
     this.#followerFetch = new FollowerFetch({ ...reading, throttle: this.#leaderThrottle, contacts })
 
     // Background tasks and groups
-    this.#care = new LogCare({ ...options, registry })
+    this.#maintenance = new LogMaintenance({ ...options, registry })
     const metadata = new MetadataFollower({
       environment,
       link,
@@ -235,7 +232,7 @@ export class BrokerNode {
       settings: settings.groups,
       registry,
       link,
-      clockCheck: this.#care.clockCheck,
+      clockCheck: this.#maintenance.clockCheck,
       whenApplied,
     })
     this.lagTrends = new LagTrends({
@@ -252,7 +249,7 @@ export class BrokerNode {
       directory,
       registry,
       sleeper: this.#sleeper,
-      survey: this.#survey,
+      prober: this.#prober,
       previousRun: {
         directoryId: directory.directoryId,
         brokerEpoch: directory.lastBrokerEpoch,
@@ -274,11 +271,11 @@ export class BrokerNode {
         return metadata.image
       },
       groups: this.groups,
-      leaderDoubts: new LeaderDoubts({
+      leaderDoubts: new MetadataDelay({
         clock,
         lostLeaders: () => this.fetchers.lostLeaders,
         images: () => ({ applied: registry.applied, newest: metadata.image }),
-        whenNextImage: (timeoutMs) => this.#waiters.when(this.image.metadataOffset + 1, timeoutMs),
+        whenNextImage: (timeoutMs) => this.#offsetWaiters.when(this.image.metadataOffset + 1, timeoutMs),
       }),
       produce: new ProduceFlow({ environment, registry, counters }),
       producerIds: new ProducerIdFlow({ lifecycle: this.#lifecycle, link, settings }),
@@ -288,7 +285,7 @@ export class BrokerNode {
       deleteRecords: new DeleteRecordsFlow({ environment, registry }),
       describeConfigs: (request) => {
         this.requireMetadata()
-        return describeConfigsOf({ nodeId, image: this.image, current }, request)
+        return describeResourceConfigs({ nodeId, image: this.image, current }, request)
       },
       forward: (api, request) => forwardToController(api, request, { clock, link, whenApplied }),
     }
@@ -317,7 +314,7 @@ export class BrokerNode {
   }
 
   get compactionMemory(): MemoryUse {
-    return this.#care.compactionMemory
+    return this.#maintenance.compactionMemory
   }
 
   /** Totals over the fetch sessions of consumers and followers. */
@@ -341,7 +338,6 @@ export class BrokerNode {
     return this.#stopped
   }
 
-  /** The conditions of `isReady`, one by one. */
   get readiness(): { readonly registered: boolean; readonly caughtUp: boolean; readonly unfenced: boolean } {
     return {
       registered: this.#lifecycle.brokerEpoch !== null,
@@ -361,10 +357,10 @@ export class BrokerNode {
   /** Starts the background tasks and returns at once. The broker serves once `isReady` is true. */
   start(): void {
     const { environment, settings } = this.#options
-    const died = (task: string) => (error: unknown) => environment.process.fail(`${task} stopped`, error)
-    this.#running.push(this.#lifecycle.run().catch(died('the broker session')))
-    this.#running.push(this.#care.run().catch(died('the care for damaged logs')))
-    this.#running.push(this.#metadata.run().catch(died('following the metadata')))
+    const onFatal = (task: string) => (error: unknown) => environment.process.fail(`${task} stopped`, error)
+    this.#running.push(this.#lifecycle.run().catch(onFatal('the broker session')))
+    this.#running.push(this.#maintenance.run().catch(onFatal('the care for damaged logs')))
+    this.#running.push(this.#metadata.run().catch(onFatal('following the metadata')))
     this.#lagCheck.start()
     this.lagTrends.start()
     const checkpoint = (): void => {
@@ -393,12 +389,12 @@ export class BrokerNode {
     router.handle(deleteRecords, async ({ body }) => ({ body: await flows.deleteRecords.handle(body) }))
     router.handle(clusterMetadata, ({ connection, body }) => {
       this.requireMetadata()
-      if (connection.identity === null) this.#hints.subscribe(connection)
+      if (connection.identity === null) this.#notifier.subscribe(connection)
       const images = { applied: this.image, newest: this.#metadata.image }
-      const answer = describeCluster(images, body, this.isMetadataStale ? null : this.#link.controllerId)
+      const metadata = describeCluster(images, body, this.isMetadataStale ? null : this.#link.controllerId)
       const { nodeId, isUrlGuess = false } = this.#options.identity
-      const reached = isUrlGuess ? reachedAt(answer, nodeId, connection.dialedUrl) : answer
-      return { body: connection.tls === null ? reached : withinTls(reached) }
+      const response = isUrlGuess ? withDialedUrl(metadata, nodeId, connection.dialedUrl) : metadata
+      return { body: connection.tls === null ? response : withTlsUrls(response) }
     })
     router.handle(describePermissions, permissionsHandler(flows.guard.authorizer))
     router.handle(describeConfigs, ({ body }) => ({ body: flows.describeConfigs(body) }))
@@ -412,12 +408,12 @@ export class BrokerNode {
       return null
     })
     router.handle(highWatermarkNote, ({ connection, body }) => {
-      for (const { topicId, partition, ...note } of body.partitions) {
+      for (const { topicId, partition, ...update } of body.partitions) {
         const key = partitionKey(topicId, partition)
         // If the log does not exist yet, the notification means that a commit is waiting for this replica.
         registry.prioritize(key, 'write')
         const role = registry.find(key)?.follower ?? null
-        if (role !== null && role.leaderId === connection.identity!.nodeId) role.highWatermarkNoted(note)
+        if (role !== null && role.leaderId === connection.identity!.nodeId) role.onLeaderHighWatermark(update)
       }
       return null
     })
@@ -426,24 +422,24 @@ export class BrokerNode {
   /** Performs a controlled shutdown, as far as time allows, and then closes all logs. */
   async stop(): Promise<void> {
     if (this.#stopped) return
-    await this.#lifecycle.leave()
+    await this.#lifecycle.controlledShutdown()
     this.#stopped = true
     this.groups.stop()
     this.#lagCheck.stop()
     this.lagTrends.stop()
-    this.#survey.stop()
+    this.#prober.stop()
     this.#checkpointTimer?.cancel()
     this.#metadata.stop()
     this.#sleeper.stop()
     this.#proposerSleeper.stop()
     this.#link.close()
-    this.#waiters.close()
+    this.#offsetWaiters.close()
     this.fetchers.stop()
     this.#leaderThrottle.stop()
-    const cared = this.#care.stop()
+    const maintenanceStopped = this.#maintenance.stop()
     await this.registry.stop()
     await Promise.all(this.#running)
-    await cared
+    await maintenanceStopped
     await this.#checkpointing
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
     await this.#checkpoint()
@@ -455,52 +451,56 @@ export class BrokerNode {
   }
 
   /** Checks for broken links to peers and for a full disk. A change of the disk state triggers a heartbeat. */
-  #lookAround(): void {
-    this.#contacts.look()
-    if (this.fetchers.checkLeaders(this.#survey.unreachable)) this.#survey.start()
+  #checkPeersAndDisk(): void {
+    this.#contacts.tick()
+    if (this.fetchers.checkLeaders(this.#prober.unreachable)) this.#prober.start()
     if (this.#isDiskFull === this.#wasDiskFull) return
     this.#wasDiskFull = this.#isDiskFull
-    this.#lifecycle.hurry()
+    this.#lifecycle.heartbeatNow()
   }
 
-  #applied(before: ClusterImage, after: ClusterImage): void {
-    this.#adoptCluster(after)
-    this.#followSettings(after)
+  #onImagePublished(before: ClusterImage, after: ClusterImage): void {
+    this.#adoptClusterId(after)
+    this.#applySettings(after)
     this.#options.guard.metadata.follow(after)
-    this.#hints.publish(this.#options.identity.nodeId, { before, after })
+    this.#notifier.publish(this.#options.identity.nodeId, { before, after })
     this.#rolesChanged()
-    this.#waiters.reached(after.metadataOffset)
+    this.#offsetWaiters.reached(after.metadataOffset)
     // The controller acknowledges a security change only after the heartbeats report it as applied.
     if (before.users !== after.users || before.acls !== after.acls || before.quotas !== after.quotas)
-      this.#lifecycle.hurry()
+      this.#lifecycle.heartbeatNow()
   }
 
   #rolesChanged(): void {
     this.groups.imageApplied()
-    if (this.registry.damagedLogs.length > 0) this.#care.wake()
-    this.#care.partitionsChanged()
-    if (!this.isReady) this.#lifecycle.hurry()
+    if (this.registry.damagedLogs.length > 0) this.#maintenance.startRepair()
+    this.#maintenance.partitionsChanged()
+    if (!this.isReady) this.#lifecycle.heartbeatNow()
   }
 
   /** Resolves when the metadata offset is published and, unless the disk is slow, its logs exist; or after the timeout. */
   async #whenApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const { clock } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    await this.#waiters.when(offset, timeoutMs)
+    await this.#offsetWaiters.when(offset, timeoutMs)
     await this.registry.whenLogsSettled(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }
 
-  #followSettings(image: ClusterImage): void {
+  #applySettings(image: ClusterImage): void {
     const { current, environment } = this.#options
-    const hasChanged = followSettings(current, { image, log: environment.log })
-    if (hasChanged) this.#care.settingsChanged()
+    const { changed, ignored } = current.follow(image)
+    for (const setting of changed) environment.log.info('setting-changed', { ...setting })
+    // A newer release may allow a value that this one does not.
+    for (const setting of ignored) environment.log.warn('setting-ignored', { ...setting })
+    const hasChanged = changed.length > 0
+    if (hasChanged) this.#maintenance.settingsChanged()
     // A replica that has joined the ISR is no longer throttled.
     if (hasChanged || this.#leaderThrottle.isOn) this.#leaderThrottle.wake()
     if (hasChanged || this.#followerThrottle.isOn) this.fetchers.wake()
   }
 
   /** A broker-only node learns its cluster id from its first metadata image. */
-  #adoptCluster({ clusterId }: ClusterImage): void {
+  #adoptClusterId({ clusterId }: ClusterImage): void {
     const { directory, environment, adoptsClusterId } = this.#options
     if (!adoptsClusterId || clusterId === null || clusterId === directory.clusterId) return
     directory.adoptClusterId(clusterId).catch((error: unknown) => {

@@ -11,18 +11,18 @@ import { brokerHeartbeat, registerBroker } from '../../protocol/broker-lifecycle
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
 import type { ControllerLink } from './controller-link.ts'
-import type { PeerSurvey } from './peer-survey.ts'
+import type { PeerProber } from './peer-survey.ts'
 
 const REGISTRATION_PAUSE_MS = 200
 /** The heartbeat interval during a controlled shutdown. */
-const LEAVE_PAUSE_MS = 20
+const SHUTDOWN_POLL_MS = 20
 /**
  * How long a stopping broker waits for a controller majority, without which no leadership can move. Long enough for an election
  * or a one-second stall; Docker kills after 10 s.
  */
-const MAJORITY_MISSED_MAX_MS = 2_000
+const NO_MAJORITY_MAX_MS = 2_000
 /** The heartbeat timeout during shutdown. It leaves time to query the other controllers afterwards. */
-const LEAVING_HEARTBEAT_MAX_MS = MAJORITY_MISSED_MAX_MS / 2
+const SHUTDOWN_HEARTBEAT_MAX_MS = NO_MAJORITY_MAX_MS / 2
 
 export const UNREGISTERED = 'an operator unregistered this broker; a new start registers it as a new one'
 
@@ -60,28 +60,27 @@ export interface BrokerLifecycleOptions {
   readonly previousRun: PreviousRun
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason'>
   readonly registry: ReportedLogs
-  readonly survey: Pick<PeerSurvey, 'unreachable'>
+  readonly prober: Pick<PeerProber, 'unreachable'>
 }
 
 /** Registers the broker, keeps its session alive with heartbeats, and requests unfencing or controlled shutdown. */
 export class BrokerLifecycle {
   readonly #options: BrokerLifecycleOptions
   #brokerEpoch: BrokerEpoch | null = null
-  /** According to the last heartbeat response. */
+  /** As reported in the last heartbeat response. */
   #isFenced = true
   #wantsShutdown = false
   /** Whether the last heartbeat response said that this broker no longer leads any partition. */
   #mayShutDown = false
   /** Whether `heartbeatNow` was called since the last heartbeat began. */
-  #isHurried = false
+  #isHeartbeatDue = false
   /** When the active controller last responded to a heartbeat. */
-  #answeredAtMs = Number.NEGATIVE_INFINITY
+  #respondedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BrokerLifecycleOptions) {
     this.#options = options
   }
 
-  /** null until registered. */
   get brokerEpoch(): BrokerEpoch | null {
     return this.#brokerEpoch
   }
@@ -95,13 +94,13 @@ export class BrokerLifecycle {
     const { environment, settings, sleeper } = this.#options
     await this.#register()
     while (!sleeper.isStopped) {
-      this.#isHurried = false
+      this.#isHeartbeatDue = false
       const sentAtMs = environment.clock.monotonicMs()
       await this.#heartbeat()
       // Time spent on a failed heartbeat counts toward the interval, so that another route is found within the session timeout.
-      const waitedMs = this.#answeredAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
+      const waitedMs = this.#respondedAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
       // A change during the heartbeat is reported at once.
-      if (!this.#isHurried) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
+      if (!this.#isHeartbeatDue) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
     }
   }
 
@@ -109,33 +108,33 @@ export class BrokerLifecycle {
    * Asks the controller to move this broker's leaderships away. Resolves when it has, after controlled.shutdown.timeout.ms, or
    * when no controller majority responds.
    */
-  async leave(): Promise<void> {
+  async controlledShutdown(): Promise<void> {
     const { environment, settings, link } = this.#options
     if (this.#brokerEpoch === null || this.#isFenced) return
     this.#wantsShutdown = true
-    this.hurry()
+    this.heartbeatNow()
     const { clock, log } = environment
     const startedAtMs = clock.monotonicMs()
     const timeoutMs = settings.controlledShutdownTimeoutMs
     let reason: string | null = null
     while (!this.#mayShutDown && reason === null) {
       const nowMs = clock.monotonicMs()
-      const majorityAtMs = Math.max(startedAtMs, this.#answeredAtMs, link.majorityAtMs)
+      const majorityAtMs = Math.max(startedAtMs, this.#respondedAtMs, link.majorityAtMs)
       if (nowMs - startedAtMs >= timeoutMs) {
         reason = `the leaderships did not move within controlled.shutdown.timeout.ms (${timeoutMs} ms)`
-      } else if (nowMs - majorityAtMs >= MAJORITY_MISSED_MAX_MS) {
-        reason = `no majority of the controllers has answered for ${MAJORITY_MISSED_MAX_MS} ms, and nothing else can move the leaderships`
+      } else if (nowMs - majorityAtMs >= NO_MAJORITY_MAX_MS) {
+        reason = `no majority of the controllers has answered for ${NO_MAJORITY_MAX_MS} ms, and nothing else can move the leaderships`
       } else {
-        await link.pause(LEAVE_PAUSE_MS)
-        this.hurry()
+        await link.pause(SHUTDOWN_POLL_MS)
+        this.heartbeatNow()
       }
     }
     log.info('controlled-shutdown', { moved: this.#mayShutDown, ...(reason === null ? {} : { reason }) })
   }
 
   /** Call it when something that heartbeats report has changed. */
-  hurry(): void {
-    this.#isHurried = true
+  heartbeatNow(): void {
+    this.#isHeartbeatDue = true
     this.#options.sleeper.wake()
   }
 
@@ -172,13 +171,13 @@ export class BrokerLifecycle {
   }
 
   async #heartbeat(): Promise<void> {
-    const { environment, settings, link, sleeper, directory, registry, survey } = this.#options
+    const { environment, settings, link, sleeper, directory, registry, prober } = this.#options
     const brokerEpoch = this.#brokerEpoch
     if (brokerEpoch === null) return
-    const timeoutMaxMs = this.#wantsShutdown ? LEAVING_HEARTBEAT_MAX_MS : Number.POSITIVE_INFINITY
+    const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_MAX_MS : Number.POSITIVE_INFINITY
     const { offlineLogs } = registry
     try {
-      const answer = await link.request(
+      const response = await link.request(
         brokerHeartbeat,
         {
           brokerEpoch,
@@ -189,7 +188,7 @@ export class BrokerLifecycle {
           droppedTails: this.#isFenced && offlineLogs !== null ? registry.droppedTails : [],
           damagedLogs: registry.damagedLogs.slice(0, PARTITIONS_PER_REQUEST_MAX),
           metadataVersion: METADATA_VERSION,
-          unreachable: [...survey.unreachable],
+          unreachable: [...prober.unreachable],
           diskFull: directory.readOnlyReason !== null,
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
@@ -200,11 +199,11 @@ export class BrokerLifecycle {
           limitMs: 2 * settings.heartbeatTimeoutMs,
         },
       )
-      if (answer.fenced !== this.#isFenced)
-        environment.log.info(answer.fenced ? 'broker-fenced' : 'broker-unfenced', { brokerEpoch })
-      this.#answeredAtMs = environment.clock.monotonicMs()
-      this.#isFenced = answer.fenced
-      this.#mayShutDown = answer.mayShutDown
+      if (response.fenced !== this.#isFenced)
+        environment.log.info(response.fenced ? 'broker-fenced' : 'broker-unfenced', { brokerEpoch })
+      this.#respondedAtMs = environment.clock.monotonicMs()
+      this.#isFenced = response.fenced
+      this.#mayShutDown = response.mayShutDown
     } catch (thrown) {
       if (sleeper.isStopped) return
       const error = toVltavaError(thrown)

@@ -21,10 +21,10 @@ const RELAY_WAIT_MS = 500
 const RELAYED_ADVICE =
   'check the network between this broker and the controller; it returns to the direct link by itself'
 
-type FindControllerAnswer = ResponseOf<typeof findController>
+type DiscoveryResponse = ResponseOf<typeof findController>
 
 /** Each known controller's response in one discovery round; null if it did not respond. */
-type Responses = ReadonlyMap<ControllerAddress, Promise<FindControllerAnswer | null>>
+type Responses = ReadonlyMap<ControllerAddress, Promise<DiscoveryResponse | null>>
 
 interface FoundController {
   readonly controllerId: NodeId
@@ -48,7 +48,7 @@ export interface ControllerAddress {
 }
 
 /** The configured controllers, and the other voters in the image. */
-export function controllersKnown(
+export function knownControllers(
   listed: readonly Omit<ControllerAddress, 'isVoter'>[],
   image: ClusterImage,
 ): readonly ControllerAddress[] {
@@ -75,14 +75,13 @@ export class ControllerLink {
   /** The voter that relayed the last route; null for a direct connection. */
   #lastViaNodeId: NodeId | null = null
   #discovery: Promise<Route | null> | null = null
-  /** Removes the close listener of the last route. */
   #stopWatching: () => void = () => {}
   #majorityAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: Sleeper
   /** The abort function and route of each request in flight. */
-  readonly #waiting = new Map<(reason: string) => void, Route>()
+  readonly #inFlight = new Map<(reason: string) => void, Route>()
   /** The error of each voter that did not respond to the last discovery. */
-  readonly #silent = new Map<NodeId, string>()
+  readonly #voterErrors = new Map<NodeId, string>()
 
   constructor(options: ControllerLinkOptions) {
     this.#environment = options.environment
@@ -136,7 +135,7 @@ export class ControllerLink {
           ...options,
           timeoutMs: Math.max(1, remainingMs),
         })
-        return (await this.#untilGivenUp(request, active)).body
+        return (await this.#abortable(request, active)).body
       } catch (thrown) {
         lastError = toVltavaError(thrown)
         if (isDelayedByLink(lastError)) throw lastError
@@ -158,7 +157,7 @@ export class ControllerLink {
       'REQUEST_TIMED_OUT',
       `No active controller was found within ${options.timeoutMs} ms (voters ${voters}); a majority of them must run.` +
         (lastError === null ? '' : ` Last answer: ${lastError.message}`) +
-        [...this.#silent.values()].map((why) => ` ${why}`).join(''),
+        [...this.#voterErrors.values()].map((why) => ` ${why}`).join(''),
       { definite: true, ...(lastError === null ? {} : { cause: lastError }) },
     )
   }
@@ -172,17 +171,17 @@ export class ControllerLink {
     this.#active = null
     this.#sleeper.stop()
     this.#relay.stop()
-    for (const giveUp of [...this.#waiting.keys()]) giveUp('The broker is stopping')
+    for (const abort of [...this.#inFlight.keys()]) abort('The broker is stopping')
   }
 
   /** Rejects with CONNECTION_LOST as soon as the link closes or abandons the route, so that a parked request does not hang. */
-  #untilGivenUp<T>(promise: Promise<T>, route: Route): Promise<T> {
+  #abortable<T>(promise: Promise<T>, route: Route): Promise<T> {
     return new Promise((resolve, reject) => {
       // Not SHUTTING_DOWN, which would mean that nothing was done: the controller may already have the request.
-      const giveUp = (reason: string): void =>
+      const abort = (reason: string): void =>
         reject(new VltavaError('CONNECTION_LOST', `${reason}; the controller may still carry this out.`))
-      this.#waiting.set(giveUp, route)
-      promise.then(resolve, reject).finally(() => this.#waiting.delete(giveUp))
+      this.#inFlight.set(abort, route)
+      promise.then(resolve, reject).finally(() => this.#inFlight.delete(abort))
     })
   }
 
@@ -190,7 +189,6 @@ export class ControllerLink {
     if (this.#active === active) this.#active = null
   }
 
-  /** @returns null after `close`. */
   #use(route: Route): Route | null {
     if (this.#sleeper.isStopped) return null
     const { controllerId, viaNodeId, connection } = route
@@ -204,14 +202,14 @@ export class ControllerLink {
     this.#stopWatching()
     this.#stopWatching = connection.onClose(() => this.#forget(route))
     if (viaNodeId === null) return route
-    for (const [giveUp, old] of [...this.#waiting])
+    for (const [abort, old] of [...this.#inFlight])
       if (old.controllerId === controllerId && old.connection !== connection)
-        giveUp(`The link to controller ${controllerId} is silent`)
+        abort(`The link to controller ${controllerId} is silent`)
     return route
   }
 
   #discover(): Promise<Route | null> {
-    this.#discovery ??= this.#ask().finally(() => {
+    this.#discovery ??= this.#findRoute().finally(() => {
       this.#discovery = null
     })
     return this.#discovery
@@ -221,19 +219,19 @@ export class ControllerLink {
    * Resolves once a majority has responded and one of them knows a controller. Any majority includes a voter that elected the
    * newest controller, so silent voters cause no delay. Otherwise it waits for all responses.
    */
-  #newestAnswer(responses: Responses): Promise<FoundController | null> {
+  #newestController(responses: Responses): Promise<FoundController | null> {
     return new Promise((resolve, reject) => {
       let best: FoundController | null = null
-      let answered = 0
+      let responded = 0
       const votersCount = [...responses.keys()].filter(({ isVoter }) => isVoter).length
       let left = responses.size
       for (const [voter, response] of responses) {
-        response.then((answer) => {
+        response.then((reply) => {
           left--
-          if (answer !== null && voter.isVoter) answered++
-          if (answer !== null && answer.controllerId !== null && (best === null || answer.term > best.term))
-            best = { controllerId: answer.controllerId, term: answer.term }
-          const isMajority = 2 * answered > votersCount
+          if (reply !== null && voter.isVoter) responded++
+          if (reply !== null && reply.controllerId !== null && (best === null || reply.term > best.term))
+            best = { controllerId: reply.controllerId, term: reply.term }
+          const isMajority = 2 * responded > votersCount
           if (isMajority) this.#majorityAtMs = this.#environment.clock.monotonicMs()
           if (left === 0 || (best !== null && isMajority)) resolve(best)
         }, reject)
@@ -241,29 +239,28 @@ export class ControllerLink {
     })
   }
 
-  /** null if the controller does not respond. */
-  async #askOne({ nodeId, url }: ControllerAddress): Promise<FindControllerAnswer | null> {
+  async #queryVoter({ nodeId, url }: ControllerAddress): Promise<DiscoveryResponse | null> {
     try {
       const connection = await this.#connectPeer(nodeId, url)
       const { body } = await connection.request(findController, {}, { timeoutMs: DISCOVERY_TIMEOUT_MS })
-      this.#silent.delete(nodeId)
+      this.#voterErrors.delete(nodeId)
       return body
     } catch (thrown) {
-      this.#silent.set(nodeId, toVltavaError(thrown).message)
+      this.#voterErrors.set(nodeId, toVltavaError(thrown).message)
       return null
     }
   }
 
   async #probeDirect(controllerId: NodeId): Promise<Connection | null> {
     const controller = this.#voters().find(({ nodeId }) => nodeId === controllerId)
-    if (controller === undefined || (await this.#askOne(controller)) === null) return null
+    if (controller === undefined || (await this.#queryVoter(controller)) === null) return null
     return this.#connectDirectly(controller)
   }
 
   /** Queries all voters at once, takes the controller with the highest term, and chooses a route to it. */
-  async #ask(): Promise<Route | null> {
-    const responses: Responses = new Map(this.#voters().map((voter) => [voter, this.#askOne(voter)]))
-    const best = await this.#newestAnswer(responses)
+  async #findRoute(): Promise<Route | null> {
+    const responses: Responses = new Map(this.#voters().map((voter) => [voter, this.#queryVoter(voter)]))
+    const best = await this.#newestController(responses)
     const isBest = ({ nodeId }: ControllerAddress): boolean => nodeId === best?.controllerId
     const controller = this.#voters().find(isBest)
     if (controller === undefined) return null
@@ -295,8 +292,8 @@ export class ControllerLink {
     const relayed = this.#relay.open(controllerId, candidates).then((route) => {
       if (chosen.route === 'undecided') chosen.route = route ?? 'direct'
     })
-    const answered = direct.then(() => (chosen.route === 'undecided' ? relayed : undefined))
-    await settledWithin(clock, [Promise.race([relayed, answered])], RELAY_WAIT_MS)
+    const decided = direct.then(() => (chosen.route === 'undecided' ? relayed : undefined))
+    await settledWithin(clock, [Promise.race([relayed, decided])], RELAY_WAIT_MS)
     return chosen.route
   }
 

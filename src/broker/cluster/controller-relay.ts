@@ -7,7 +7,7 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 const CHECK_INTERVAL_MS = 1_000
 /** The direct link must pass this many probes in a row, so that a flapping link is not used. */
-const DIRECT_ANSWERS_MIN = 2
+const DIRECT_PROBES_MIN = 2
 /**
  * An unused relay stays open for this many checks. By then the controller has heard from this broker on its new route, and does
  * not mistake the close for a crash.
@@ -27,7 +27,6 @@ export interface Route {
 export interface ControllerRelayOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
   readonly connectVia: ConnectVia
-  /** The route that new requests use. */
   readonly activeRoute: () => Route | null
   /** Probes the direct link. @returns its connection if the controller responded, else null */
   readonly probeDirect: (controllerId: NodeId) => Promise<Connection | null>
@@ -79,7 +78,6 @@ export class ControllerRelay {
     if (this.#attempt?.route === route) this.#attempt = null
   }
 
-  /** Closes the relays. */
   stop(): void {
     this.#sleeper.stop()
   }
@@ -112,7 +110,7 @@ export class ControllerRelay {
   async #watch(route: Route): Promise<void> {
     const { activeRoute, probeDirect, onDirect } = this.#options
     const { controllerId, connection } = route
-    let directAnswers = 0
+    let directProbes = 0
     let unusedChecks = 0
     const isNeeded = (): boolean =>
       unusedChecks < UNUSED_CHECKS_MAX || (connection.requestsInFlight > 0 && !this.#suspect.has(route))
@@ -120,9 +118,9 @@ export class ControllerRelay {
       await this.#sleeper.sleep(CHECK_INTERVAL_MS)
       if (this.#sleeper.isStopped) break
       const direct = activeRoute() === route ? await probeDirect(controllerId) : null
-      directAnswers = direct === null ? 0 : directAnswers + 1
+      directProbes = direct === null ? 0 : directProbes + 1
       unusedChecks = activeRoute() === route ? 0 : unusedChecks + 1
-      if (direct !== null && directAnswers >= DIRECT_ANSWERS_MIN && activeRoute() === route)
+      if (direct !== null && directProbes >= DIRECT_PROBES_MIN && activeRoute() === route)
         onDirect({ controllerId, connection: direct, viaNodeId: null })
     }
     connection.close()

@@ -3,12 +3,12 @@ import type { NodeId } from '../../model/ids.ts'
 import type { FollowerSigns } from '../../replication/follower-progress.ts'
 
 /** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
-const ATTENDED_MAX_MS = 1_000
+const TICK_GAP_MAX_MS = 1_000
 /** A follower counts as gone after this much silence, or GONE_AFTER_WAITS times the fetch wait if that is longer. */
 const GONE_AFTER_MIN_MS = 2_000
 const GONE_AFTER_WAITS = 3
 /** After this much silence, on top of the fetch wait, the broker probes whether it can reach the follower. */
-const SUSPICIOUS_MS = 500
+const PROBE_AFTER_MS = 500
 
 interface Contact {
   readonly heardAtMs: number
@@ -31,26 +31,26 @@ export class FollowerContacts implements FollowerSigns {
   readonly #options: FollowerContactsOptions
   readonly #contacts = new Map<NodeId, Contact>()
   /** The time at the last tick, on a clock that excludes stalls of this process. */
-  #attendedMs = 0
-  #lookedAtMs: number
+  #activeMs = 0
+  #tickedAtMs: number
 
   constructor(options: FollowerContactsOptions) {
     this.#options = options
-    this.#lookedAtMs = options.clock.monotonicMs()
+    this.#tickedAtMs = options.clock.monotonicMs()
   }
 
   get goneAfterMs(): number {
     return Math.max(GONE_AFTER_MIN_MS, GONE_AFTER_WAITS * this.#options.fetchWaitMaxMs())
   }
 
-  heard(replicaId: NodeId, isFull: boolean): void {
+  recordContact(replicaId: NodeId, isFull: boolean): void {
     this.#contacts.set(replicaId, { heardAtMs: this.#nowMs, isFull })
   }
 
   /** Call it several times a second, after pending socket input has been read. */
-  look(): void {
-    this.#attendedMs = this.#nowMs
-    this.#lookedAtMs = this.#options.clock.monotonicMs()
+  tick(): void {
+    this.#activeMs = this.#nowMs
+    this.#tickedAtMs = this.#options.clock.monotonicMs()
   }
 
   silentMs(replicaId: NodeId): number {
@@ -63,13 +63,13 @@ export class FollowerContacts implements FollowerSigns {
   }
 
   /** Calls `onSilent` if any of these followers, which commits are waiting for, is silent. */
-  awaited(replicaIds: readonly NodeId[]): void {
-    const suspiciousMs = this.#options.fetchWaitMaxMs() + SUSPICIOUS_MS
+  checkSilence(replicaIds: readonly NodeId[]): void {
+    const suspiciousMs = this.#options.fetchWaitMaxMs() + PROBE_AFTER_MS
     if (replicaIds.some((replicaId) => this.silentMs(replicaId) > suspiciousMs)) this.#options.onSilent()
   }
 
   get #nowMs(): number {
-    const passedMs = this.#options.clock.monotonicMs() - this.#lookedAtMs
-    return this.#attendedMs + Math.min(passedMs, ATTENDED_MAX_MS)
+    const passedMs = this.#options.clock.monotonicMs() - this.#tickedAtMs
+    return this.#activeMs + Math.min(passedMs, TICK_GAP_MAX_MS)
   }
 }

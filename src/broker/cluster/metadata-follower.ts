@@ -21,7 +21,6 @@ const STALE_AFTER_MS = 3 * FETCH_WAIT_MS
 export interface MetadataFollowerOptions {
   readonly environment: BrokerEnvironment
   readonly link: ControllerLink
-  /** Called after each fetch that changed the image. */
   readonly onImage: (change: ImageChange) => void
 }
 

@@ -7,13 +7,13 @@ import type { Connection } from '../../net/connection.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { metadataChanged } from '../../protocol/cluster-metadata.ts'
 
-type Hint = RequestOf<typeof metadataChanged>
+type Notification = RequestOf<typeof metadataChanged>
 
-/** After a larger change, clients refresh their metadata anyway. */
-const PARTITIONS_PER_HINT_MAX = 1_000
+/** The most partitions in one notification. After a larger change, clients refresh their metadata anyway. */
+const PARTITIONS_MAX = 1_000
 
 /** Notifies clients of changed leaders and topic configs. A client is subscribed once it has requested metadata. */
-export class MetadataHints {
+export class MetadataNotifier {
   readonly #connections = new Set<Connection>()
   readonly #authorizer: Authorizer
 
@@ -34,7 +34,7 @@ export class MetadataHints {
       .filter(
         ({ before, after }) => before?.leader !== after.leader || before.leaderEpoch !== after.leaderEpoch,
       )
-      .slice(0, PARTITIONS_PER_HINT_MAX)
+      .slice(0, PARTITIONS_MAX)
       .map(({ topic, after }) => ({
         topicId: topic.topicId,
         partition: after.partition,
@@ -43,25 +43,25 @@ export class MetadataHints {
       }))
     const topics = configuredTopics.slice(0, TOPICS_PER_REQUEST_MAX).map(({ topicId }) => topicId)
     if (partitions.length === 0 && topics.length === 0) return
-    const whole = { metadataOffset: images.after.metadataOffset, partitions, configuredTopics: topics }
+    const unfiltered = { metadataOffset: images.after.metadataOffset, partitions, configuredTopics: topics }
     for (const connection of this.#connections) {
-      const hint = this.#authorizer.binds(connection.login)
-        ? this.#shownTo(connection, whole, images.after)
-        : whole
-      if (hint.partitions.length > 0 || hint.configuredTopics.length > 0)
-        connection.notify(metadataChanged, hint)
+      const message = this.#authorizer.binds(connection.login)
+        ? this.#visibleTo(connection, unfiltered, images.after)
+        : unfiltered
+      if (message.partitions.length > 0 || message.configuredTopics.length > 0)
+        connection.notify(metadataChanged, message)
     }
   }
 
   /** Omits the topics that the client is not authorized to see (SEC-37). */
-  #shownTo(connection: Connection, hint: Hint, { topics }: ClusterImage): Hint {
-    const rights = this.#authorizer.rightsOf(connection, 'native', metadataChanged.name)
+  #visibleTo(connection: Connection, message: Notification, { topics }: ClusterImage): Notification {
+    const permissions = this.#authorizer.rightsOf(connection, 'native', metadataChanged.name)
     const known = new Map<TopicId, boolean>()
-    const isShown = (topicId: TopicId): boolean => {
-      if (!known.has(topicId)) known.set(topicId, rights.mayKnowLeaders(topics.get(topicId)!.name))
+    const isVisible = (topicId: TopicId): boolean => {
+      if (!known.has(topicId)) known.set(topicId, permissions.mayKnowLeaders(topics.get(topicId)!.name))
       return known.get(topicId)!
     }
-    const partitions = hint.partitions.filter(({ topicId }) => isShown(topicId))
-    return { ...hint, partitions, configuredTopics: hint.configuredTopics.filter(isShown) }
+    const partitions = message.partitions.filter(({ topicId }) => isVisible(topicId))
+    return { ...message, partitions, configuredTopics: message.configuredTopics.filter(isVisible) }
   }
 }

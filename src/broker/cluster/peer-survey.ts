@@ -8,20 +8,23 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 
-/** Covers the connect, the handshake and the response. */
-const ANSWER_MAX_MS = 1_000
+/** The time limit for connect, handshake and response together. */
+const PROBE_TIMEOUT_MS = 1_000
 const PAUSE_MS = 1_000
 
 /** The errors that mean no response. Any other error came from the peer, which is therefore reachable. */
-const SILENCE: ReadonlySet<ErrorName> = new Set(['CONNECTION_FAILED', 'CONNECTION_LOST', 'REQUEST_TIMED_OUT'])
+const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
+  'CONNECTION_FAILED',
+  'CONNECTION_LOST',
+  'REQUEST_TIMED_OUT',
+])
 
-export interface PeerSurveyOptions {
+export interface PeerProberOptions {
   readonly clock: Clock
   readonly log: Log
   readonly connect: (nodeId: NodeId) => Promise<Connection>
   /** The other brokers that the metadata shows as serving. */
   readonly peers: () => readonly NodeId[]
-  /** Called when `unreachable` has changed. */
   readonly onChanged: () => void
   readonly onError: (error: unknown) => void
 }
@@ -30,13 +33,13 @@ export interface PeerSurveyOptions {
  * Probes which other brokers are unreachable, from the first sign of a lost connection until all respond. Heartbeats report the
  * result to the controller, which can move a leadership to a better-connected broker.
  */
-export class PeerSurvey {
-  readonly #options: PeerSurveyOptions
+export class PeerProber {
+  readonly #options: PeerProberOptions
   readonly #sleeper: Sleeper
   readonly #unreachable = new Set<NodeId>()
   #isRunning = false
 
-  constructor(options: PeerSurveyOptions) {
+  constructor(options: PeerProberOptions) {
     this.#options = options
     this.#sleeper = new Sleeper(options.clock)
   }
@@ -46,7 +49,6 @@ export class PeerSurvey {
     return this.#unreachable
   }
 
-  /** Starts probing, unless it is already running. */
   start(): void {
     if (this.#isRunning || this.#sleeper.isStopped) return
     this.#isRunning = true
@@ -61,7 +63,7 @@ export class PeerSurvey {
     do {
       const peers = this.#options.peers()
       this.#forgetOthers(peers)
-      await Promise.all(peers.map(async (nodeId) => this.#note(nodeId, await this.#answers(nodeId))))
+      await Promise.all(peers.map(async (nodeId) => this.#record(nodeId, await this.#probe(nodeId))))
       await this.#sleeper.sleep(PAUSE_MS)
     } while (this.#unreachable.size > 0 && !this.#sleeper.isStopped)
     this.#isRunning = false
@@ -74,21 +76,21 @@ export class PeerSurvey {
     if (gone.length > 0) this.#options.onChanged()
   }
 
-  #note(nodeId: NodeId, isReached: boolean): void {
-    if (isReached === !this.#unreachable.has(nodeId) || this.#sleeper.isStopped) return
+  #record(nodeId: NodeId, isReachable: boolean): void {
+    if (isReachable === !this.#unreachable.has(nodeId) || this.#sleeper.isStopped) return
     const { log, onChanged } = this.#options
-    if (isReached) this.#unreachable.delete(nodeId)
+    if (isReachable) this.#unreachable.delete(nodeId)
     else this.#unreachable.add(nodeId)
-    if (isReached) log.info('broker-reachable', { brokerId: nodeId })
-    else log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: ANSWER_MAX_MS })
+    if (isReachable) log.info('broker-reachable', { brokerId: nodeId })
+    else log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: PROBE_TIMEOUT_MS })
     onChanged()
   }
 
-  async #answers(nodeId: NodeId): Promise<boolean> {
-    let hasAnswered = false
+  async #probe(nodeId: NodeId): Promise<boolean> {
+    let hasResponded = false
     let isConnected = false
-    const deadlineMs = this.#options.clock.monotonicMs() + ANSWER_MAX_MS
-    const asking = this.#options
+    const deadlineMs = this.#options.clock.monotonicMs() + PROBE_TIMEOUT_MS
+    const request = this.#options
       .connect(nodeId)
       .then((connection) => {
         isConnected = true
@@ -97,15 +99,15 @@ export class PeerSurvey {
       })
       .then(
         () => {
-          hasAnswered = true
+          hasResponded = true
         },
         (thrown: unknown) => {
-          hasAnswered = !SILENCE.has(toVltavaError(thrown).code)
+          hasResponded = !NO_RESPONSE_ERRORS.has(toVltavaError(thrown).code)
         },
       )
-    await settledWithin(this.#options.clock, [asking], ANSWER_MAX_MS)
+    await settledWithin(this.#options.clock, [request], PROBE_TIMEOUT_MS)
     // The request has its own deadline, which is extended while its response is queued behind data on a slow link.
-    if (isConnected) await asking
-    return hasAnswered
+    if (isConnected) await request
+    return hasResponded
   }
 }

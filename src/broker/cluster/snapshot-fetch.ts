@@ -13,10 +13,10 @@ import { unpackValues } from '../../record/batch-values.ts'
 import type { ControllerLink } from './controller-link.ts'
 
 /** A chunk takes 0.3 s at 1 MB/s, so it does not make the heartbeats behind it late. */
-const PART_MAX_BYTES = 256 * 1024
-const PART_TIMEOUT_MS = 10_000
+const CHUNK_MAX_BYTES = 256 * 1024
+const CHUNK_TIMEOUT_MS = 10_000
 
-export type SnapshotName = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot']>
+export type SnapshotId = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot']>
 
 /**
  * @throws VltavaError from the link; SNAPSHOT_NOT_FOUND if the active controller now has a newer snapshot; CORRUPT_MESSAGE or
@@ -24,13 +24,13 @@ export type SnapshotName = NonNullable<ResponseOf<typeof fetchMetadata>['snapsho
  */
 export async function downloadSnapshot(
   { link, cpu }: { readonly link: ControllerLink; readonly cpu: Cpu },
-  { metadataOffset, term, sizeBytes }: SnapshotName,
+  { metadataOffset, term, sizeBytes }: SnapshotId,
 ): Promise<ClusterImage> {
   const parts: Uint8Array[] = []
   let position = 0
   while (position < sizeBytes) {
-    const request = { metadataOffset, term, position, maxBytes: PART_MAX_BYTES }
-    const { part } = await link.request(fetchSnapshot, request, { timeoutMs: PART_TIMEOUT_MS })
+    const request = { metadataOffset, term, position, maxBytes: CHUNK_MAX_BYTES }
+    const { part } = await link.request(fetchSnapshot, request, { timeoutMs: CHUNK_TIMEOUT_MS })
     if (part.length === 0 || position + part.length > sizeBytes) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',

@@ -6,7 +6,7 @@ import { findController } from '../../protocol/quorum.ts'
 import type { ConnectPeer } from '../common/broker-environment.ts'
 import type { ControllerAddress } from './controller-link.ts'
 
-const ANSWER_TIMEOUT_MS = 5_000
+const TIMEOUT_MS = 5_000
 
 export interface VoterTimesOptions {
   readonly clock: Clock
@@ -16,8 +16,7 @@ export interface VoterTimesOptions {
 
 export class VoterTimes {
   readonly #options: VoterTimesOptions
-  /** The abort function of each query in flight. */
-  readonly #giveUps = new Set<() => void>()
+  readonly #aborts = new Set<() => void>()
   #isStopped = false
 
   constructor(options: VoterTimesOptions) {
@@ -29,25 +28,25 @@ export class VoterTimes {
   }
 
   /** Resolves when enough or all voters have responded, after a timeout, or on `stop`. The result lists all voters. */
-  ask(isEnough: (voters: readonly VoterTime[]) => boolean): Promise<readonly VoterTime[]> {
+  query(isEnough: (voters: readonly VoterTime[]) => boolean): Promise<readonly VoterTime[]> {
     const { clock, controllers } = this.#options
     const voters = controllers().filter(({ isVoter }) => isVoter)
-    const answers = new Map<NodeId, VoterTime['answer']>()
+    const responses = new Map<NodeId, VoterTime['answer']>()
     const times = (): VoterTime[] =>
-      voters.map(({ nodeId }) => ({ nodeId, answer: answers.get(nodeId) ?? null }))
+      voters.map(({ nodeId }) => ({ nodeId, answer: responses.get(nodeId) ?? null }))
     if (this.#isStopped || voters.length === 0) return Promise.resolve(times())
     return new Promise((resolve) => {
       const end = (): void => {
         timer.cancel()
-        this.#giveUps.delete(end)
+        this.#aborts.delete(end)
         resolve(times())
       }
-      const timer = clock.setTimer(ANSWER_TIMEOUT_MS, end)
-      this.#giveUps.add(end)
+      const timer = clock.setTimer(TIMEOUT_MS, end)
+      this.#aborts.add(end)
       for (const voter of voters) {
-        this.#askOne(voter).then((answer) => {
-          answers.set(voter.nodeId, answer)
-          if (answers.size === voters.length || isEnough(times())) end()
+        this.#queryVoter(voter).then((answer) => {
+          responses.set(voter.nodeId, answer)
+          if (responses.size === voters.length || isEnough(times())) end()
         }, end)
       }
     })
@@ -55,16 +54,15 @@ export class VoterTimes {
 
   stop(): void {
     this.#isStopped = true
-    for (const giveUp of [...this.#giveUps]) giveUp()
+    for (const abort of [...this.#aborts]) abort()
   }
 
-  /** null if the voter does not respond. */
-  async #askOne({ nodeId, url }: ControllerAddress): Promise<VoterTime['answer']> {
+  async #queryVoter({ nodeId, url }: ControllerAddress): Promise<VoterTime['answer']> {
     const { clock, connectPeer } = this.#options
     try {
       const connection = await connectPeer(nodeId, url)
       const askedMs = clock.monotonicMs()
-      const { body } = await connection.request(findController, {}, { timeoutMs: ANSWER_TIMEOUT_MS })
+      const { body } = await connection.request(findController, {}, { timeoutMs: TIMEOUT_MS })
       return { wallMs: body.wallMs, askedMs, answeredMs: clock.monotonicMs() }
     } catch {
       return null

@@ -41,7 +41,6 @@ export class BrokerCounters {
     return this.#topics
   }
 
-  /** Drops the counters of a deleted topic. */
   forget(topicId: TopicId): void {
     this.#topics.delete(topicId)
   }

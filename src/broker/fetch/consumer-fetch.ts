@@ -78,7 +78,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   }
 
   servingRole({ topicId, partition, fromReplica }: ConsumerPosition): ReadableReplica | null {
-    return this.#registry.find(partitionKey(topicId, partition))?.readsOf(fromReplica) ?? null
+    return this.#registry.find(partitionKey(topicId, partition))?.readableReplica(fromReplica) ?? null
   }
 
   parkOn({ topicId, partition }: ConsumerPosition): readonly ParkedFetches[] {
@@ -94,10 +94,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       const error = position.refusal?.() ?? null
       if (error !== null) return rejected({ error })
       const partition = this.#registry.require(partitionKey(position.topicId, position.partition))
-      const replica = partition.readsOf(position.fromReplica) ?? partition.requireLeader()
+      const replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()
       replica.checkEpoch(position.currentLeaderEpoch)
       bounds = replica.bounds
-      const check = replica.readCheck(position)
+      const check = replica.checkPosition(position)
       if (check === 'OFFSET_NOT_AVAILABLE' && position.awaitsCommit === true)
         return fetched({ batches: [], bounds })
       if (typeof check === 'string')

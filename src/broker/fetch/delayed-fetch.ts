@@ -8,7 +8,6 @@ export interface DelayedFetchOptions {
   readonly clock: Clock
   readonly connection: Pick<FetchConnection, 'onClose'>
   readonly maxWaitMs: number
-  /** The wait lists of the partitions that wake the request. */
   readonly parkOn: readonly ParkedFetches[]
 }
 

@@ -111,7 +111,6 @@ interface Attempt<Position> {
   readonly lacksMemory: boolean
 }
 
-/** One fetch in flight. */
 class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connection extends FetchConnection> {
   readonly #options: FetchHandlerOptions<Request, Position, Connection>
   readonly #call: FetchCall<Position, Connection>
@@ -239,7 +238,6 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     return { partitions, data, lease, isSatisfied, isBehind, lacksMemory: isCapped && lease.maxBytes === 0 }
   }
 
-  /** Whether the partition has readable records beyond those in `data`. */
   #hasMore(position: Position, data: PartitionData): boolean {
     const { strategy } = this.#options
     if (position.maxBytes === 0 || data.error !== null || data.diverging !== null) return false

@@ -58,7 +58,6 @@ export class FetchSessions<Position> {
     return { usedBytes, limitBytes: this.#limitBytes }
   }
 
-  /** The number of parked fetches in all sessions. */
   get parked(): number {
     let parked = 0
     for (const sessions of this.#byConnection.values())
@@ -182,7 +181,6 @@ export class ServedSession<Position> implements FetchContext<Position> {
     this.#quota = quota
   }
 
-  /** The number of partitions in the session. */
   get size(): number {
     return this.#isEnded ? 0 : this.#core.size
   }
@@ -235,7 +233,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
     this.#unwatch(key)
     this.#core.state(key, { statement: position, source: role })
     const watcher = {
-      moved: (): void => {
+      onChange: (): void => {
         this.#core.moved(key)
         this.#parked.wakeAll()
       },

@@ -7,7 +7,7 @@ import { type flushedNote, highWatermarkNote, type replicaFetch } from '../../pr
 import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { FollowerContacts } from '../cluster/follower-contacts.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
-import type { MovingThrottle } from '../following/moving-throttle.ts'
+import type { ReassignmentThrottle } from '../following/moving-throttle.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { ReadLimit, ReadResult } from '../partition/replica-read.ts'
@@ -34,7 +34,7 @@ interface FollowerPosition extends TopicPartition, ReadPosition {
 export interface FollowerFetchOptions extends ConsumerFetchOptions {
   readonly contacts: FollowerContacts
   /** Limits the bytes sent to replicas that a reassignment adds. */
-  readonly throttle: MovingThrottle
+  readonly throttle: ReassignmentThrottle
 }
 
 /** Serves followers. The replica id comes from the authenticated connection, never from the request (SEC-30). */
@@ -61,14 +61,14 @@ export class FollowerFetch {
     connection: Connection,
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
-    this.#options.contacts.heard(connection.identity!.nodeId, request.diskFull)
+    this.#options.contacts.recordContact(connection.identity!.nodeId, request.diskFull)
     return this.#handler.handle({ ...request, minBytes: 1 }, connection, response)
   }
 
   /** Handles a follower's notification that it has fsynced. */
   flushed(message: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
     const { contacts, registry } = this.#options
-    contacts.heard(replicaId, message.diskFull)
+    contacts.recordContact(replicaId, message.diskFull)
     for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
       const role = registry.find(partitionKey(topicId, partition))?.leader ?? null
       role?.followerFlushed({ replicaId, brokerEpoch: message.brokerEpoch, leaderEpoch, flushedOffset })

@@ -8,7 +8,7 @@ import {
 } from './response-budget.ts'
 import { type ResponseLease, retainedBytes } from './response-lease.ts'
 
-export interface LeasedReadOptions {
+export interface BudgetedReadOptions {
   readonly budget: ResponseBudget
   readonly connection: FetchConnection
   readonly response: PendingResponse
@@ -22,10 +22,10 @@ export interface LeasedReadOptions {
  * request the rest.
  * @throws VltavaError SERVER_BUSY if no memory is freed in time, and the errors of the read
  */
-export async function readWithLease<Answer extends { readonly payload: readonly Uint8Array[] }>(
-  options: LeasedReadOptions,
-  read: () => Promise<Answer>,
-): Promise<Answer> {
+export async function readWithinBudget<Result extends { readonly payload: readonly Uint8Array[] }>(
+  options: BudgetedReadOptions,
+  read: () => Promise<Result>,
+): Promise<Result> {
   const { budget, connection, priority, response } = options
   const lease =
     tryLease(options) ??
@@ -38,18 +38,18 @@ export async function readWithLease<Answer extends { readonly payload: readonly 
       'The memory for responses is in use. Try again, or raise queued.max.response.bytes of the broker.',
     )
   try {
-    const answer = await read()
+    const result = await read()
     // Count whole buffers, because it is not known here whether the batches came from a file or the cache.
-    lease.hold(retainedBytes(answer.payload, 'file'))
+    lease.hold(retainedBytes(result.payload, 'file'))
     lease.releaseWhenSent(response)
-    return answer
+    return result
   } catch (error) {
     lease.release()
     throw error
   }
 }
 
-function tryLease({ budget, connection, priority, maxBytes }: LeasedReadOptions): ResponseLease | null {
+function tryLease({ budget, connection, priority, maxBytes }: BudgetedReadOptions): ResponseLease | null {
   const lease = budget.lease(connection, priority, maxBytes)
   if (lease.maxBytes === 0 || !connection.isOpen) return null
   lease.holdForRead(maxBytes)

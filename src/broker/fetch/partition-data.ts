@@ -17,7 +17,6 @@ export interface PartitionData extends ReadResult, Rejection {
   readonly isUrgent: boolean
 }
 
-/** The bounds reported for a partition that this broker cannot read. */
 export const NO_BOUNDS: ReplicaBounds = {
   logStartOffset: 0,
   localLogStartOffset: 0,

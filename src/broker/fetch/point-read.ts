@@ -14,18 +14,17 @@ import type { ReadableReplica } from '../partition/readable-replica.ts'
 import { describeBounds } from '../partition/replica-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
-import { readWithLease } from './leased-read.ts'
+import { readWithinBudget } from './leased-read.ts'
 import { countRecords, totalBytes } from './partition-data.ts'
 import type { ReadPriority } from './response-budget.ts'
 
 type Request = RequestOf<typeof read>
 
-interface Answer {
+interface Result {
   readonly body: ResponseOf<typeof read>
   readonly payload: readonly Uint8Array[]
 }
 
-/** A replica that can serve the read now. */
 interface Ready {
   readonly replica: ReadableReplica
   readonly verdicts: readonly TokenVerdict[]
@@ -41,36 +40,36 @@ const UNSENT_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 4
 export class PointRead {
   readonly #options: ConsumerFetchOptions
   /** The reads of one connection run one at a time, which bounds their memory. */
-  readonly #lastTurn = new WeakMap<Connection, Promise<void>>()
+  readonly #lastRead = new WeakMap<Connection, Promise<void>>()
 
   constructor(options: ConsumerFetchOptions) {
     this.#options = options
   }
 
-  async handle(request: Request, connection: Connection, response: PendingResponse): Promise<Answer> {
+  async handle(request: Request, connection: Connection, response: PendingResponse): Promise<Result> {
     const { registry, counters, budget } = this.#options
     const partition = registry.require(partitionKey(request.topicId, request.partition))
-    const counted = counters.topic(request.topicId)
-    counted.fetchRequests++
+    const topicCounters = counters.topic(request.topicId)
+    topicCounters.fetchRequests++
     try {
       await this.#whenReady(partition, request, connection)
-      const read = (): Promise<Answer> => answerNow(partition, request)
+      const read = (): Promise<Result> => readNow(partition, request)
       const leased = {
         budget,
         connection,
         response,
-        priority: priorityOf(request),
+        priority: readPriority(request),
         maxBytes: request.maxBytes,
       }
-      const answer = await this.#inTurn(
+      const result = await this.#enqueue(
         connection,
-        request.limit === 0 ? read : () => readWithLease(leased, read),
+        request.limit === 0 ? read : () => readWithinBudget(leased, read),
       )
-      counted.messagesOut += countRecords(answer.payload)
-      counted.bytesOut += totalBytes(answer.payload)
-      return answer
+      topicCounters.messagesOut += countRecords(result.payload)
+      topicCounters.bytesOut += totalBytes(result.payload)
+      return result
     } catch (error) {
-      counted.failedFetchRequests++
+      topicCounters.failedFetchRequests++
       throw error
     }
   }
@@ -86,19 +85,19 @@ export class PointRead {
     }).result
   }
 
-  #inTurn(connection: Connection, task: () => Promise<Answer>): Promise<Answer> {
-    const answer = (this.#lastTurn.get(connection) ?? Promise.resolve()).then(() => {
+  #enqueue(connection: Connection, task: () => Promise<Result>): Promise<Result> {
+    const result = (this.#lastRead.get(connection) ?? Promise.resolve()).then(() => {
       if (connection.isOpen && connection.bufferedBytes <= UNSENT_MAX_BYTES) return task()
       throw new VltavaError('SERVER_BUSY', 'Earlier answers still wait to be sent; read less at a time.')
     })
     const ignore = (): void => {}
-    this.#lastTurn.set(connection, answer.then(ignore, ignore))
-    return answer
+    this.#lastRead.set(connection, result.then(ignore, ignore))
+    return result
   }
 }
 
 /** A user is probably waiting for a read of the latest records, or of the client's own writes. */
-function priorityOf({ from, after }: Request): ReadPriority {
+function readPriority({ from, after }: Request): ReadPriority {
   return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
 }
 
@@ -107,17 +106,17 @@ function priorityOf({ from, after }: Request): ReadPriority {
  * @throws VltavaError if waiting would not help
  */
 function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Request): Ready | string {
-  const replica = partition.readsOf(true) ?? partition.requireLeader()
+  const replica = partition.readableReplica(true) ?? partition.requireLeader()
   const { log, bounds, leaderEpoch } = replica
-  const places = from.type === 'place' ? [...after, from] : after
-  const newestEpoch = Math.max(currentLeaderEpoch, ...places.map((place) => place.leaderEpoch))
+  const positions = from.type === 'place' ? [...after, from] : after
+  const newestEpoch = Math.max(currentLeaderEpoch, ...positions.map((position) => position.leaderEpoch))
   if (newestEpoch > leaderEpoch) return `It has not heard of leader epoch ${newestEpoch}.`
   replica.checkEpoch(currentLeaderEpoch)
   const { logStartOffset, highWatermark, logEndOffset } = bounds
   const start = from.type === 'place' ? from : { offset: logStartOffset, leaderEpoch: -1 }
   // The response reports the end of the log, which a follower with a silent leader does not know.
-  const refusal = partition.follower?.reads.refusalAt(highWatermark) ?? null
-  if (refusal !== null) return refusal.message
+  const unavailable = partition.follower?.replica.unavailableError(highWatermark) ?? null
+  if (unavailable !== null) return unavailable.message
   const leader = partition.leader?.core ?? null
   const state = { logStartOffset, logEndOffset, epochs: log.epochs, highWatermark, leaderEpoch, leader }
   const verdicts = after.map((mark) => checkToken(mark, state))
@@ -130,7 +129,7 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
   // The high watermark of a new leader may still be below acknowledged records (REP-32).
   if (leader?.isSettled === false && (from.type === 'last' || from.type === 'timestamp'))
     return 'It is a new leader, and has yet to learn how much is committed.'
-  const check = replica.readCheck({ fetchOffset: start.offset, lastFetchedEpoch: start.leaderEpoch })
+  const check = replica.checkPosition({ fetchOffset: start.offset, lastFetchedEpoch: start.leaderEpoch })
   if (check === null) return ready
   if (check === 'OFFSET_OUT_OF_RANGE')
     throw new VltavaError(check, `Offset ${start.offset} cannot be read: ${describeBounds(bounds)}.`)
@@ -142,9 +141,9 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
 }
 
 /** Checks readiness again, because the role may have changed while the request was queued. */
-async function answerNow(partition: Partition, request: Request): Promise<Answer> {
+async function readNow(partition: Partition, request: Request): Promise<Result> {
   const ready = readiness(partition, request)
-  if (typeof ready === 'string') throw behind(partition, request, ready)
+  if (typeof ready === 'string') throw replicaBehindError(partition, request, ready)
   const { replica, verdicts, divergence } = ready
   const { log, highWatermark, truncations } = replica
   const committed = { offset: highWatermark, leaderEpoch: log.epochs.epochAt(highWatermark - 1) }
@@ -167,7 +166,7 @@ async function answerNow(partition: Partition, request: Request): Promise<Answer
   }
 }
 
-function behind({ highWatermark }: Partition, { after }: Request, reason: string): VltavaError {
+function replicaBehindError({ highWatermark }: Partition, { after }: Request, reason: string): VltavaError {
   const needed = Math.max(0, ...after.map(({ offset }) => offset))
   const gap = needed > highWatermark ? `, ${needed - highWatermark} behind the token's ${needed}` : ''
   return new VltavaError(
@@ -188,24 +187,24 @@ function locate(log: PartitionLog, start: Request['from'], endOffset: Offset): O
 /** Reads across segments until it reaches `limit` records, `maxBytes` or the high watermark. */
 async function readBatches(
   replica: ReadableReplica,
-  wanted: Pick<Request, 'from' | 'limit' | 'maxBytes'> & {
+  range: Pick<Request, 'from' | 'limit' | 'maxBytes'> & {
     readonly firstOffset: Offset
     readonly highWatermark: Offset
     readonly requireSameLog: () => void
   },
 ): Promise<readonly Uint8Array[]> {
   const parts: Uint8Array[] = []
-  const endOffset = wanted.highWatermark
-  let { firstOffset: offset, limit: recordsLeft, maxBytes: bytesLeft } = wanted
+  const endOffset = range.highWatermark
+  let { firstOffset: offset, limit: recordsLeft, maxBytes: bytesLeft } = range
   for (
     let stepBytes = FIRST_READ_BYTES;
     recordsLeft > 0 && bytesLeft > 0 && offset < endOffset;
     stepBytes *= 4
   ) {
-    wanted.requireSameLog()
+    range.requireSameLog()
     const maxBytes = Math.min(stepBytes, bytesLeft)
     // A corrupt length field looks like a batch that does not fit. A `last` read has no next page that would reveal it.
-    const verifies = wanted.from.type === 'last' && maxBytes === bytesLeft
+    const verifies = range.from.type === 'last' && maxBytes === bytesLeft
     const atLeastOneBatch = parts.length === 0 || verifies
     const request = { offset, endOffset, isolation: 'highWatermark', maxBytes, atLeastOneBatch } as const
     const { batches: chunks } = await replica.read(request)

@@ -5,11 +5,11 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { replicaRead } from '../../protocol/replica-read.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { readWithLease } from './leased-read.ts'
+import { readWithinBudget } from './leased-read.ts'
 import { totalBytes } from './partition-data.ts'
 import type { ResponseBudget } from './response-budget.ts'
 
-interface Answer {
+interface Result {
   readonly body: ResponseOf<typeof replicaRead>
   readonly payload: readonly Uint8Array[]
 }
@@ -24,12 +24,12 @@ export class RepairRead {
     this.#budget = budget
   }
 
-  handle({ body, connection, response }: Call<typeof replicaRead>): Promise<Answer> {
+  handle({ body, connection, response }: Call<typeof replicaRead>): Promise<Result> {
     const leased = { budget: this.#budget, connection, response, maxBytes: body.maxBytes }
-    return readWithLease({ ...leased, priority: 'follower' }, () => this.#read(body))
+    return readWithinBudget({ ...leased, priority: 'follower' }, () => this.#read(body))
   }
 
-  async #read(request: RequestOf<typeof replicaRead>): Promise<Answer> {
+  async #read(request: RequestOf<typeof replicaRead>): Promise<Result> {
     const { topicId, partition, offset, endOffset, maxBytes } = request
     try {
       const replica = this.#registry.require(partitionKey(topicId, partition))

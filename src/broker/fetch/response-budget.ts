@@ -31,7 +31,7 @@ const GRANT_MIN_BYTES = 64 * 1024
 const SHARE_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 2 - BATCH_ABSOLUTE_MAX_BYTES
 const CHECK_INTERVAL_MS = 1_000
 /** A client whose wait ended with an empty response keeps its queue position if it fetches again within this time. */
-const PLACE_KEPT_MS = 5_000
+const QUEUE_POSITION_TTL_MS = 5_000
 
 /** The memory accounting of one priority. */
 interface Pool {
@@ -39,8 +39,7 @@ interface Pool {
   readonly reservedBytes: number
   usedBytes: number
   readonly accounts: Map<FetchConnection, Account>
-  /** The accounts that hold memory. */
-  readonly holders: Set<Account>
+  readonly active: Set<Account>
   /** The accounts that wait for others to free memory, oldest first. */
   readonly queue: Set<Account>
 }
@@ -91,7 +90,6 @@ export class ResponseBudget {
     return this.#pools.reduce((sum, pool) => sum + pool.usedBytes, 0)
   }
 
-  /** The number of requests that are waiting for memory. */
   get waiting(): number {
     return this.#waiting
   }
@@ -108,16 +106,16 @@ export class ResponseBudget {
 
   /** The new lease is empty. The caller must start its reads and call `hold` synchronously. */
   lease(reader: FetchConnection, priority: ReadPriority, wantedBytes: number): ResponseLease {
-    const account = this.#accountOf(reader, priority)
+    const account = this.#account(reader, priority)
     const { pool } = account
     const maxBytes = this.#allowance(account)
-    const isContended = maxBytes < wantedBytes && pool.holders.size > Number(account.heldBytes > 0)
+    const isContended = maxBytes < wantedBytes && pool.active.size > Number(account.heldBytes > 0)
     return new ResponseLease({
       maxBytes,
       freeBytes: this.#freeBytes(pool),
       unsent: account.unsent,
       onResize: (moreBytes) => {
-        if (isContended && moreBytes > 0) this.#noteContention(reader)
+        if (isContended && moreBytes > 0) this.#recordContention(reader)
         this.#resize(account, moreBytes)
       },
     })
@@ -133,7 +131,7 @@ export class ResponseBudget {
     { priority, timeoutMs }: { readonly priority: ReadPriority; readonly timeoutMs: number },
     callback: () => void,
   ): () => void {
-    const account = this.#accountOf(reader, priority)
+    const account = this.#account(reader, priority)
     const end = (): void => {
       if (!account.waiting.delete(end)) return
       timer.cancel()
@@ -149,8 +147,8 @@ export class ResponseBudget {
     return end
   }
 
-  #accountOf(reader: FetchConnection, priority: ReadPriority): Account {
-    const pool = this.#pools.find((one) => one.priority === priority)!
+  #account(reader: FetchConnection, priority: ReadPriority): Account {
+    const pool = this.#pools.find((pool) => pool.priority === priority)!
     const known = pool.accounts.get(reader)
     if (known !== undefined) return known
     const unsent = new UnsentResponses(this.#clock)
@@ -181,7 +179,7 @@ export class ResponseBudget {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)
     if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? GRANT_MIN_BYTES : 0
-    const others = pool.holders.size - Number(heldBytes > 0) + pool.queue.size
+    const others = pool.active.size - Number(heldBytes > 0) + pool.queue.size
     // One share stays free for the next reader.
     const fairBytes = Math.floor((freeBytes + heldBytes) / (others + 2))
     const shareBytes = Math.min(Math.max(fairBytes, GRANT_MIN_BYTES), SHARE_MAX_BYTES)
@@ -194,8 +192,8 @@ export class ResponseBudget {
     const { pool } = account
     account.heldBytes += moreBytes
     pool.usedBytes += moreBytes
-    if (account.heldBytes > 0) pool.holders.add(account)
-    else pool.holders.delete(account)
+    if (account.heldBytes > 0) pool.active.add(account)
+    else pool.active.delete(account)
     if (account.waiting.size === 0) {
       if (moreBytes > 0) pool.queue.delete(account)
     } else if (moreBytes < 0) this.#enqueue(account)
@@ -204,7 +202,7 @@ export class ResponseBudget {
 
   #enqueue(account: Account): void {
     account.pool.queue.add(account)
-    this.#noteContention(account.reader)
+    this.#recordContention(account.reader)
   }
 
   /** Resumes waiting requests one by one, so that each sees the memory that the previous ones took. */
@@ -231,7 +229,7 @@ export class ResponseBudget {
     }
   }
 
-  #noteContention(reader: FetchConnection): void {
+  #recordContention(reader: FetchConnection): void {
     if (!reader.isOpen) return
     this.#contenders.add(reader)
     // After an event loop stall, let socket I/O run first. Otherwise every reader would look stalled.
@@ -243,21 +241,21 @@ export class ResponseBudget {
     const nowMs = this.#clock.monotonicMs()
     for (const pool of this.#pools) {
       for (const account of pool.queue)
-        if (account.waiting.size === 0 && nowMs - account.lastWaitEndMs >= PLACE_KEPT_MS)
+        if (account.waiting.size === 0 && nowMs - account.lastWaitEndMs >= QUEUE_POSITION_TTL_MS)
           pool.queue.delete(account)
       if (pool.priority !== 'follower') this.#disconnectSlowReaders(pool)
     }
     this.#contenders.clear()
-    for (const { queue } of this.#pools) for (const { reader } of queue) this.#noteContention(reader)
+    for (const { queue } of this.#pools) for (const { reader } of queue) this.#recordContention(reader)
   }
 
   #disconnectSlowReaders(pool: Pool): void {
     let unsentBytes = 0
-    for (const { unsent } of pool.holders) unsentBytes += unsent.bytes
+    for (const { unsent } of pool.active) unsentBytes += unsent.bytes
     // If most memory is not in unsent responses, readers are waiting for the disk or for themselves, and a disconnect would not
     // help.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
-    for (const { reader, unsent } of [...pool.holders]) {
+    for (const { reader, unsent } of [...pool.active]) {
       if (this.#contenders.size === Number(this.#contenders.has(reader))) continue
       const slowReader = unsent.disconnectIfSlow()
       if (slowReader === null) continue
@@ -268,5 +266,5 @@ export class ResponseBudget {
 }
 
 function newPool(priority: ReadPriority, reservedBytes: number): Pool {
-  return { priority, reservedBytes, usedBytes: 0, accounts: new Map(), holders: new Set(), queue: new Set() }
+  return { priority, reservedBytes, usedBytes: 0, accounts: new Map(), active: new Set(), queue: new Set() }
 }

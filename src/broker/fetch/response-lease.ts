@@ -25,7 +25,6 @@ export class ResponseLease {
     this.#options = options
   }
 
-  /** Sets the number of bytes that the lease holds. */
   hold(bytes: number): void {
     const moreBytes = bytes - this.#heldBytes
     this.#heldBytes = bytes

@@ -6,9 +6,9 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 
 /** Measured from the loss of the connection. It covers the disconnect grace period and a controller election. */
-const DOUBT_MAX_MS = 1_000
+const DELAY_MAX_MS = 1_000
 
-export interface LeaderDoubtsOptions {
+export interface MetadataDelayOptions {
   readonly clock: Clock
   /** The leaders that this broker follows but cannot connect to, with the time when each was lost. */
   readonly lostLeaders: () => ReadonlyMap<NodeId, number>
@@ -17,23 +17,24 @@ export interface LeaderDoubtsOptions {
   readonly whenNextImage: (timeoutMs: number) => Promise<void>
 }
 
-export class LeaderDoubts {
-  readonly #options: LeaderDoubtsOptions
+export class MetadataDelay {
+  readonly #options: MetadataDelayOptions
 
-  constructor(options: LeaderDoubtsOptions) {
+  constructor(options: MetadataDelayOptions) {
     this.#options = options
   }
 
   /** Resolves once none of the leaders that the caller cares about is in the middle of a failover. */
-  async whenSettled(matters: (leaderId: NodeId) => boolean): Promise<void> {
+  async whenSettled(isRelevant: (leaderId: NodeId) => boolean): Promise<void> {
     const { clock, lostLeaders, whenNextImage } = this.#options
     for (const [leaderId, sinceMs] of lostLeaders()) {
-      const leftMs = (): number => sinceMs + DOUBT_MAX_MS - clock.monotonicMs()
-      while (leftMs() > 0 && lostLeaders().has(leaderId) && matters(leaderId)) await whenNextImage(leftMs())
+      const leftMs = (): number => sinceMs + DELAY_MAX_MS - clock.monotonicMs()
+      while (leftMs() > 0 && lostLeaders().has(leaderId) && isRelevant(leaderId))
+        await whenNextImage(leftMs())
     }
     // A partition stops following its lost leader before the image with the new leader is published.
-    const endMs = clock.monotonicMs() + DOUBT_MAX_MS
-    while (clock.monotonicMs() < endMs && this.#beingFenced().some(matters))
+    const endMs = clock.monotonicMs() + DELAY_MAX_MS
+    while (clock.monotonicMs() < endMs && this.#beingFenced().some(isRelevant))
       await whenNextImage(endMs - clock.monotonicMs())
   }
 

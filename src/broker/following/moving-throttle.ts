@@ -6,30 +6,29 @@ import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
 import { isMovingIn } from '../../metadata/reassignment.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
 
-export interface MovingThrottleOptions {
+export interface ReassignmentThrottleOptions {
   readonly clock: Clock
   readonly image: () => ClusterImage
   /** The current limit; null if unlimited. */
   readonly bytesPerSecond: () => number | null
 }
 
-export interface Copying extends TopicPartition {
+export interface PartitionReplica extends TopicPartition {
   readonly replicaId: NodeId
 }
 
-/** Fetches that wait for throttle budget. */
-export interface Waiting {
+export interface WaitList {
   wakeAll(): void
 }
 
-export class MovingThrottle {
-  readonly #options: MovingThrottleOptions
+export class ReassignmentThrottle {
+  readonly #options: ReassignmentThrottleOptions
   readonly #budget = new ThrottleBudget()
-  readonly #waiting = new Set<Waiting>()
+  readonly #waiting = new Set<WaitList>()
   #timer: Timer | null = null
   #isStopped = false
 
-  constructor(options: MovingThrottleOptions) {
+  constructor(options: ReassignmentThrottleOptions) {
     this.#options = options
   }
 
@@ -38,21 +37,21 @@ export class MovingThrottle {
   }
 
   /** The time until the replica may fetch more; 0 if it may fetch now. */
-  waitMs(copying: Copying): number {
-    return this.#limits(copying) ? this.#budget.waitMs(this.#nowMs) : 0
+  waitMs(replica: PartitionReplica): number {
+    return this.#isThrottled(replica) ? this.#budget.waitMs(this.#nowMs) : 0
   }
 
   /** Caps the size of one response to the replica. Its first batch may exceed the cap. */
-  limitBytes(copying: Copying, bytes: number): number {
-    return this.#limits(copying) ? Math.min(bytes, Math.floor(this.#budget.burstBytes)) : bytes
+  limitBytes(replica: PartitionReplica, bytes: number): number {
+    return this.#isThrottled(replica) ? Math.min(bytes, Math.floor(this.#budget.burstBytes)) : bytes
   }
 
-  charge(copying: Copying, bytes: number): void {
-    if (bytes > 0 && this.#limits(copying)) this.#budget.charge(bytes, this.#nowMs)
+  charge(replica: PartitionReplica, bytes: number): void {
+    if (bytes > 0 && this.#isThrottled(replica)) this.#budget.charge(bytes, this.#nowMs)
   }
 
   /** Wakes the fetches once the throttle has budget again. */
-  wakeLater(waiting: Waiting): void {
+  wakeLater(waiting: WaitList): void {
     if (this.#isStopped) return
     this.#waiting.add(waiting)
     if (this.#timer !== null) return
@@ -75,13 +74,13 @@ export class MovingThrottle {
     this.#timer?.cancel()
   }
 
-  #limits(copying: Copying): boolean {
+  #isThrottled(replica: PartitionReplica): boolean {
     const bytesPerSecond = this.#options.bytesPerSecond()
     if (bytesPerSecond === null && !this.#budget.isOn) return false
     this.#budget.setRate(bytesPerSecond, this.#nowMs)
     if (bytesPerSecond === null) return false
-    const partition = partitionOf(this.#options.image(), copying)
-    return partition !== null && isMovingIn(partition, copying.replicaId)
+    const partition = partitionOf(this.#options.image(), replica)
+    return partition !== null && isMovingIn(partition, replica.replicaId)
   }
 
   get #nowMs(): number {

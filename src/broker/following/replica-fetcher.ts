@@ -15,34 +15,33 @@ import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { FollowerRole, LeaderBatches } from '../partition/follower-role.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { Copying, MovingThrottle } from './moving-throttle.ts'
+import type { PartitionReplica, ReassignmentThrottle } from './moving-throttle.ts'
 
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
 const RESPONSE_GRACE_MS = 5_000
-/** The backoff after a failed fetch. */
-const FAILURE_PAUSE_MS = 50
+const BACKOFF_MS = 50
 /** Without a session, a second concurrent fetch parks at most this long, so that the two soon merge into one again. */
 const MERGE_WITHIN_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
-const STEPS_WAIT_MS = 50
+const APPLY_WAIT_MS = 50
 const SESSION_ID = 1
 /**
  * A fetch uses only this share of the link's window, because controller heartbeats may share the connection and must not be late.
  */
-const WINDOW_PART = 0.5
+const WINDOW_SHARE = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
-const SILENCE_MAX_MS = 250
+const KEEPALIVE_MS = 250
 /** A response is overdue after this long, on top of `maxWaitMs`. */
-const UNANSWERED_MAX_MS = 500
+const OVERDUE_MS = 500
 
-interface Followed {
+interface FollowedPartition {
   readonly partition: Partition
   readonly role: FollowerRole
 }
 
 interface FetchInFlight {
   readonly connection: Connection
-  readonly request: SessionRequest<Statement>
+  readonly request: SessionRequest<FetchState>
   readonly brokerEpoch: BrokerEpoch
   readonly maxWaitMs: number
   readonly sentAtMs: number
@@ -56,7 +55,8 @@ export interface ReplicaFetcherOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
   readonly counters: BrokerCounters
   readonly nodeId: NodeId
-  readonly throttle: MovingThrottle
+  /** Shared by the fetchers of all leaders. */
+  readonly throttle: ReassignmentThrottle
   readonly isDiskFull: () => boolean
 }
 
@@ -66,19 +66,19 @@ export interface ReplicaFetcherOptions {
  */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
-  readonly #reader = new FetchSessionReader<Statement>({ id: SESSION_ID, isSame: isSameStatement })
-  readonly #followed = new Map<PartitionKey, Followed>()
+  readonly #reader = new FetchSessionReader<FetchState>({ id: SESSION_ID, isSame: isSameFetchState })
+  readonly #followed = new Map<PartitionKey, FollowedPartition>()
   readonly #inFlight = new Set<FetchInFlight>()
   readonly #sleeper: Sleeper
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
   #isConnecting = false
   /** The number of responses that the logs are still applying while the next fetch waits. */
-  #answersUnderWay = 0
-  #pauseTimer: Timer | null = null
+  #responsesInProgress = 0
+  #backoffTimer: Timer | null = null
   #heardAtMs: number
   /** When a fetch or keepalive was last sent to the leader. */
-  #toldAtMs: number
+  #lastSentAtMs: number
   /** When the oldest unanswered fetch was sent; null if there is none. */
   #unansweredSinceMs: number | null = null
   #lostAtMs: number | null = null
@@ -86,7 +86,7 @@ export class ReplicaFetcher {
   constructor(options: ReplicaFetcherOptions) {
     this.#options = options
     this.#heardAtMs = options.environment.clock.monotonicMs()
-    this.#toldAtMs = this.#heardAtMs
+    this.#lastSentAtMs = this.#heardAtMs
     this.#sleeper = new Sleeper(options.environment.clock)
   }
 
@@ -111,7 +111,7 @@ export class ReplicaFetcher {
   add(partition: Partition, role: FollowerRole): void {
     this.#followed.set(partition.key, { partition, role })
     this.#reader.add(partition.key)
-    role.reads.setLeaderContact(this)
+    role.replica.setLeaderContact(this)
     this.#fetchIfUseful()
   }
 
@@ -122,7 +122,7 @@ export class ReplicaFetcher {
 
   stop(): void {
     this.#followed.clear()
-    this.#pauseTimer?.cancel()
+    this.#backoffTimer?.cancel()
     this.#sleeper.stop()
   }
 
@@ -142,18 +142,18 @@ export class ReplicaFetcher {
    * follower.
    * @returns whether a response is overdue
    */
-  checkLeader(isReached: boolean): boolean {
+  checkLeader(isReachable: boolean): boolean {
     const { environment, settings, isDiskFull } = this.#options
     const nowMs = environment.clock.monotonicMs()
     const waitMaxMs = settings.replicaFetchWaitMaxMs
     const session = this.#session
-    if (isReached && session?.connection.isOpen && nowMs - this.#toldAtMs > waitMaxMs + SILENCE_MAX_MS) {
-      this.#toldAtMs = nowMs
+    if (isReachable && session?.connection.isOpen && nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MS) {
+      this.#lastSentAtMs = nowMs
       const { connection, brokerEpoch } = session
       connection.notify(flushedNote, { brokerEpoch, partitions: [], diskFull: isDiskFull() })
     }
     const sinceMs = this.#unansweredSinceMs
-    return sinceMs !== null && nowMs - sinceMs > waitMaxMs + UNANSWERED_MAX_MS
+    return sinceMs !== null && nowMs - sinceMs > waitMaxMs + OVERDUE_MS
   }
 
   /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
@@ -165,50 +165,50 @@ export class ReplicaFetcher {
     const { connection, brokerEpoch } = session
     if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
     const { topicId, partition: index } = partition
-    const note = { topicId, partition: index, leaderEpoch: followed.role.leaderEpoch, flushedOffset }
+    const flush = { topicId, partition: index, leaderEpoch: followed.role.leaderEpoch, flushedOffset }
     const diskFull = this.#options.isDiskFull()
-    connection.notify(flushedNote, { brokerEpoch, partitions: [note], diskFull })
+    connection.notify(flushedNote, { brokerEpoch, partitions: [flush], diskFull })
   }
 
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
   #fetchIfUseful(): void {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#inFlight.size >= 2) return
     const continuesSession = this.#inFlight.size === 0 && this.#reader.isWatching
-    if (!continuesSession && !this.#reader.pruneDue(this.#statement)) {
-      this.#fetchAfterPauses()
+    if (!continuesSession && !this.#reader.pruneDue(this.#fetchState)) {
+      this.#fetchAfterBackoff()
       // Check again: a backoff that expired between the two reads of the clock got no timer.
-      if (!this.#reader.pruneDue(this.#statement)) return
+      if (!this.#reader.pruneDue(this.#fetchState)) return
     }
     this.#isConnecting = true
     this.#fetch().catch((error: unknown) => this.#fail(error))
   }
 
-  readonly #statement = (key: PartitionKey): Statement | null => {
+  readonly #fetchState = (key: PartitionKey): FetchState | null => {
     const { settings, throttle } = this.#options
     const { replicaFetchMaxBytes, replicaFetchResponseMaxBytes } = settings
     const { role } = this.#followed.get(key)!
-    const copying = this.#copying(role)
+    const replica = this.#replica(role)
     // Leave out a throttled partition, so that it does not delay the others.
-    if (throttle.waitMs(copying) > 0) return null
+    if (throttle.waitMs(replica) > 0) return null
     const maxBytes = Math.min(replicaFetchMaxBytes, replicaFetchResponseMaxBytes)
-    return statementOf(role, throttle.limitBytes(copying, maxBytes))
+    return buildFetchState(role, throttle.limitBytes(replica, maxBytes))
   }
 
-  #copying({ topicId, partition }: FollowerRole): Copying {
+  #replica({ topicId, partition }: FollowerRole): PartitionReplica {
     return { topicId, partition, replicaId: this.#options.nodeId }
   }
 
   /** Sets a timer for the earliest end of a partition's backoff or throttle delay. */
-  #fetchAfterPauses(): void {
+  #fetchAfterBackoff(): void {
     let shortestMs = Number.POSITIVE_INFINITY
     for (const key of this.#reader.due) {
       const { role } = this.#followed.get(key)!
-      const pauseMs = Math.max(role.pauseMs, this.#options.throttle.waitMs(this.#copying(role)))
-      if (pauseMs > 0) shortestMs = Math.min(shortestMs, pauseMs)
+      const delayMs = Math.max(role.backoffMs, this.#options.throttle.waitMs(this.#replica(role)))
+      if (delayMs > 0) shortestMs = Math.min(shortestMs, delayMs)
     }
     if (!Number.isFinite(shortestMs)) return
-    this.#pauseTimer?.cancel()
-    this.#pauseTimer = this.#options.environment.clock.setTimer(Math.ceil(shortestMs), () =>
+    this.#backoffTimer?.cancel()
+    this.#backoffTimer = this.#options.environment.clock.setTimer(Math.ceil(shortestMs), () =>
       this.#fetchIfUseful(),
     )
   }
@@ -236,7 +236,7 @@ export class ReplicaFetcher {
       if (code === 'CONNECTION_LOST' || code === 'CONNECTION_FAILED')
         this.#lostAtMs ??= environment.clock.monotonicMs()
       environment.log.debug('replica-fetch-failed', { leaderId, code, reason: message })
-      await this.#sleeper.sleep(FAILURE_PAUSE_MS)
+      await this.#sleeper.sleep(BACKOFF_MS)
     } finally {
       if (isConnecting) this.#isConnecting = false
     }
@@ -251,15 +251,15 @@ export class ReplicaFetcher {
       this.#reader.reset()
       this.#session = { connection, brokerEpoch }
     }
-    const request = this.#reader.nextRequest(this.#statement)
+    const request = this.#reader.nextRequest(this.#fetchState)
     // An empty fetch outside a session would return at once and cause a busy loop.
     if (request.stated.length === 0 && (request.session === null || request.session.epoch === 0)) {
       this.#reader.requestFailed(request)
       return null
     }
     const { replicaFetchWaitMaxMs } = this.#options.settings
-    const isBeside = request.session === null && this.#inFlight.size > 0
-    const maxWaitMs = isBeside ? Math.min(replicaFetchWaitMaxMs, MERGE_WITHIN_MS) : replicaFetchWaitMaxMs
+    const isConcurrent = request.session === null && this.#inFlight.size > 0
+    const maxWaitMs = isConcurrent ? Math.min(replicaFetchWaitMaxMs, MERGE_WITHIN_MS) : replicaFetchWaitMaxMs
     const sentAtMs = this.#options.environment.clock.monotonicMs()
     const prepared: FetchInFlight = { connection, request, brokerEpoch, maxWaitMs, sentAtMs }
     this.#inFlight.add(prepared)
@@ -269,14 +269,14 @@ export class ReplicaFetcher {
   async #exchange(prepared: FetchInFlight): Promise<void> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
     const windowBytes = Math.ceil(
-      WINDOW_PART * (connection.link?.downloadShareBytes ?? Number.POSITIVE_INFINITY),
+      WINDOW_SHARE * (connection.link?.downloadShareBytes ?? Number.POSITIVE_INFINITY),
     )
     const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
     const { session, forgotten } = request
     const diskFull = this.#options.isDiskFull()
     let steps: readonly Promise<void>[]
     const { clock } = this.#options.environment
-    this.#toldAtMs = prepared.sentAtMs
+    this.#lastSentAtMs = prepared.sentAtMs
     try {
       const partitions = request.stated.map(({ statement }) => statement.body)
       const { body, payload } = await connection.request(
@@ -286,7 +286,7 @@ export class ReplicaFetcher {
       )
       this.#heardAtMs = clock.monotonicMs()
       this.#unansweredSinceMs = this.#otherSentAtMs(prepared)
-      steps = this.#handleAnswer(request, body, payload)
+      steps = this.#handleResponse(request, body, payload)
     } catch (error) {
       this.#reader.requestFailed(request)
       throw error
@@ -294,43 +294,43 @@ export class ReplicaFetcher {
       this.#inFlight.delete(prepared)
     }
     if (steps.length === 0) return
-    this.#answersUnderWay++
-    await settledWithin(clock, steps, STEPS_WAIT_MS)
-    this.#answersUnderWay--
+    this.#responsesInProgress++
+    await settledWithin(clock, steps, APPLY_WAIT_MS)
+    this.#responsesInProgress--
   }
 
   /** When the other fetch in flight was sent; null if there is none. */
-  #otherSentAtMs(answered: FetchInFlight): number | null {
-    for (const prepared of this.#inFlight) if (prepared !== answered) return prepared.sentAtMs
+  #otherSentAtMs(completed: FetchInFlight): number | null {
+    for (const prepared of this.#inFlight) if (prepared !== completed) return prepared.sentAtMs
     return null
   }
 
   /** Passes each partition its part of the response. @returns the log operations that must finish before they fetch again */
-  #handleAnswer(
-    request: SessionRequest<Statement>,
+  #handleResponse(
+    request: SessionRequest<FetchState>,
     body: ResponseOf<typeof replicaFetch>,
     payload: Uint8Array,
   ): readonly Promise<void>[] {
     const { sessionId, about, partitions } = body
-    const answered = this.#reader.takeAnswer(request, {
+    const states = this.#reader.takeAnswer(request, {
       sessionId,
       about,
       ends: partitions.map(endsStatement),
     })
     const steps: Promise<void>[] = []
     let position = 0
-    partitions.forEach((answer, i) => {
-      const batches = payload.subarray(position, position + answer.batchesBytes)
-      position += answer.batchesBytes
-      const answeredStatement = answered?.[i] ?? null
-      if (answeredStatement === null) return
-      const { key, statement } = answeredStatement
+    partitions.forEach((response, i) => {
+      const batches = payload.subarray(position, position + response.batchesBytes)
+      position += response.batchesBytes
+      const matched = states?.[i] ?? null
+      if (matched === null) return
+      const { key, statement } = matched
       const { role } = statement
       if (batches.length > 0) {
         this.#options.counters.topic(role.topicId).replicationBytesIn += batches.length
-        this.#options.throttle.charge(this.#copying(role), batches.length)
+        this.#options.throttle.charge(this.#replica(role), batches.length)
       }
-      const step = role.handleResponse(statement.request, responseOf(answer, batches))
+      const step = role.handleResponse(statement.request, toFetchResponse(response, batches))
       if (step !== null) steps.push(this.#finishStep(key, role, step))
     })
     return steps
@@ -348,7 +348,7 @@ export class ReplicaFetcher {
     if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
     this.#reader.markDue(key)
     // If a response is still being applied, the fetch that follows it includes this partition.
-    if (this.#answersUnderWay === 0) this.#fetchIfUseful()
+    if (this.#responsesInProgress === 0) this.#fetchIfUseful()
   }
 
   #fail(error: unknown): void {
@@ -357,14 +357,14 @@ export class ReplicaFetcher {
 }
 
 /** A follower's fetch position in one partition. The session keeps it until it is replaced, so requests list only changes. */
-export interface Statement {
+export interface FetchState {
   readonly role: FollowerRole
   readonly request: FetchRequest
   readonly body: RequestOf<typeof replicaFetch>['partitions'][number]
 }
 
 /** @returns null while the partition cannot fetch: it is truncating, appending or backing off */
-function statementOf(role: FollowerRole, maxBytes: number): Statement | null {
+function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | null {
   const request = role.nextFetch()
   if (request === null) return null
   const { topicId, partition, log } = role
@@ -377,7 +377,7 @@ function statementOf(role: FollowerRole, maxBytes: number): Statement | null {
   return { role, request, body }
 }
 
-function isSameStatement(a: Statement, b: Statement): boolean {
+function isSameFetchState(a: FetchState, b: FetchState): boolean {
   return (
     a.role === b.role &&
     a.body.fetchOffset === b.body.fetchOffset &&
@@ -389,11 +389,11 @@ function isSameStatement(a: Statement, b: Statement): boolean {
   )
 }
 
-function responseOf(
-  answer: ResponseOf<typeof replicaFetch>['partitions'][number],
+function toFetchResponse(
+  response: ResponseOf<typeof replicaFetch>['partitions'][number],
   batches: Uint8Array,
 ): FetchResponse<LeaderBatches> {
-  const { error, diverging, highWatermark, logStartOffset, compactedBelow } = answer
+  const { error, diverging, highWatermark, logStartOffset, compactedBelow } = response
   if (error !== null) {
     const code = errorNameOf(error.code)
     return { kind: 'error', code, logStartOffset: code === 'OFFSET_OUT_OF_RANGE' ? logStartOffset : null }

@@ -1,30 +1,18 @@
-import type { BrokerEpoch, NodeId, Offset } from '../../model/ids.ts'
-import type { BrokerCounters } from '../common/broker-counters.ts'
-import type { BrokerEnvironment, BrokerSettings, ConnectPeer } from '../common/broker-environment.ts'
+import type { NodeId, Offset } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
 import type { FollowerRole } from '../partition/follower-role.ts'
 import type { LeaderFetchers, Partition } from '../partition/partition.ts'
-import type { MovingThrottle } from './moving-throttle.ts'
-import { ReplicaFetcher } from './replica-fetcher.ts'
+import { ReplicaFetcher, type ReplicaFetcherOptions } from './replica-fetcher.ts'
 
-export interface ReplicaFetchersOptions {
-  readonly environment: BrokerEnvironment
-  readonly settings: BrokerSettings
-  readonly connectPeer: ConnectPeer
-  /** The registered URL of a broker; null if unknown. */
-  readonly urlOf: (nodeId: NodeId) => string | null
-  readonly brokerEpoch: () => BrokerEpoch | null
-  readonly counters: BrokerCounters
-  readonly nodeId: NodeId
-  /** Limits this broker's reassignment traffic from all leaders together. */
-  readonly throttle: MovingThrottle
-  readonly isDiskFull: () => boolean
+export interface ReplicaFetchersOptions extends Omit<ReplicaFetcherOptions, 'leaderId' | 'connect'> {
+  readonly connect: (nodeId: NodeId) => Promise<Connection>
 }
 
 /** The fetchers of a broker, one for each leader. A partition belongs to at most one of them (INV-14). */
 export class ReplicaFetchers implements LeaderFetchers {
   readonly #options: ReplicaFetchersOptions
   readonly #fetchers = new Map<NodeId, ReplicaFetcher>()
-  readonly #leaderOf = new Map<Partition, NodeId>()
+  readonly #leaderIds = new Map<Partition, NodeId>()
 
   constructor(options: ReplicaFetchersOptions) {
     this.#options = options
@@ -35,19 +23,21 @@ export class ReplicaFetchers implements LeaderFetchers {
     const { leaderId } = role
     let fetcher = this.#fetchers.get(leaderId)
     if (fetcher === undefined) {
-      const { connectPeer, urlOf, ...shared } = this.#options
-      const connect = (): ReturnType<ConnectPeer> => connectPeer(leaderId, urlOf(leaderId))
-      fetcher = new ReplicaFetcher({ ...shared, leaderId, connect })
+      fetcher = new ReplicaFetcher({
+        ...this.#options,
+        leaderId,
+        connect: () => this.#options.connect(leaderId),
+      })
       this.#fetchers.set(leaderId, fetcher)
     }
-    this.#leaderOf.set(partition, leaderId)
+    this.#leaderIds.set(partition, leaderId)
     fetcher.add(partition, role)
   }
 
   unfollow(partition: Partition): void {
-    const leaderId = this.#leaderOf.get(partition)
+    const leaderId = this.#leaderIds.get(partition)
     if (leaderId === undefined) return
-    this.#leaderOf.delete(partition)
+    this.#leaderIds.delete(partition)
     const fetcher = this.#fetchers.get(leaderId)
     fetcher?.remove(partition)
     if (fetcher?.isIdle !== true) return
@@ -63,7 +53,7 @@ export class ReplicaFetchers implements LeaderFetchers {
   }
 
   markChanged(partition: Partition): void {
-    const leaderId = this.#leaderOf.get(partition)
+    const leaderId = this.#leaderIds.get(partition)
     if (leaderId !== undefined) this.#fetchers.get(leaderId)?.markChanged(partition)
   }
 
@@ -88,13 +78,13 @@ export class ReplicaFetchers implements LeaderFetchers {
   }
 
   reportFlush(partition: Partition, flushedOffset: Offset): void {
-    const leaderId = this.#leaderOf.get(partition)
+    const leaderId = this.#leaderIds.get(partition)
     if (leaderId !== undefined) this.#fetchers.get(leaderId)?.reportFlush(partition, flushedOffset)
   }
 
   stop(): void {
     for (const fetcher of this.#fetchers.values()) fetcher.stop()
     this.#fetchers.clear()
-    this.#leaderOf.clear()
+    this.#leaderIds.clear()
   }
 }

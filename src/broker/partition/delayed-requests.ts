@@ -27,7 +27,6 @@ export class PendingAcks {
     this.#pending.splice(at, 0, ack)
   }
 
-  /** Completes the requests that the high watermark has reached. */
   release(highWatermark: Offset): void {
     while (this.#head < this.#pending.length) {
       const next = this.#pending[this.#head]!
@@ -62,7 +61,7 @@ export interface PendingDeletion {
   settle(error: VltavaError | null): void
 }
 
-export interface InSyncStarts {
+export interface IsrLogStarts {
   /** Below min.insync.replicas, replicas outside the ISR may be elected (KIP-966), and their log start offsets are unknown. */
   readonly isBelowMinIsr: boolean
   logStartOf(replicaId: NodeId): Offset
@@ -70,10 +69,10 @@ export interface InSyncStarts {
 
 /** The pending deletions of one leader epoch. Each completes once no electable replica has the records. */
 export class PendingDeletions {
-  readonly #leader: InSyncStarts
+  readonly #leader: IsrLogStarts
   readonly #pending = new Set<PendingDeletion>()
 
-  constructor(leader: InSyncStarts) {
+  constructor(leader: IsrLogStarts) {
     this.#leader = leader
   }
 
@@ -116,7 +115,7 @@ export interface ParkedFetch {
 
 /** A fetch session's subscription to a partition. It is notified of every change, even while no fetch is parked. */
 export interface PartitionWatcher {
-  moved(): void
+  onChange(): void
 }
 
 /** A wait list: the fetches parked on one partition, and the fetch sessions that watch it. */
@@ -159,6 +158,6 @@ export class ParkedFetches {
   wakeAll(): void {
     // Iterate over copies, because a fetch that completes removes itself.
     for (const fetch of [...this.#parked]) fetch.wake()
-    for (const watcher of [...this.#watchers]) watcher.moved()
+    for (const watcher of [...this.#watchers]) watcher.onChange()
   }
 }

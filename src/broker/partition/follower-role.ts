@@ -23,12 +23,11 @@ import { ReadableFollower, type ReadableFollowerOptions } from './readable-repli
  * The backoff after a failed fetch or append. The usual cause is metadata that arrives a few milliseconds later. It doubles with
  * each consecutive failure, because a leader that is creating thousands of logs rejects fetches for seconds.
  */
-const RETRY_PAUSE_MS = 5
-const RETRY_PAUSE_MAX_MS = 400
+const BACKOFF_MS = 5
+const BACKOFF_MAX_MS = 400
 /** The backoff while the disk is full, when the follower would only discard what it fetches. */
-const DISK_FULL_PAUSE_MS = 1_000
-/** The backoff after a failed truncation or trim. */
-const TRUNCATION_PAUSE_MS = 1_000
+const DISK_FULL_RETRY_MS = 1_000
+const TRUNCATION_RETRY_MS = 1_000
 
 export interface LeaderBatches {
   readonly bytes: Uint8Array
@@ -43,7 +42,7 @@ export class FollowerRole implements TopicPartition {
   readonly kind = 'follower'
   readonly core: PartitionFollower
   readonly log: PartitionLog
-  readonly reads: ReadableFollower
+  readonly replica: ReadableFollower
   readonly #environment: BrokerEnvironment
   readonly #committedFetches: ParkedFetches
   #hasEnded = false
@@ -51,11 +50,10 @@ export class FollowerRole implements TopicPartition {
   #step: Promise<void> | null = null
   /** The log end offset after the append in flight; null without one. */
   #appendingTo: Offset | null = null
-  #pausedUntilMs = 0
-  /** Consecutive failed fetches or appends. */
-  #refusals = 0
+  #backoffUntilMs = 0
+  #failures = 0
   /** The frozen high watermark while the log awaits a trim to the leader's log start offset; otherwise null. */
-  #heldHighWatermark: Offset | null = null
+  #frozenHighWatermark: Offset | null = null
   #truncatedRecords = 0
 
   constructor(options: FollowerRoleOptions) {
@@ -63,7 +61,7 @@ export class FollowerRole implements TopicPartition {
     this.log = options.log
     this.#environment = options.environment
     this.#committedFetches = options.committedFetches
-    this.reads = new ReadableFollower({ ...options, clock: options.environment.clock })
+    this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
   }
 
   get topicId(): TopicId {
@@ -87,7 +85,7 @@ export class FollowerRole implements TopicPartition {
    * leader has deleted what they could be compared with.
    */
   get highWatermark(): Offset {
-    return this.#heldHighWatermark ?? this.core.highWatermark
+    return this.#frozenHighWatermark ?? this.core.highWatermark
   }
 
   /** The number of records truncated because the leader does not have them. */
@@ -96,20 +94,20 @@ export class FollowerRole implements TopicPartition {
   }
 
   /** The remaining backoff; 0 if the partition may fetch now. */
-  get pauseMs(): number {
-    return Math.max(0, this.#pausedUntilMs - this.#environment.clock.monotonicMs())
+  get backoffMs(): number {
+    return Math.max(0, this.#backoffUntilMs - this.#environment.clock.monotonicMs())
   }
 
   /** Ends the role. Resolves when the log operation in flight has finished, so that the next role starts after it. */
   async end(): Promise<void> {
     this.#hasEnded = true
-    this.reads.end()
+    this.replica.end()
     await this.#step
   }
 
   /** The next fetch request; null while the partition cannot fetch. */
   nextFetch(): FetchRequest | null {
-    return this.#hasEnded || this.pauseMs > 0 ? null : this.core.nextFetch()
+    return this.#hasEnded || this.backoffMs > 0 ? null : this.core.nextFetch()
   }
 
   /**
@@ -121,19 +119,19 @@ export class FollowerRole implements TopicPartition {
     const highWatermarkBefore = this.core.highWatermark
     const step = this.core.onFetchResponse(request, response)
     if (step.kind === 'idle') {
-      this.#refusals = 0
-      this.reads.markProgress()
+      this.#failures = 0
+      this.replica.markProgress()
     }
     if (this.#trimOffset !== null) {
-      this.#holdHighWatermark(highWatermarkBefore)
+      this.#freezeHighWatermark(highWatermarkBefore)
       this.log.producers.distrust(this.highWatermark, this.#trimOffset)
     }
-    const done = this.#thenTrim(this.#carryOut(step))
-    this.reads.wakeIfChanged()
+    const done = this.#thenTrim(this.#applyStep(step))
+    this.replica.wakeIfChanged()
     if (done === null) return null
     const settled = done.finally(() => {
       if (this.#step === settled) this.#step = null
-      this.reads.wakeIfChanged()
+      this.replica.wakeIfChanged()
     })
     this.#step = settled
     return settled
@@ -143,11 +141,11 @@ export class FollowerRole implements TopicPartition {
   written(endOffset: Offset): void {
     if (this.#appendingTo === null || endOffset < this.#appendingTo) return
     this.#appendingTo = null
-    this.#refusals = 0
+    this.#failures = 0
     this.core.appended(endOffset)
     this.flushed(this.log.flushedOffset)
-    this.reads.markProgress()
-    this.reads.wakeIfChanged()
+    this.replica.markProgress()
+    this.replica.wakeIfChanged()
   }
 
   /** Called after an fsync. @returns the offset to report to the leader; null if it must not be reported yet */
@@ -155,22 +153,22 @@ export class FollowerRole implements TopicPartition {
     return this.core.flushed(Math.min(flushedOffset, this.core.logEndOffset))
   }
 
-  highWatermarkNoted(note: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {
+  onLeaderHighWatermark(update: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {
     if (this.#hasEnded) return
-    this.core.highWatermarkNoted(note)
-    this.reads.wakeIfChanged()
+    this.core.highWatermarkNoted(update)
+    this.replica.wakeIfChanged()
   }
 
   /** While consumers wait, the role needs ticks, to reject them if the leader stays silent for too long. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return this.#committedFetches.isEmpty
   }
 
   tick(): void {
-    this.reads.wakeIfChanged()
+    this.replica.wakeIfChanged()
   }
 
-  #carryOut(step: FollowerStep<LeaderBatches>): Promise<void> | null {
+  #applyStep(step: FollowerStep<LeaderBatches>): Promise<void> | null {
     switch (step.kind) {
       case 'append':
         return this.#append(step.batches)
@@ -179,7 +177,7 @@ export class FollowerRole implements TopicPartition {
       case 'restart-at':
         return this.#restartAt(step.offset)
       case 'retry-later':
-        this.#pause(step.code, step.reason)
+        this.#backOff(step.code, step.reason)
         return null
       case 'idle':
       case 'ignore':
@@ -196,7 +194,7 @@ export class FollowerRole implements TopicPartition {
 
   /** After the log operation, trims the log to the leader's log start offset if needed. */
   #thenTrim(step: Promise<void> | null): Promise<void> | null {
-    if (this.#heldHighWatermark === null) return step
+    if (this.#frozenHighWatermark === null) return step
     return (step ?? Promise.resolve()).then(() => this.#trim())
   }
 
@@ -208,28 +206,28 @@ export class FollowerRole implements TopicPartition {
         await log.trimTo(offset)
       } catch (thrown) {
         if (thrown instanceof AssertionError) throw thrown
-        this.reads.markStuck()
+        this.replica.markStuck()
         this.#environment.log.error('log-trim-failed', { topicId, partition, offset, error: thrown })
-        await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_PAUSE_MS, resolve))
+        await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_RETRY_MS, resolve))
       }
       if (this.#hasEnded) return
     }
-    this.#heldHighWatermark = null
-    this.reads.setAwaitsTrim(false)
+    this.#frozenHighWatermark = null
+    this.replica.setAwaitsTrim(false)
   }
 
-  #holdHighWatermark(highWatermark: Offset): void {
-    this.#heldHighWatermark ??= highWatermark
-    this.reads.setAwaitsTrim(true)
+  #freezeHighWatermark(highWatermark: Offset): void {
+    this.#frozenHighWatermark ??= highWatermark
+    this.replica.setAwaitsTrim(true)
   }
 
   #append(received: readonly LeaderBatches[]): Promise<void> | null {
-    const batches = this.#fromLogEnd(received)
+    const batches = this.#alignToLogEnd(received)
     const baseOffset = this.#baseOffsetBelowStart(batches)
-    if (baseOffset === null) return this.#noteCompacted(batches) ?? this.#appendNow(batches)
+    if (baseOffset === null) return this.#recordCompaction(batches) ?? this.#appendNow(batches)
     // Do not report the batch before this log starts where the leader's does, because this replica may become the leader.
-    this.#holdHighWatermark(Math.max(this.core.highWatermark, this.log.logStartOffset))
-    this.reads.voidReads()
+    this.#freezeHighWatermark(Math.max(this.core.highWatermark, this.log.logStartOffset))
+    this.replica.invalidateReads()
     return this.#appendFromBase(batches, baseOffset)
   }
 
@@ -243,7 +241,7 @@ export class FollowerRole implements TopicPartition {
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
     if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
       // Emptying the log has reset its `compactedBelow`.
-      await (this.#noteCompacted(batches) ?? this.#appendNow(batches))
+      await (this.#recordCompaction(batches) ?? this.#appendNow(batches))
     } else core.appendRefused()
     // The next role inherits this log, whose end must not be below its start.
     if (log.logEndOffset < startOffset)
@@ -251,7 +249,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   /** Aligns the first batch with this log's end, around which the leader may have compacted; see `beginningAt`. */
-  #fromLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
+  #alignToLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
     const [first, ...rest] = batches
     if (first === undefined) return batches
     const parts = beginningAt(first.bytes, this.log.logEndOffset, this.#environment.cpu)
@@ -261,7 +259,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   /** Before appending from a compacted log, durably record that offsets may have gaps. */
-  #noteCompacted(batches: readonly LeaderBatches[]): Promise<void> | null {
+  #recordCompaction(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { compaction } = this.log
     const compactedBelow = Math.max(...batches.map((batch) => batch.compactedBelow))
     if (compactedBelow <= compaction.compactedBelow) return null
@@ -317,13 +315,13 @@ export class FollowerRole implements TopicPartition {
     const { code, message } = toVltavaError(thrown)
     this.#appendingTo = null
     this.core.appendRefused()
-    this.#pause(code, message)
+    this.#backOff(code, message)
   }
 
   async #truncate(step: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
     const { core, log, topicId, partition, leaderEpoch } = this
     const fields = { topicId, partition, offset: step.offset, logEndOffset: log.logEndOffset, leaderEpoch }
-    this.reads.voidReads()
+    this.replica.invalidateReads()
     if (step.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
     else this.#environment.log.info('log-truncated', fields)
     if (!(await this.#retryUntilDone(() => log.truncateTo(step.offset), fields))) return
@@ -334,7 +332,7 @@ export class FollowerRole implements TopicPartition {
   async #restartAt(offset: Offset): Promise<void> {
     const { core, log, topicId, partition } = this
     const fields = { topicId, partition, offset, logEndOffset: log.logEndOffset }
-    this.reads.voidReads()
+    this.replica.invalidateReads()
     this.#environment.log.warn('log-restarted', fields)
     if (!(await this.#retryUntilDone(() => log.truncateFullyAndStartAt(offset), fields))) return
     // Records that the leader has deleted do not count as truncated.
@@ -353,20 +351,20 @@ export class FollowerRole implements TopicPartition {
         return true
       } catch (thrown) {
         if (thrown instanceof AssertionError) throw thrown
-        this.reads.markStuck()
+        this.replica.markStuck()
         this.#environment.log.error('truncation-failed', { ...fields, error: thrown })
-        await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_PAUSE_MS, resolve))
+        await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_RETRY_MS, resolve))
         if (this.#hasEnded) return false
       }
     }
   }
 
-  #pause(code: string, reason: string): void {
-    this.reads.markStuck()
+  #backOff(code: string, reason: string): void {
+    this.replica.markStuck()
     const { topicId, partition } = this
-    const retryMs = Math.min(RETRY_PAUSE_MAX_MS, RETRY_PAUSE_MS * 2 ** this.#refusals++)
-    const pauseMs = code === 'DISK_FULL' ? DISK_FULL_PAUSE_MS : retryMs
-    this.#pausedUntilMs = this.#environment.clock.monotonicMs() + pauseMs
+    const retryMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** this.#failures++)
+    const backoffMs = code === 'DISK_FULL' ? DISK_FULL_RETRY_MS : retryMs
+    this.#backoffUntilMs = this.#environment.clock.monotonicMs() + backoffMs
     this.#environment.log.debug('replica-fetch-refused', { topicId, partition, code, reason })
   }
 }

@@ -13,13 +13,11 @@ const COMMAND_WAIT_MAX_MS = 1_000
 export interface ImagePublisherOptions {
   readonly clock: Clock
   readonly onPublished: (before: ClusterImage, after: ClusterImage) => void
-  /** Called if `onPublished` throws. */
   readonly onFailure: (error: unknown) => void
 }
 
 /** Pending images that are published together: clients see only the newest. */
 interface Batch {
-  /** The number of images whose work is unfinished. */
   unfinished: number
   /** null for the first batch after startup. */
   readonly timer: Timer | null

@@ -11,16 +11,16 @@ import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /** The backoff before a proposal with an unknown outcome is retried. */
-const RETRY_PAUSE_MS = 100
+const BACKOFF_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 
 export interface ProposingLeader extends TopicPartition {
   /** Queued proposals are dropped once the leadership has ended. */
   readonly hasEnded: boolean
-  isrAnswered(proposal: IsrProposal, answer: IsrAnswer): void
+  onIsrResult(proposal: IsrProposal, result: IsrAnswer): void
 }
 
-interface Waiting {
+interface QueuedProposal {
   readonly leader: ProposingLeader
   readonly proposal: IsrProposal
 }
@@ -39,7 +39,7 @@ export interface IsrProposerOptions {
  */
 export class IsrProposer {
   readonly #options: IsrProposerOptions
-  #waiting: Waiting[] = []
+  #waiting: QueuedProposal[] = []
   #sending = false
   #sequence = 0
 
@@ -65,30 +65,30 @@ export class IsrProposer {
       const sent = this.#waiting
         .splice(0, PARTITIONS_PER_REQUEST_MAX)
         .filter(({ leader }) => !leader.hasEnded)
-      const answers = await this.#send(sent)
+      const results = await this.#send(sent)
       sent.forEach(({ proposal }, i) => {
-        this.#countAnswer(proposal, answers[i]!)
+        this.#countResult(proposal, results[i]!)
       })
-      const uncertain = sent.map((_, i) => isRetried(answers[i]!))
+      const uncertain = sent.map((_, i) => isRetried(results[i]!))
       sent.forEach(({ leader, proposal }, i) => {
-        if (!uncertain[i]) leader.isrAnswered(proposal, answers[i]!)
+        if (!uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
-      if (uncertain.includes(true)) await sleeper.sleep(RETRY_PAUSE_MS)
+      if (uncertain.includes(true)) await sleeper.sleep(BACKOFF_MS)
       sent.forEach(({ leader, proposal }, i) => {
-        if (uncertain[i]) leader.isrAnswered(proposal, answers[i]!)
+        if (uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
     }
     this.#sending = false
   }
 
-  #countAnswer({ change }: IsrProposal, answer: IsrAnswer): void {
+  #countResult({ change }: IsrProposal, result: IsrAnswer): void {
     const { counters } = this.#options
-    if (answer.kind === 'error') counters.failedIsrUpdates++
+    if (result.kind === 'error') counters.failedIsrUpdates++
     else if (change === 'shrink') counters.isrShrinks++
     else if (change === 'expand') counters.isrExpands++
   }
 
-  async #send(sent: readonly Waiting[]): Promise<readonly IsrAnswer[]> {
+  async #send(sent: readonly QueuedProposal[]): Promise<readonly IsrAnswer[]> {
     const { environment, link, brokerEpoch } = this.#options
     const epoch = brokerEpoch()
     if (sent.length === 0 || epoch === null)
@@ -110,15 +110,15 @@ export class IsrProposer {
         { timeoutMs: REQUEST_TIMEOUT_MS },
       )
       return sent.map((_, i): IsrAnswer => {
-        const answer = response.partitions[i]
-        if (answer === undefined) return { kind: 'error', code: 'UNKNOWN_SERVER_ERROR' }
-        if (answer.error !== null) return { kind: 'error', code: errorOfWire(answer.error).code }
+        const result = response.partitions[i]
+        if (result === undefined) return { kind: 'error', code: 'UNKNOWN_SERVER_ERROR' }
+        if (result.error !== null) return { kind: 'error', code: errorOfWire(result.error).code }
         return {
           kind: 'committed',
-          leaderEpoch: answer.leaderEpoch,
-          partitionEpoch: answer.partitionEpoch,
-          isr: answer.isr,
-          synced: answer.synced,
+          leaderEpoch: result.leaderEpoch,
+          partitionEpoch: result.partitionEpoch,
+          isr: result.isr,
+          synced: result.synced,
         }
       })
     } catch (thrown) {
@@ -130,6 +130,6 @@ export class IsrProposer {
 }
 
 /** Whether the leader will retry the proposal at once. Delaying such a result prevents a busy loop. */
-function isRetried(answer: IsrAnswer): boolean {
-  return answer.kind === 'error' && answer.code !== 'INELIGIBLE_REPLICA'
+function isRetried(result: IsrAnswer): boolean {
+  return result.kind === 'error' && result.code !== 'INELIGIBLE_REPLICA'
 }

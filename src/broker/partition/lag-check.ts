@@ -8,30 +8,29 @@ const INTERVAL_MS = 500
 /** Every nth check covers all partitions, in case a call to `watch` was missed. */
 const CHECKS_PER_FULL_CHECK = 20
 
-export interface Aging {
+export interface Tickable {
   tick(): void
   /** Whether `tick` would change nothing. Code that makes this false must call `watch`. */
-  readonly isAtRest: boolean
+  readonly isIdle: boolean
 }
 
 export class LagCheck {
   readonly #clock: Clock
-  readonly #all: () => Iterable<Aging>
+  readonly #all: () => Iterable<Tickable>
   readonly #beforeCheck: () => void
-  readonly #watched = new Set<Aging>()
+  readonly #watched = new Set<Tickable>()
   #checks = 0
   #timer: Timer | null = null
 
-  /** @param beforeCheck called synchronously before each check */
-  constructor(clock: Clock, all: () => Iterable<Aging>, beforeCheck: () => void = () => {}) {
+  constructor(clock: Clock, all: () => Iterable<Tickable>, beforeCheck: () => void = () => {}) {
     this.#clock = clock
     this.#all = all
     this.#beforeCheck = beforeCheck
   }
 
   /** Ticks the partition until it is idle. */
-  watch(one: Aging): void {
-    this.#watched.add(one)
+  watch(partition: Tickable): void {
+    this.#watched.add(partition)
   }
 
   start(): void {
@@ -46,10 +45,10 @@ export class LagCheck {
     const isFull = this.#checks % CHECKS_PER_FULL_CHECK === 0
     this.#checks++
     this.#beforeCheck()
-    for (const one of isFull ? this.#all() : this.#watched) {
-      one.tick()
-      if (one.isAtRest) this.#watched.delete(one)
-      else if (isFull) this.#watched.add(one)
+    for (const partition of isFull ? this.#all() : this.#watched) {
+      partition.tick()
+      if (partition.isIdle) this.#watched.delete(partition)
+      else if (isFull) this.#watched.add(partition)
     }
     // An event loop stall in this process must not look like follower lag.
     this.#timer = setTimerAfterIo(this.#clock, INTERVAL_MS, () => this.#check())

@@ -18,7 +18,7 @@ import type { FollowerContacts } from '../cluster/follower-contacts.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { type ParkedFetches, PendingAcks, PendingDeletions } from './delayed-requests.ts'
 import type { IsrProposer } from './isr-proposer.ts'
-import type { Aging, LagCheck } from './lag-check.ts'
+import type { LagCheck, Tickable } from './lag-check.ts'
 import { type ReadableReplica, requireLeaderEpoch } from './readable-replica.ts'
 import {
   type ReadRequest,
@@ -44,20 +44,19 @@ export interface LeaderRoleOptions {
   readonly core: PartitionLeader
   readonly log: PartitionLog
   readonly limits: TopicLimits
-  /** Consumers that wait for the high watermark. */
   readonly committedFetches: ParkedFetches
   readonly isrProposer: Pick<IsrProposer, 'propose'>
   readonly contacts: FollowerContacts
   readonly lagCheck: Pick<LagCheck, 'watch'>
   /** The partition of this role, which is registered with the lag check after each event. */
-  readonly hosted: Aging
+  readonly hosted: Tickable
 }
 
 export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly kind = 'leader'
   readonly core: PartitionLeader
   readonly log: PartitionLog
-  /** A leader never truncates. */
+  /** Always 0, because a leader never truncates its log. */
   readonly truncations = 0
   readonly pendingAcks = new PendingAcks()
   readonly pendingDeletions: PendingDeletions
@@ -96,7 +95,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return replicaBounds(this.log, this.highWatermark)
   }
 
-  readCheck({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | Diverging | null {
+  checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | Diverging | null {
     return this.core.readCheck(fetchOffset, lastFetchedEpoch)
   }
 
@@ -129,8 +128,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR, all definite.
    */
   append(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined = false): LeaderAppended {
-    const refused = this.core.produceCheck(acks)
-    if (refused !== null) throw new VltavaError(refused, this.describeIsr())
+    const errorCode = this.core.produceCheck(acks)
+    if (errorCode !== null) throw new VltavaError(errorCode, this.describeIsr())
     if (batches.length === 0)
       throw new VltavaError('INVALID_RECORD', 'There is no record batch for the partition.')
     validateBatches(batches, {
@@ -156,8 +155,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return result
   }
 
-  followerFlushed(note: Omit<FollowerFlush, 'nowMs'>): void {
-    this.apply(this.core.followerFlushed({ ...note, nowMs: this.#nowMs() }))
+  followerFlushed(flush: Omit<FollowerFlush, 'nowMs'>): void {
+    this.apply(this.core.followerFlushed({ ...flush, nowMs: this.#nowMs() }))
   }
 
   /** The followers in the maximal ISR (the committed ISR plus proposed additions). */
@@ -170,11 +169,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (!this.#hasEnded) this.core.logStartMoved(logStartOffset)
   }
 
-  isrAnswered(proposal: IsrProposal, result: IsrAnswer): void {
+  onIsrResult(proposal: IsrProposal, result: IsrAnswer): void {
     if (!this.#hasEnded) this.apply(this.core.isrAnswered({ proposal, result, nowMs: this.#nowMs() }))
   }
 
-  /** Applies an update from the replication core. */
   apply(update: LeaderUpdate): void {
     if (this.#hasEnded) return
     const { lagCheck, hosted, committedFetches, isrProposer } = this.#options
@@ -188,12 +186,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (update.isrProposal !== null) isrProposer.propose(this, update.isrProposal)
   }
 
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return this.core.isAtRest
   }
 
   tick(): void {
-    this.#options.contacts.awaited(this.core.awaited)
+    this.#options.contacts.checkSilence(this.core.awaited)
     this.apply(this.core.tick(this.#nowMs()))
   }
 

@@ -18,7 +18,7 @@ export interface Assignment {
 export interface LocalLogsOptions extends PartitionServices {
   readonly directory: LogDirectory
   /** Called when corruption in a log was found or repaired. */
-  readonly onDamaged: () => void
+  readonly onCorruption: () => void
 }
 
 export class LocalLogs {
@@ -28,7 +28,7 @@ export class LocalLogs {
   /** Logs that must not be opened or created: they are corrupt, or missing although this broker is in the ISR or ELR. */
   readonly #offline = new Map<PartitionKey, TopicPartition>()
   /** Partitions whose logs have or had corruption or a lost end. Tracked so that heartbeats need not scan all partitions. */
-  readonly #ailing = new Set<Partition>()
+  readonly #unhealthy = new Set<Partition>()
 
   constructor(options: LocalLogsOptions) {
     this.#options = options
@@ -43,19 +43,18 @@ export class LocalLogs {
 
   /** Logs that are too corrupt to open, are missing, or lost flushed records at their end. */
   get offlineLogs(): readonly TopicPartition[] {
-    return [...this.#offline.values(), ...this.#logsThat(({ log }) => log.health.isEndLost)]
+    return [...this.#offline.values(), ...this.#unhealthyLogs(({ log }) => log.health.isEndLost)]
   }
 
   /** Open logs with a corrupt range. */
   get damagedLogs(): readonly TopicPartition[] {
-    return this.#logsThat(({ log }) => log.health.damagedRanges.length > 0)
+    return this.#unhealthyLogs(({ log }) => log.health.damagedRanges.length > 0)
   }
 
   isOffline(key: PartitionKey): boolean {
     return this.#offline.has(key)
   }
 
-  /** Whether `delete` has anything to remove. */
   has(key: PartitionKey): boolean {
     return this.#onDisk.has(key) || this.#offline.has(key)
   }
@@ -82,7 +81,7 @@ export class LocalLogs {
 
   /** Opens or creates a log. @returns a partition without a role; null if the log is corrupt and now offline */
   async open(key: PartitionKey, { topic }: Assignment): Promise<Partition | null> {
-    const { directory, environment, onDamaged } = this.#options
+    const { directory, environment, onCorruption } = this.#options
     const target = partitionOfKey(key)
     let partition: Partition | null = null
     this.#onDisk.add(key)
@@ -91,17 +90,17 @@ export class LocalLogs {
       await directory.closePartition(target)
       const log = await directory.openPartition(target, {
         create: true,
-        settings: logSettingsOf(topicConfigOf(topic.configs)),
+        settings: toLogSettings(topicConfigOf(topic.configs)),
         observer: {
           onWritten: (endOffset) => partition?.written(endOffset),
           onFlushed: (flushedOffset) => partition?.flushed(flushedOffset),
           onStartMoved: (startOffset) => partition?.logStartMoved(startOffset),
           onDamaged: () => {
             if (partition !== null && !partition.isClosed) {
-              this.#ailing.add(partition)
-              partition.damageChanged()
+              this.#unhealthy.add(partition)
+              partition.corruptionChanged()
             }
-            onDamaged()
+            onCorruption()
           },
         },
       })
@@ -109,7 +108,7 @@ export class LocalLogs {
       // Records may have been deleted since the checkpoint, and only committed records are deleted.
       const highWatermark = Math.max(stored, log.logStartOffset)
       partition = new Partition(log, highWatermark, this.#options)
-      if (log.health.isEndLost || log.health.damagedRanges.length > 0) this.#ailing.add(partition)
+      if (log.health.isEndLost || log.health.damagedRanges.length > 0) this.#unhealthy.add(partition)
       return partition
     } catch (thrown) {
       if (!(thrown instanceof CorruptLogError)) throw thrown
@@ -125,7 +124,7 @@ export class LocalLogs {
 
   /** Ends the role of a partition permanently. Its log stays open until it is deleted or reopened. */
   end(partition: Partition): Promise<void> {
-    this.#ailing.delete(partition)
+    this.#unhealthy.delete(partition)
     return partition.end()
   }
 
@@ -141,15 +140,15 @@ export class LocalLogs {
     environment.log.info(topic === null ? 'partition-deleted' : 'partition-moved-away', { ...target })
   }
 
-  #logsThat(test: (partition: Partition) => boolean): readonly TopicPartition[] {
+  #unhealthyLogs(test: (partition: Partition) => boolean): readonly TopicPartition[] {
     const found: TopicPartition[] = []
-    for (const hosted of this.#ailing)
+    for (const hosted of this.#unhealthy)
       if (test(hosted)) found.push({ topicId: hosted.topicId, partition: hosted.partition })
     return found
   }
 }
 
-export function logSettingsOf(config: TopicConfig): LogSettings {
+export function toLogSettings(config: TopicConfig): LogSettings {
   const {
     minInsyncReplicas: _isr,
     maxMessageBytes: _bytes,

@@ -21,7 +21,7 @@ import {
 } from '../../model/ids.ts'
 import { isMendable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
-import { type Assignment, LocalLogs, type LocalLogsOptions, logSettingsOf } from './local-logs.ts'
+import { type Assignment, LocalLogs, type LocalLogsOptions, toLogSettings } from './local-logs.ts'
 import type { Partition } from './partition.ts'
 import { PartitionScheduler, type Priority, type Step, type StepKind } from './partition-scheduler.ts'
 import { areTailsReported, tailReports } from './tail-reports.ts'
@@ -52,20 +52,20 @@ export class PartitionRegistry {
   /** Assigned partitions that have yet to apply their changes in the target image. */
   readonly #outdated = new Set<PartitionKey>()
   /** Partitions that committed metadata deleted or reassigned. No other partition's files may be deleted. */
-  readonly #unwanted = new Set<PartitionKey>()
+  readonly #toDelete = new Set<PartitionKey>()
   /** Topics whose deletion is committed and included in the next image. */
   readonly #deletedTopics = new Set<TopicId>()
   /** Partitions whose last step failed with a transient error. */
   readonly #failed = new Set<PartitionKey>()
   /** Assigned logs that existed at startup and are not open yet. Until they are, the broker cannot tell which logs are lost. */
   readonly #unopened = new Set<PartitionKey>()
-  #logsAtStart = 0
+  #logsAtStartup = 0
   readonly #retryTimer: WakeTimer
   readonly #lateRolesTimer: WakeTimer
   /** The image that the partitions converge on. */
   #target: ClusterImage = EMPTY_IMAGE
   /** An image that is held back until this broker has registered. */
-  #held: ClusterImage | null = null
+  #heldImage: ClusterImage | null = null
   #stopping: Promise<void> | null = null
 
   constructor(options: PartitionRegistryOptions) {
@@ -97,7 +97,6 @@ export class PartitionRegistry {
     return this.applied !== EMPTY_IMAGE && this.#unopened.size === 0
   }
 
-  /** See `LocalLogs.offlineLogs`; null until `isOpened`. */
   get offlineLogs(): readonly TopicPartition[] | null {
     return this.isOpened ? this.#logs.offlineLogs : null
   }
@@ -113,7 +112,7 @@ export class PartitionRegistry {
 
   /** The number of logs that have yet to be created, opened or deleted. */
   get pendingLogs(): number {
-    return this.#pending.size + this.#unwanted.size
+    return this.#pending.size + this.#toDelete.size
   }
 
   get hosted(): Iterable<Partition> {
@@ -176,8 +175,8 @@ export class PartitionRegistry {
   apply(image: ClusterImage): void {
     if (this.#stopping !== null) return
     const brokerEpoch = this.#options.brokerEpoch()
-    this.#held = brokerEpoch === null || image.metadataOffset < brokerEpoch ? image : null
-    if (this.#held !== null) return
+    this.#heldImage = brokerEpoch === null || image.metadataOffset < brokerEpoch ? image : null
+    if (this.#heldImage !== null) return
     const before = this.#target
     this.#target = image
     const delta = deltaFor(this.#options.nodeId, before, image)
@@ -199,7 +198,7 @@ export class PartitionRegistry {
 
   /** Applies the newest image after the broker has registered. */
   resume(): void {
-    if (this.#held !== null) this.apply(this.#held)
+    if (this.#heldImage !== null) this.apply(this.#heldImage)
   }
 
   /** Starts no more steps; the next startup creates and deletes the remaining logs. Resolves when no step is in flight. */
@@ -233,12 +232,12 @@ export class PartitionRegistry {
       for (const key of this.#logs.onDisk) {
         const { topicId, partition } = partitionOfKey(key)
         const exists = this.#target.topics.get(topicId)?.partitions[partition] !== undefined
-        if (exists ? this.#assignmentOf(key) === null : this.#deletedTopics.has(topicId)) removed.add(key)
+        if (exists ? this.#assignment(key) === null : this.#deletedTopics.has(topicId)) removed.add(key)
       }
     }
     this.#deletedTopics.clear()
     for (const key of removed) {
-      if (this.#logs.has(key)) this.#unwanted.add(key)
+      if (this.#logs.has(key)) this.#toDelete.add(key)
       this.#outdated.delete(key)
       this.#unopened.delete(key)
       this.#endPending(key)
@@ -257,8 +256,8 @@ export class PartitionRegistry {
     if (delta.brokers.length > 0)
       for (const key of this.#hosted.keys()) if (this.#isAssignedLeader(key)) changed.add(key)
     for (const key of changed) {
-      const assignment = this.#assignmentOf(key)!
-      this.#unwanted.delete(key)
+      const assignment = this.#assignment(key)!
+      this.#toDelete.delete(key)
       this.#outdated.add(key)
       if (before === EMPTY_IMAGE) this.#logs.checkMissing(key, assignment)
       else this.#logs.releaseMissing(key, assignment)
@@ -266,7 +265,7 @@ export class PartitionRegistry {
       if (!this.#hosted.has(key) && !this.#pending.has(key) && !this.#logs.isOffline(key))
         this.#pending.set(key, null)
     }
-    if (before === EMPTY_IMAGE) this.#logsAtStart = this.#unopened.size
+    if (before === EMPTY_IMAGE) this.#logsAtStartup = this.#unopened.size
     return changed
   }
 
@@ -282,11 +281,11 @@ export class PartitionRegistry {
       kind,
       run: () => this.#attempt(key, work),
     })
-    const assignment = this.#assignmentOf(key)
+    const assignment = this.#assignment(key)
     const hosted = this.#hosted.get(key)
     if (assignment === null) {
       if (hosted !== undefined) return step('role', () => this.#end(hosted))
-      return this.#unwanted.has(key) ? step('cleanup', () => this.#delete(key)) : null
+      return this.#toDelete.has(key) ? step('cleanup', () => this.#delete(key)) : null
     }
     if (hosted === undefined) {
       if (this.#logs.isOffline(key)) return null
@@ -311,7 +310,7 @@ export class PartitionRegistry {
       if (!this.#failed.has(key)) {
         const advice =
           'free space, raise the limit of open files, or correct the permissions; it goes on by itself'
-        const event = this.#unwanted.has(key) ? 'partition-not-deleted' : 'partition-waits-for-disk'
+        const event = this.#toDelete.has(key) ? 'partition-not-deleted' : 'partition-waits-for-disk'
         log.error(event, { key, error, advice })
       }
       this.#failed.add(key)
@@ -326,10 +325,10 @@ export class PartitionRegistry {
     if (partition === null) this.#endPending(key)
     else {
       this.#hosted.set(key, partition)
-      if (partition.log.health.damagedRanges.length > 0) this.#options.onDamaged()
+      if (partition.log.health.damagedRanges.length > 0) this.#options.onCorruption()
     }
     if (!this.#unopened.delete(key)) return
-    const total = this.#logsAtStart
+    const total = this.#logsAtStartup
     const opened = total - this.#unopened.size
     if (opened % PROGRESS_EVERY === 0 || opened === total)
       this.#options.environment.log.info('logs-opened', { opened, total })
@@ -349,7 +348,7 @@ export class PartitionRegistry {
     this.#outdated.delete(key)
     try {
       if (log.health.isEndLost && !image.isr.includes(nodeId)) await log.health.endLossReported()
-      log.updateSettings(logSettingsOf(config))
+      log.updateSettings(toLogSettings(config))
       await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits })
     } catch (error) {
       this.#outdated.add(key)
@@ -367,7 +366,7 @@ export class PartitionRegistry {
 
   async #delete(key: PartitionKey): Promise<void> {
     await this.#logs.delete(key, this.#target.topics.get(partitionOfKey(key).topicId) ?? null)
-    this.#unwanted.delete(key)
+    this.#toDelete.delete(key)
   }
 
   readonly #fail = (error: unknown): void => {
@@ -380,7 +379,7 @@ export class PartitionRegistry {
   }
 
   /** null if the target image assigns no replica of the partition to this broker. */
-  #assignmentOf(key: PartitionKey): Assignment | null {
+  #assignment(key: PartitionKey): Assignment | null {
     const { topicId, partition } = partitionOfKey(key)
     const topic = this.#target.topics.get(topicId)
     const image = topic?.partitions[partition]
@@ -390,7 +389,7 @@ export class PartitionRegistry {
   }
 
   #isAssignedLeader(key: PartitionKey): boolean {
-    return this.#assignmentOf(key)?.image.leader === this.#options.nodeId
+    return this.#assignment(key)?.image.leader === this.#options.nodeId
   }
 
   #isAboutToLead(key: PartitionKey): boolean {

@@ -24,7 +24,7 @@ import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environ
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
 import type { IsrProposer } from './isr-proposer.ts'
-import type { Aging, LagCheck } from './lag-check.ts'
+import type { LagCheck, Tickable } from './lag-check.ts'
 import { LeaderRole, type TopicLimits } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
@@ -37,7 +37,6 @@ export interface PartitionTarget {
   readonly limits: TopicLimits
 }
 
-/** The replica fetchers, as a partition uses them. */
 export interface LeaderFetchers {
   follow(partition: Partition, role: FollowerRole): void
   unfollow(partition: Partition): void
@@ -59,7 +58,7 @@ export interface PartitionServices {
   readonly lagCheck: Pick<LagCheck, 'watch'>
 }
 
-export class Partition implements TopicPartition, Aging {
+export class Partition implements TopicPartition, Tickable {
   readonly key: PartitionKey
   readonly log: PartitionLog
   readonly #services: PartitionServices
@@ -113,8 +112,8 @@ export class Partition implements TopicPartition, Aging {
   }
 
   /** The replica that serves a consumer, or null. @param fromReplica whether the consumer accepts a follower */
-  readsOf(fromReplica: boolean): ReadableReplica | null {
-    return fromReplica && this.#role?.kind === 'follower' ? this.#role.reads : this.leader
+  readableReplica(fromReplica: boolean): ReadableReplica | null {
+    return fromReplica && this.#role?.kind === 'follower' ? this.#role.replica : this.leader
   }
 
   /** `Replica.read` for repairs. It ignores role changes and truncations, because the receiver validates the batches. */
@@ -170,8 +169,7 @@ export class Partition implements TopicPartition, Aging {
     this.writtenFetches.wakeAll()
   }
 
-  /** Called when corruption in the log was found or repaired. */
-  damageChanged(): void {
+  corruptionChanged(): void {
     this.#services.fetchers.markChanged(this)
   }
 
@@ -192,8 +190,8 @@ export class Partition implements TopicPartition, Aging {
     this.#logRole(image)
   }
 
-  get isAtRest(): boolean {
-    return this.#role?.isAtRest ?? true
+  get isIdle(): boolean {
+    return this.#role?.isIdle ?? true
   }
 
   tick(): void {
@@ -227,7 +225,7 @@ export class Partition implements TopicPartition, Aging {
   }
 
   #refresh(target: PartitionTarget): void {
-    this.follower?.reads.setServesConsumers(servesConsumers(target.image, this.#services.nodeId))
+    this.follower?.replica.setServesConsumers(servesConsumers(target.image, this.#services.nodeId))
     const role = this.leader
     if (role === null) return
     const { leaderEpoch, partitionEpoch, isr, synced, observers } = target.image

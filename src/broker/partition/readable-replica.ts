@@ -32,7 +32,7 @@ export interface ReadableReplica extends Replica {
    * @returns null if a consumer may read from the position
    * @throws VltavaError if the replica cannot serve reads right now
    */
-  readCheck(position: FetchPosition): ReadError | Diverging | null
+  checkPosition(position: FetchPosition): ReadError | Diverging | null
 }
 
 /** @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if the epochs differ. -1 skips the check. */
@@ -56,7 +56,6 @@ export interface ReadableFollowerOptions {
   readonly clock: Clock
   readonly core: PartitionFollower
   readonly log: PartitionLog
-  /** Consumers that wait for the high watermark. */
   readonly committedFetches: ParkedFetches
   /** If its leader is silent for `replicaLagTimeMaxMs`, a follower redirects waiting consumers to the leader. */
   readonly settings: Pick<BrokerSettings, 'replicaLagTimeMaxMs'>
@@ -79,13 +78,13 @@ export class ReadableFollower implements ReadableReplica {
   /** Since when replication has been failing although the leader responds; null while it makes progress. */
   #stuckSinceMs: number | null = null
   /** The state when waiting consumers were last woken. */
-  #shown: { readonly highWatermark: Offset; readonly isServed: boolean }
+  #lastWoken: { readonly highWatermark: Offset; readonly isServed: boolean }
 
   constructor(options: ReadableFollowerOptions) {
     this.#options = options
     this.#servesConsumers = options.servesConsumers
     this.#contact = { heardAtMs: options.clock.monotonicMs() }
-    this.#shown = { highWatermark: this.highWatermark, isServed: false }
+    this.#lastWoken = { highWatermark: this.highWatermark, isServed: false }
   }
 
   get log(): PartitionLog {
@@ -119,7 +118,7 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   /** The reason why this follower cannot serve a read from the offset right now; null if it can. */
-  refusalAt(offset: Offset): VltavaError | null {
+  unavailableError(offset: Offset): VltavaError | null {
     const { core } = this.#options
     if (this.#hasEnded || !this.#servesConsumers) {
       const detail = 'This replica is neither in sync nor an observer; read from the leader.'
@@ -130,7 +129,7 @@ export class ReadableFollower implements ReadableReplica {
       const detail = `This replica has got nothing from its leader, broker ${core.leaderId}, for a while; read from there.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
-    if (!core.matchesLeader || this.#isChanging) {
+    if (!core.matchesLeader || this.#isTruncating) {
       const detail = `This replica has yet to bring its log in line with the one of its leader, broker ${core.leaderId}.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
@@ -138,9 +137,9 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   /** @throws VltavaError NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE */
-  readCheck(position: FetchPosition): ReadError | Diverging | null {
-    const refusal = this.refusalAt(position.fetchOffset)
-    if (refusal !== null) throw refusal
+  checkPosition(position: FetchPosition): ReadError | Diverging | null {
+    const error = this.unavailableError(position.fetchOffset)
+    if (error !== null) throw error
     const { logStartOffset, logEndOffset, epochs } = this.log
     const { highWatermark, leaderEpoch } = this
     const bounds = { logStartOffset, logEndOffset, epochs, highWatermark, leaderEpoch }
@@ -161,7 +160,7 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   /** Call before a truncation, to invalidate the reads in flight. */
-  voidReads(): void {
+  invalidateReads(): void {
     this.#truncations++
   }
 
@@ -181,12 +180,12 @@ export class ReadableFollower implements ReadableReplica {
   /** Wakes waiting consumers if the high watermark moved, or this replica started or stopped serving reads. */
   wakeIfChanged(): void {
     if (this.#hasEnded) return
-    const { highWatermark: shown, isServed: wasServed } = this.#shown
+    const { highWatermark: previous, isServed: wasServed } = this.#lastWoken
     // Consumers stay parked during a truncation or trim. If woken, they would get a transient error.
-    const highWatermark = this.#isChanging ? shown : this.highWatermark
+    const highWatermark = this.#isTruncating ? previous : this.highWatermark
     const isServed = this.#servesConsumers && this.#options.core.matchesLeader && !this.#isSilent()
-    if (highWatermark === shown && isServed === wasServed) return
-    this.#shown = { highWatermark, isServed }
+    if (highWatermark === previous && isServed === wasServed) return
+    this.#lastWoken = { highWatermark, isServed }
     this.#options.committedFetches.wakeAll()
   }
 
@@ -194,7 +193,7 @@ export class ReadableFollower implements ReadableReplica {
     this.#hasEnded = true
   }
 
-  get #isChanging(): boolean {
+  get #isTruncating(): boolean {
     return this.#awaitsTrim || this.#options.core.isTruncating
   }
 

@@ -13,17 +13,17 @@ const ATTEMPTS = 3
 
 /** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */
 export function replicaPlaces(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
-  return role.core.describe().map((replica) => placeOf(role, replica))
+  return role.core.describe().map((replica) => offsetLag(role, replica))
 }
 
 /** The lag of all replicas, leader first. @throws VltavaError STORAGE_ERROR */
 export async function replicaLags(role: LeaderRole): Promise<readonly ReplicaLag[]> {
   return Promise.all(
-    replicaPlaces(role).map(async (place) => ({ ...place, lagBytes: await lagBytes(role, place) })),
+    replicaPlaces(role).map(async (lag) => ({ ...lag, lagBytes: await lagBytes(role, lag) })),
   )
 }
 
-function placeOf({ core }: LeaderRole, replica: ReplicaDescription): Omit<ReplicaLag, 'lagBytes'> {
+function offsetLag({ core }: LeaderRole, replica: ReplicaDescription): Omit<ReplicaLag, 'lagBytes'> {
   const { replicaId: brokerId, inIsr: isInSync, logEndOffset, caughtUpAtMs, countedOffset } = replica
   if (logEndOffset < 0) {
     const unknown = { logEndOffset: null, flushedOffset: null, lagRecords: null, lagMs: null }

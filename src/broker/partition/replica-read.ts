@@ -21,7 +21,6 @@ export function replicaBounds(log: PartitionLog, highWatermark: Offset): Replica
   return { logStartOffset, localLogStartOffset, lastStableOffset: highWatermark, highWatermark, logEndOffset }
 }
 
-/** For error messages. */
 export function describeBounds({ logStartOffset, logEndOffset, highWatermark }: ReplicaBounds): string {
   return `the log goes from ${logStartOffset} to ${logEndOffset}, committed up to ${highWatermark}`
 }

@@ -45,7 +45,7 @@ export class DeleteRecordsFlow {
           'The topic is compacted only (cleanup.policy=compact), so its records cannot be deleted by offset; write ' +
             'tombstones instead, or create the topic with cleanup.policy=compact,delete.',
         )
-      const offset = offsetOf(role, request.beforeOffset)
+      const offset = deletionOffset(role, request.beforeOffset)
       // There must be no await between the leader check and this call.
       await log.trimTo(offset)
       if (role.hasEnded)
@@ -90,7 +90,7 @@ export class DeleteRecordsFlow {
  * @throws VltavaError OFFSET_OUT_OF_RANGE beyond the high watermark; OFFSET_NOT_AVAILABLE while a new leader does not know yet
  * what is committed
  */
-function offsetOf(role: LeaderRole, beforeOffset: Offset | null): Offset {
+function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const { bounds, core } = role
   const { highWatermark, logEndOffset } = bounds
   const isCommitted = beforeOffset === null ? core.isSettled : beforeOffset <= highWatermark

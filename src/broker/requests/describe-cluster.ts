@@ -10,7 +10,7 @@ type Request = RequestOf<typeof clusterMetadata>
 type Response = ResponseOf<typeof clusterMetadata>
 type TopicMetadata = Response['topics'][number]
 
-function topicMetadataOf(topic: TopicImage): TopicMetadata {
+function topicMetadata(topic: TopicImage): TopicMetadata {
   return {
     error: null,
     name: topic.name,
@@ -40,7 +40,7 @@ function unknownTopic(name: string): TopicMetadata {
  * For a new topic that is not in this broker's published image yet. Clients wait for a topic without leaders, but give up on an
  * unknown one.
  */
-function topicToCome(name: string): TopicMetadata {
+function pendingTopic(name: string): TopicMetadata {
   const detail = `The topic ${JSON.stringify(name)} was just created; this broker is about to know it.`
   return { ...unknownTopic(name), error: wireError('LEADER_NOT_AVAILABLE', detail) }
 }
@@ -48,7 +48,6 @@ function topicToCome(name: string): TopicMetadata {
 export interface BrokerImages {
   /** The image that clients see. */
   readonly applied: ClusterImage
-  /** The newest image that the broker has received. */
   readonly newest: ClusterImage
 }
 
@@ -62,12 +61,12 @@ export function describeCluster(
     throw new VltavaError('BROKER_FENCED', 'The broker has no cluster metadata yet.')
   const topics =
     request.topics === null
-      ? [...image.topics.values()].map(topicMetadataOf)
+      ? [...image.topics.values()].map(topicMetadata)
       : request.topics.map((name) => {
           const topicId = newest.topicIds.get(name)
           if (topicId === undefined) return unknownTopic(name)
           const topic = image.topics.get(topicId)
-          return topic === undefined ? topicToCome(name) : topicMetadataOf(topic)
+          return topic === undefined ? pendingTopic(name) : topicMetadata(topic)
         })
   return {
     clusterId: image.clusterId,
@@ -87,13 +86,18 @@ export function describeCluster(
 }
 
 /** Replaces this broker's URL with the one that the client dialed, unless `url` is null. */
-export function reachedAt(answer: Response, brokerId: NodeId, url: string | null): Response {
-  if (url === null) return answer
-  const brokers = answer.brokers.map((broker) => (broker.brokerId === brokerId ? { ...broker, url } : broker))
-  return { ...answer, brokers }
+export function withDialedUrl(response: Response, brokerId: NodeId, url: string | null): Response {
+  if (url === null) return response
+  const brokers = response.brokers.map((broker) =>
+    broker.brokerId === brokerId ? { ...broker, url } : broker,
+  )
+  return { ...response, brokers }
 }
 
 /** Nodes advertise ws:// while they also accept plaintext. That must not downgrade a client that uses TLS. */
-export function withinTls(answer: Response): Response {
-  return { ...answer, brokers: answer.brokers.map((broker) => ({ ...broker, url: secureUrlOf(broker.url) })) }
+export function withTlsUrls(response: Response): Response {
+  return {
+    ...response,
+    brokers: response.brokers.map((broker) => ({ ...broker, url: secureUrlOf(broker.url) })),
+  }
 }

@@ -32,7 +32,7 @@ export interface DescribedNode {
  * Builds the describe-configs response from the published image.
  * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_REQUEST for another broker, whose static settings are not known here
  */
-export function describeConfigsOf(node: DescribedNode, { resource, name }: Request): Response {
+export function describeResourceConfigs(node: DescribedNode, { resource, name }: Request): Response {
   if (resource === 'topic') return describeTopicConfigs(node.image, name)
   if (name === '') return describeForAllBrokers(node.image)
   if (name === String(node.nodeId)) return describeNode(node)
@@ -70,9 +70,12 @@ export function shownTopicSettings(configs: ReadonlyMap<string, string>): Respon
   })
 }
 
-type Shown = Pick<Response['configs'][number], 'source'> & { readonly value: number | string | null }
+type SourcedValue = Pick<Response['configs'][number], 'source'> & { readonly value: number | string | null }
 
-function shownSetting(name: NodeSettingName, { value, source }: Shown): Response['configs'][number] {
+function nodeConfigEntry(
+  name: NodeSettingName,
+  { value, source }: SourcedValue,
+): Response['configs'][number] {
   const row = NODE_SETTINGS[name]
   return {
     name,
@@ -93,7 +96,7 @@ function describeForAllBrokers(image: ClusterImage): Response {
     configs: LIVE_SETTING_NAMES.toSorted().map((name) => {
       const row = NODE_SETTINGS[name]
       const value = numberWithin(row, configs?.get(name) ?? '')
-      return shownSetting(
+      return nodeConfigEntry(
         name,
         value === null ? { value: row.fallback, source: 'default' } : { value, source: 'all-brokers' },
       )
@@ -104,6 +107,6 @@ function describeForAllBrokers(image: ClusterImage): Response {
 function describeNode({ image, current }: DescribedNode): Response {
   return {
     metadataOffset: image.metadataOffset,
-    configs: NODE_SETTING_NAMES.toSorted().map((name) => shownSetting(name, current.get(name))),
+    configs: NODE_SETTING_NAMES.toSorted().map((name) => nodeConfigEntry(name, current.get(name))),
   }
 }

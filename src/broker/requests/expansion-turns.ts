@@ -6,20 +6,20 @@ import { EXPANSIONS_WAITING_MAX, EXPANSIONS_WAITING_MAX_BYTES } from '../../mode
 import { hasCompressedBatch } from '../../record/batch-compression.ts'
 
 /** The time budget for these appends in one event loop iteration. Simulated time does not advance during an append. */
-const TURN_MS = 10
+const TIME_SLICE_MS = 10
 
-type TurnClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>
+type SchedulerClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>
 
 /** Keeps the order of appends within a partition, and serves partitions round-robin. */
-export class ExpansionTurns {
-  readonly #clock: TurnClock
+export class DecompressionScheduler {
+  readonly #clock: SchedulerClock
   /** Queued appends by partition. They queue only once the time budget is spent, so the next iteration is always scheduled. */
   readonly #waiting = new Map<string, (() => void)[]>()
   #waitingCount = 0
   #waitingBytes = 0
   #spentMs = 0
 
-  constructor(clock: TurnClock) {
+  constructor(clock: SchedulerClock) {
     this.#clock = clock
   }
 
@@ -31,7 +31,7 @@ export class ExpansionTurns {
     const queue = this.#waiting.get(partition)
     if (queue === undefined) {
       if (!hasCompressedBatch(batches)) return append()
-      if (this.#spentMs < TURN_MS) return this.#timed(append)
+      if (this.#spentMs < TIME_SLICE_MS) return this.#timed(append)
     }
     if (this.#waitingCount >= EXPANSIONS_WAITING_MAX || this.#waitingBytes >= EXPANSIONS_WAITING_MAX_BYTES) {
       throw new VltavaError(
@@ -57,16 +57,16 @@ export class ExpansionTurns {
     const startMs = this.#clock.monotonicMs()
     const result = append()
     const tookMs = this.#clock.monotonicMs() - startMs
-    if (this.#spentMs === 0 && tookMs > 0) this.#clock.afterPendingIo(() => this.#nextTurn())
+    if (this.#spentMs === 0 && tookMs > 0) this.#clock.afterPendingIo(() => this.#nextSlice())
     this.#spentMs += tookMs
     return result
   }
 
-  #nextTurn(): void {
+  #nextSlice(): void {
     this.#spentMs = 0
     // The loop also visits the partitions that it re-inserts at the end of the map.
     for (const [partition, queue] of this.#waiting) {
-      if (this.#spentMs >= TURN_MS) return
+      if (this.#spentMs >= TIME_SLICE_MS) return
       const begin = queue.shift()!
       this.#waiting.delete(partition)
       if (queue.length > 0) this.#waiting.set(partition, queue)

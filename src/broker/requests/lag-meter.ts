@@ -6,14 +6,14 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { type LedOffset, RecordTimes } from './record-times.ts'
+import { type LeaderOffset, RecordTimes } from './record-times.ts'
 
 /** No batch read starts later than this after the request arrived. */
-const READING_MS = 1_000
+const READ_BUDGET_MS = 1_000
 /** Well below Prometheus's default scrape timeout of 10 s. */
-const ANSWER_MS = 3_000
+const TIMEOUT_MS = 3_000
 /** Cached reads never block, so the loop yields to the event loop after this time. */
-const TURN_MS = 5
+const TIME_SLICE_MS = 5
 /** A timestamp further in the future gives an unknown lag, because a lag of 0 would hide a stall. */
 const CLOCK_SKEW_MS = 10_000
 
@@ -26,8 +26,8 @@ export interface LagMeterOptions {
   readonly connectPeer: ConnectPeer
 }
 
-interface Waiting extends LedOffset {
-  readonly found: Omit<Lag, 'lagMs'> & { lagMs: number | null }
+interface Measurement extends LeaderOffset {
+  readonly result: Omit<Lag, 'lagMs'> & { lagMs: number | null }
 }
 
 export class LagMeter {
@@ -48,35 +48,39 @@ export class LagMeter {
     skipsAges,
   }: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
     const { environment, registry } = this.#options
-    const led = positions.map((position) => this.#ledHere(position))
-    const lags: (Lag | null)[] = led.map((one) => one?.found ?? null)
+    const local = positions.map((position) => this.#measureLocally(position))
+    const lags: (Lag | null)[] = local.map((entry) => entry?.result ?? null)
     const byLeader = new Map<NodeId, number[]>()
     for (const [i, position] of positions.entries()) {
       const leaderId = partitionOf(registry.applied, position)?.leader ?? null
-      if (!relay || led[i] !== null || leaderId === null) continue
+      if (!relay || local[i] !== null || leaderId === null) continue
       if (!byLeader.has(leaderId)) byLeader.set(leaderId, [])
       byLeader.get(leaderId)!.push(i)
     }
-    const asked = [...byLeader].map(async ([leaderId, indexes]) => {
+    const relays = [...byLeader].map(async ([leaderId, indexes]) => {
       const relayed = indexes.map((i) => positions[i]!)
-      const answers = await this.#ask(leaderId, { relay: false, positions: relayed, skipsAges })
-      for (const [at, i] of indexes.entries()) lags[i] = answers[at] ?? null
+      const results = await this.#relay(leaderId, { relay: false, positions: relayed, skipsAges })
+      for (const [at, i] of indexes.entries()) lags[i] = results[at] ?? null
     })
-    await settledWithin(environment.clock, skipsAges ? asked : [...asked, this.#queueAges(led)], ANSWER_MS)
+    await settledWithin(
+      environment.clock,
+      skipsAges ? relays : [...relays, this.#queueTimeLags(local)],
+      TIMEOUT_MS,
+    )
     return lags
   }
 
-  #queueAges(led: readonly (Waiting | null)[]): Promise<unknown> {
+  #queueTimeLags(local: readonly (Measurement | null)[]): Promise<unknown> {
     const { clock, log } = this.#options.environment
-    const deadlineMs = clock.monotonicMs() + READING_MS
-    const waiting = led.filter((one): one is Waiting => one !== null && one.found.lag > 0)
+    const deadlineMs = clock.monotonicMs() + READ_BUDGET_MS
+    const waiting = local.filter((entry): entry is Measurement => entry !== null && entry.result.lag > 0)
     this.#reading = this.#reading
-      .then(() => this.#addAges(waiting, deadlineMs))
+      .then(() => this.#addTimeLags(waiting, deadlineMs))
       .catch((error: unknown) => log.error('lag-not-measured', { error }))
     return this.#reading
   }
 
-  #ledHere(position: Position): Waiting | null {
+  #measureLocally(position: Position): Measurement | null {
     const key = partitionKey(position.topicId, position.partition)
     const role = this.#options.registry.find(key)?.leader ?? null
     // The high watermark of a new leader may be too low (REP-32).
@@ -84,29 +88,29 @@ export class LagMeter {
     const { logStartOffset, highWatermark } = role.bounds
     const offset = Math.max(position.offset, logStartOffset)
     const lag = Math.max(0, highWatermark - offset)
-    return { key, role, offset, found: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null } }
+    return { key, role, offset, result: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null } }
   }
 
   /** Fills in `lagMs`, the largest lags first in case the time runs out. */
-  async #addAges(waiting: readonly Waiting[], deadlineMs: number): Promise<void> {
+  async #addTimeLags(waiting: readonly Measurement[], deadlineMs: number): Promise<void> {
     const { clock } = this.#options.environment
-    let turnEndMs = clock.monotonicMs() + TURN_MS
-    for (const one of waiting.toSorted((a, b) => b.found.lag - a.found.lag)) {
+    let sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
+    for (const entry of waiting.toSorted((a, b) => b.result.lag - a.result.lag)) {
       const timestampMs =
-        this.#times.known(one) ?? (clock.monotonicMs() < deadlineMs ? await this.#times.read(one) : null)
+        this.#times.cached(entry) ?? (clock.monotonicMs() < deadlineMs ? await this.#times.read(entry) : null)
       const nowMs = clock.wallMs()
       if (timestampMs !== null && timestampMs >= 0 && timestampMs <= nowMs + CLOCK_SKEW_MS)
-        one.found.lagMs = Math.max(0, Math.round(nowMs - timestampMs))
-      if (clock.monotonicMs() < turnEndMs) continue
+        entry.result.lagMs = Math.max(0, Math.round(nowMs - timestampMs))
+      if (clock.monotonicMs() < sliceEndMs) continue
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
-      turnEndMs = clock.monotonicMs() + TURN_MS
+      sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
     }
   }
 
-  async #ask(leaderId: NodeId, request: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
+  async #relay(leaderId: NodeId, request: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
     const { connectPeer, registry } = this.#options
     const connection = await connectPeer(leaderId, registry.applied.brokers.get(leaderId)?.url ?? null)
-    const { body } = await connection.request(measureLag, request, { timeoutMs: ANSWER_MS })
+    const { body } = await connection.request(measureLag, request, { timeoutMs: TIMEOUT_MS })
     return body.lags
   }
 }

@@ -33,19 +33,19 @@ export class ListOffsetsFlow {
     target: Target,
     spec: OffsetSpec,
   ): Promise<(TimestampAndOffset & { readonly leaderEpoch: LeaderEpoch }) | null> {
-    const role = this.#leaderOf(target)
-    const found = await offsetOf(role, spec)
+    const role = this.#requireLeader(target)
+    const found = await lookUpOffset(role, spec)
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     return found === null ? null : { ...found, leaderEpoch: role.log.epochs.epochAt(found.offset) }
   }
 
   /** The end of the largest epoch at or below the given one; null if the log does not know the epoch yet. */
   endOfEpoch(target: Target, leaderEpoch: LeaderEpoch): EpochEnd | null {
-    const { log } = this.#leaderOf(target)
+    const { log } = this.#requireLeader(target)
     return log.epochs.endOffsetFor(leaderEpoch, log.logEndOffset)
   }
 
-  #leaderOf({ topicId, partition, currentLeaderEpoch }: Target): LeaderRole {
+  #requireLeader({ topicId, partition, currentLeaderEpoch }: Target): LeaderRole {
     const role = this.#registry.require(partitionKey(topicId, partition)).requireLeader()
     role.checkEpoch(currentLeaderEpoch)
     return role
@@ -53,8 +53,8 @@ export class ListOffsetsFlow {
 
   async #find(request: PartitionRequest): Promise<PartitionResponse> {
     try {
-      const role = this.#leaderOf(request)
-      const offset = (await offsetOf(role, request.spec))?.offset ?? null
+      const role = this.#requireLeader(request)
+      const offset = (await lookUpOffset(role, request.spec))?.offset ?? null
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       const { logStartOffset, highWatermark, logEndOffset } = role.bounds
       return {
@@ -76,13 +76,13 @@ export class ListOffsetsFlow {
  * After a failover, the new leader's high watermark may be below offsets that the old leader acknowledged. Until it reaches the
  * start of the new leader epoch, "latest" and timestamp lookups may be unavailable (REP-32).
  */
-async function offsetOf(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAndOffset | null> {
+async function lookUpOffset(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAndOffset | null> {
   const { log, core } = role
   if (spec.type === 'earliest') return { offset: log.logStartOffset, timestampMs: -1 }
   const isCertain = role.highWatermark >= core.leaderEpochStartOffset
   if (spec.type !== 'timestamp') {
     if (!isCertain) throw notAvailable(role)
-    return spec.type === 'latest' ? { offset: role.highWatermark, timestampMs: -1 } : newestRecordOf(role)
+    return spec.type === 'latest' ? { offset: role.highWatermark, timestampMs: -1 } : findMaxTimestamp(role)
   }
   const found = await log.offsetForTimestamp({ timestampMs: spec.timestampMs, endOffset: role.highWatermark })
   if (found === null && !isCertain) throw notAvailable(role)
@@ -90,7 +90,7 @@ async function offsetOf(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAn
 }
 
 /** Binary search over time, because the largest timestamp of a segment may belong to a deleted or uncommitted record. */
-async function newestRecordOf({
+async function findMaxTimestamp({
   log,
   highWatermark: endOffset,
 }: LeaderRole): Promise<TimestampAndOffset | null> {

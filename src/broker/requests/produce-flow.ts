@@ -13,7 +13,7 @@ import { partitionErrorOf } from '../common/partition-error.ts'
 import type { PendingAck } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { ExpansionTurns } from './expansion-turns.ts'
+import { DecompressionScheduler } from './expansion-turns.ts'
 
 type Request = RequestOf<typeof produce>
 type Response = ResponseOf<typeof produce>
@@ -26,7 +26,11 @@ type PartitionResponse = Response['partitions'][number]
 const EPOCH_WAIT_MAX_MS = 500
 
 /** The errors that count toward `bytesRejected`. */
-const REJECTING: ReadonlySet<ErrorName> = new Set(['CORRUPT_MESSAGE', 'INVALID_RECORD', 'MESSAGE_TOO_LARGE'])
+const RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
+  'CORRUPT_MESSAGE',
+  'INVALID_RECORD',
+  'MESSAGE_TOO_LARGE',
+])
 
 export interface PartitionAppend extends Omit<Request['partitions'][number], 'batchesBytes'> {
   /** The log writes offsets into this buffer and keeps it, without a copy. */
@@ -44,11 +48,11 @@ export interface ProduceFlowOptions {
 /** Appends record batches, and responds once they are as durable as `acks` requires. */
 export class ProduceFlow {
   readonly #options: ProduceFlowOptions
-  readonly #turns: ExpansionTurns
+  readonly #scheduler: DecompressionScheduler
 
   constructor(options: ProduceFlowOptions) {
     this.#options = options
-    this.#turns = new ExpansionTurns(options.environment.clock)
+    this.#scheduler = new DecompressionScheduler(options.environment.clock)
   }
 
   handle(request: Request, payload: Uint8Array): Promise<Response> {
@@ -111,7 +115,7 @@ export class ProduceFlow {
       )
       if (epochKnown !== null) await epochKnown
       const topicCounters = counted
-      return await this.#turns.run(key, batches, async () => {
+      return await this.#scheduler.run(key, batches, async () => {
         const role = partition.requireLeader()
         if (role.isInternal)
           throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
@@ -154,7 +158,7 @@ export class ProduceFlow {
         },
       }
       role.pendingAcks.add(ack)
-      deadline.onDue(() => {
+      deadline.onExpired(() => {
         if (settled) return
         role.pendingAcks.remove(ack)
         ack.settle(
@@ -186,7 +190,7 @@ function failedResponse(thrown: unknown): PartitionResponse {
 function countFailure(counted: TopicCounters, thrown: unknown, bytes: number): void {
   counted.failedProduceRequests++
   const { code } = toVltavaError(thrown)
-  if (REJECTING.has(code)) counted.bytesRejected += bytes
+  if (RECORD_ERRORS.has(code)) counted.bytesRejected += bytes
 }
 
 /** The deadline of a produce request. Its timer starts only when a partition waits. */
@@ -204,7 +208,7 @@ class ProduceDeadline {
   }
 
   /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
-  onDue(callback: () => void): void {
+  onExpired(callback: () => void): void {
     const { clock } = this.#environment
     this.#callbacks.push(callback)
     const leftMs = Math.max(0, this.timeoutMs - (clock.monotonicMs() - this.#startedAtMs))

@@ -11,14 +11,14 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 /** Compaction leaves empty batches. The search gives up after this many batches. */
 const BATCHES_MAX = 8
 
-export interface LedOffset {
+export interface LeaderOffset {
   readonly key: PartitionKey
   readonly role: LeaderRole
   readonly offset: Offset
 }
 
 /** Includes the leader epoch, because an unclean election may put a different record at an offset. */
-const nameOf = ({ key, role, offset }: LedOffset): string => `${key} ${role.leaderEpoch} ${offset}`
+const cacheKey = ({ key, role, offset }: LeaderOffset): string => `${key} ${role.leaderEpoch} ${offset}`
 
 export class RecordTimes {
   readonly #cpu: Cpu
@@ -30,16 +30,16 @@ export class RecordTimes {
     this.#cpu = cpu
   }
 
-  known(place: LedOffset): number | null {
-    const name = nameOf(place)
+  cached(target: LeaderOffset): number | null {
+    const name = cacheKey(target)
     const timestampMs = this.#newer.get(name) ?? this.#older.get(name)
-    return timestampMs === undefined ? null : this.#keep(name, timestampMs)
+    return timestampMs === undefined ? null : this.#store(name, timestampMs)
   }
 
   /** The timestamp of the first committed record at or after the offset; null if it cannot be read. */
-  async read(place: LedOffset): Promise<number | null> {
-    const { role } = place
-    let { offset } = place
+  async read(target: LeaderOffset): Promise<number | null> {
+    const { role } = target
+    let { offset } = target
     try {
       for (let i = 0; i < BATCHES_MAX && !role.hasEnded; i++) {
         const read = await role.read({
@@ -53,7 +53,7 @@ export class RecordTimes {
         const batch = bytes.subarray(0, batchSizeOf(bytes, 0))
         const cursor = new RecordCursor(batch, expandRecords(batch, this.#cpu))
         while (cursor.next())
-          if (cursor.offset >= offset) return this.#keep(nameOf(place), cursor.timestampMs)
+          if (cursor.offset >= offset) return this.#store(cacheKey(target), cursor.timestampMs)
         offset = baseOffsetOf(batch, 0) + lastOffsetDeltaOf(batch, 0) + 1
       }
     } catch (thrown) {
@@ -62,7 +62,7 @@ export class RecordTimes {
     return null
   }
 
-  #keep(name: string, timestampMs: number): number {
+  #store(name: string, timestampMs: number): number {
     if (this.#newer.size >= RECORD_TIMES_MAX) {
       this.#older = this.#newer
       this.#newer = new Map()

@@ -25,7 +25,7 @@ export class ClockCheck {
   /** The last trusted time; null if the last check failed. */
   #trusted: RetentionTime | null = null
   /** The last logged reason to distrust the clock. */
-  #doubt: ClockDoubt | null = null
+  #distrustReason: ClockDoubt | null = null
   #checking: Promise<RetentionTime> | null = null
 
   constructor(options: ClockCheckOptions) {
@@ -46,7 +46,7 @@ export class ClockCheck {
   async #check(): Promise<RetentionTime> {
     await this.#findNewestRecord()
     const { voterTimes } = this.#options
-    const voters = await voterTimes.ask((answers) => isConfirmed(this.#read(), answers))
+    const voters = await voterTimes.query((times) => isConfirmed(this.#read(), times))
     const now = this.#read()
     const doubt = this.#trust.look({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
     // Without records there is nothing to delete, and a stopping broker gets no responses.
@@ -77,12 +77,14 @@ export class ClockCheck {
     doubt: ClockDoubt | null,
     { wallMs, voters }: { readonly wallMs: number; readonly voters: readonly VoterTime[] },
   ): void {
-    if (doubt === this.#doubt) return
-    this.#doubt = doubt
+    if (doubt === this.#distrustReason) return
+    this.#distrustReason = doubt
     const { log } = this.#options.environment
     const times = {
       brokerTime: utcText(wallMs),
-      controllerTimes: Object.fromEntries(voters.map(({ nodeId, answer }) => [nodeId, answerText(answer)])),
+      controllerTimes: Object.fromEntries(
+        voters.map(({ nodeId, answer }) => [nodeId, formatVoterTime(answer)]),
+      ),
       newestRecord: utcText(this.#newestRecordMs),
     }
     if (doubt === null) {
@@ -99,7 +101,7 @@ export class ClockCheck {
   }
 }
 
-function answerText(answer: VoterTime['answer']): string {
+function formatVoterTime(answer: VoterTime['answer']): string {
   if (answer === null) return 'no answer'
   return answer.wallMs === null ? 'not told by its release' : utcText(answer.wallMs)
 }

@@ -1,7 +1,7 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention and compaction.
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
-import { type ControllerAddress, controllersKnown } from '../cluster/controller-link.ts'
+import { type ControllerAddress, knownControllers } from '../cluster/controller-link.ts'
 import { VoterTimes } from '../cluster/voter-times.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import { ClockCheck } from './clock-check.ts'
@@ -9,13 +9,12 @@ import { LogCleaner } from './log-cleaner.ts'
 import { ReplicaRepairer, type ReplicaRepairerOptions } from './replica-repairer.ts'
 import { RetentionCheck } from './retention-check.ts'
 
-export interface LogCareOptions extends ReplicaRepairerOptions {
+export interface LogMaintenanceOptions extends ReplicaRepairerOptions {
   readonly settings: BrokerSettings
-  /** The configured controllers. */
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
 }
 
-export class LogCare {
+export class LogMaintenance {
   readonly clockCheck: ClockCheck
   readonly #repairer: ReplicaRepairer
   readonly #scrub: LogScrub
@@ -23,7 +22,7 @@ export class LogCare {
   readonly #cleaner: LogCleaner
   readonly #voterTimes: VoterTimes
 
-  constructor(options: LogCareOptions) {
+  constructor(options: LogMaintenanceOptions) {
     const { environment, settings, registry, voters } = options
     this.#repairer = new ReplicaRepairer(options)
     this.#scrub = new LogScrub({
@@ -34,7 +33,7 @@ export class LogCare {
     this.#voterTimes = new VoterTimes({
       ...options,
       clock: environment.clock,
-      controllers: () => controllersKnown(voters, registry.applied),
+      controllers: () => knownControllers(voters, registry.applied),
     })
     const clockCheck = new ClockCheck({ environment, registry, voterTimes: this.#voterTimes })
     this.clockCheck = clockCheck
@@ -46,14 +45,13 @@ export class LogCare {
     return this.#cleaner.memory
   }
 
-  /** Runs until `stop`. */
   async run(): Promise<void> {
     this.#retention.start()
     await Promise.all([this.#repairer.run(), this.#scrub.run()])
   }
 
   /** Call it when corruption was found, or may have become repairable. */
-  wake(): void {
+  startRepair(): void {
     this.#repairer.wake()
   }
 
@@ -67,7 +65,6 @@ export class LogCare {
     this.#cleaner.settingsChanged()
   }
 
-  /** Resolves when no task is in progress. */
   async stop(): Promise<void> {
     this.#repairer.stop()
     this.#scrub.stop()

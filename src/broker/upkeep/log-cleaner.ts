@@ -11,7 +11,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { ClockCheck } from './clock-check.ts'
 
 /** The backoff for a log whose compaction failed, because of corruption or a full disk. */
-const FAILURE_PAUSE_MS = 10 * 60_000
+const BACKOFF_MS = 10 * 60_000
 
 type CleanedPartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
 
@@ -54,12 +54,10 @@ export class LogCleaner {
       })
   }
 
-  /** Rechecks the logs now, with the new settings. */
   settingsChanged(): void {
     this.#sleeper.wake()
   }
 
-  /** Resolves when the compaction in progress has stopped. */
   async stop(): Promise<void> {
     this.#sleeper.stop()
     await this.#running
@@ -136,8 +134,8 @@ export class LogCleaner {
   #failed({ key, log: { topicId, partition } }: CleanedPartition, error: unknown): void {
     if (error instanceof AssertionError) throw error
     const { log, clock } = this.#options.environment
-    this.#notBeforeMs.set(key, clock.monotonicMs() + FAILURE_PAUSE_MS)
-    const fields = { topicId, partition, error, triedAgainAfterMs: FAILURE_PAUSE_MS }
+    this.#notBeforeMs.set(key, clock.monotonicMs() + BACKOFF_MS)
+    const fields = { topicId, partition, error, triedAgainAfterMs: BACKOFF_MS }
     if (error instanceof VltavaError) log.warn('compaction-failed', fields)
     else log.error('compaction-failed', fields)
   }

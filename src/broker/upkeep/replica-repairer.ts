@@ -16,8 +16,8 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024
 /** The backoff after a failed repair. It doubles each time, up to the maximum. */
-const RETRY_PAUSE_MS = 200
-const RETRY_PAUSE_MAX_MS = 30_000
+const BACKOFF_MS = 200
+const BACKOFF_MAX_MS = 30_000
 
 export interface ReplicaRepairerOptions {
   readonly environment: BrokerEnvironment
@@ -29,7 +29,6 @@ export interface ReplicaRepairerOptions {
 export class ReplicaRepairer {
   readonly #options: ReplicaRepairerOptions
   readonly #sleeper: Sleeper
-  /** Whether `wake` was called since the last round began. */
   #isWoken = false
   #failures = 0
 
@@ -38,7 +37,6 @@ export class ReplicaRepairer {
     this.#sleeper = new Sleeper(options.environment.clock)
   }
 
-  /** Starts a repair round now. */
   wake(): void {
     this.#isWoken = true
     this.#failures = 0
@@ -49,29 +47,28 @@ export class ReplicaRepairer {
     this.#sleeper.stop()
   }
 
-  /** Runs until `stop`. */
   async run(): Promise<void> {
     while (!this.#sleeper.isStopped) {
       this.#isWoken = false
-      const isWhole = await this.#repairAll()
-      if (isWhole) this.#failures = 0
+      const isIntact = await this.#repairAll()
+      if (isIntact) this.#failures = 0
       else this.#failures++
       if (this.#isWoken) continue
-      const pauseMs = Math.min(RETRY_PAUSE_MAX_MS, RETRY_PAUSE_MS * 2 ** Math.min(this.#failures, 16))
-      await this.#sleeper.sleep(isWhole ? RETRY_PAUSE_MAX_MS : pauseMs)
+      const backoffMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** Math.min(this.#failures, 16))
+      await this.#sleeper.sleep(isIntact ? BACKOFF_MAX_MS : backoffMs)
     }
   }
 
   /** @returns whether no corruption is left */
   async #repairAll(): Promise<boolean> {
-    let isWhole = true
+    let isIntact = true
     for (const partition of [...this.#options.registry.hosted]) {
       for (const range of partition.log.health.damagedRanges) {
         if (this.#sleeper.isStopped) return true
-        if (!(await this.#repair(partition, range))) isWhole = false
+        if (!(await this.#repair(partition, range))) isIntact = false
       }
     }
-    return isWhole
+    return isIntact
   }
 
   /** Tries the other replicas one by one. */
@@ -79,13 +76,13 @@ export class ReplicaRepairer {
     const { environment } = this.#options
     const { topicId, partition: index } = partition
     const { offset, endOffset } = range
-    for (const [brokerId, url] of this.#sourcesOf(partition)) {
+    for (const [brokerId, url] of this.#repairSources(partition)) {
       const fields = { topicId, partition: index, offset, endOffset, from: brokerId }
       try {
-        const isSound = await partition.log.repair.repair(range, (offset) =>
+        const isRepaired = await partition.log.repair.repair(range, (offset) =>
           this.#read({ partition, brokerId, url, offset, endOffset }),
         )
-        if (!isSound) continue
+        if (!isRepaired) continue
         environment.log.warn('damage-repaired', fields)
         return true
       } catch (thrown) {
@@ -98,7 +95,7 @@ export class ReplicaRepairer {
   }
 
   /** The other replicas on active brokers: first the leader, then the ISR, then the rest. */
-  #sourcesOf(partition: Partition): readonly (readonly [NodeId, string])[] {
+  #repairSources(partition: Partition): readonly (readonly [NodeId, string])[] {
     const { identity, registry } = this.#options
     const { topics, brokers } = registry.applied
     const { topicId, partition: index } = partition

@@ -20,7 +20,6 @@ export interface RetentionCheckOptions {
 export class RetentionCheck {
   readonly #options: RetentionCheckOptions
   #timer: Timer | null = null
-  /** The interval of the current timer. */
   #intervalMs = 0
   #round: Promise<void> = Promise.resolve()
   #isStopped = false
@@ -50,7 +49,6 @@ export class RetentionCheck {
     this.start()
   }
 
-  /** Resolves when no check is in progress. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()

@@ -20,19 +20,19 @@ export const TOPIC_IDS_FROM_VERSION = 13
 const READ_COMMITTED = 1
 
 type Call = KafkaCall<typeof fetchApi>
-type Asked = Call['request']['topics'][number]['partitions'][number]
+type PartitionRequest = Call['request']['topics'][number]['partitions'][number]
 type Response = ResponseOf<typeof fetchApi>
-type Told = NonNullable<NonNullable<Response['responses']>[number]['partitions']>[number]
+type PartitionResponse = NonNullable<NonNullable<Response['responses']>[number]['partitions']>[number]
 
-interface Fetching {
+interface FetchScope {
   readonly broker: BrokerFlows
   readonly call: Call
   readonly hints: LeaderHints
 }
 
-interface Read extends ConsumerPosition {
+interface ReadPlan extends ConsumerPosition {
   /** The preferred read replica, to which the client is redirected instead of getting records. */
-  readonly nearer: NodeId | null
+  readonly preferredReplica: NodeId | null
 }
 
 export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Response> {
@@ -40,17 +40,17 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
   if (request.sessionEpoch > 0 && request.sessionId !== 0)
     return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND }
-  const fetching = { broker, call, hints: new LeaderHints(broker, connection) }
+  const scope = { broker, call, hints: new LeaderHints(broker, connection) }
   const image = broker.newestImage
-  const reads: Read[] = []
+  const reads: ReadPlan[] = []
   let isUrgent = request.maxWaitMs <= 0
   const plans = request.topics.map(({ topic: name, topicId, partitions }) => {
     const topic =
       version >= TOPIC_IDS_FROM_VERSION ? (image.topics.get(topicId) ?? null) : topicNamed(image, name)
-    return partitions.map((asked) => {
-      const plan = planOf(fetching, topic, asked)
+    return partitions.map((requested) => {
+      const plan = planRead(scope, topic, requested)
       if (typeof plan !== 'number') reads.push(plan)
-      isUrgent ||= typeof plan === 'number' || plan.nearer !== null
+      isUrgent ||= typeof plan === 'number' || plan.preferredReplica !== null
       return plan
     })
   })
@@ -69,47 +69,56 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
     partitions: plans[t]!.map((plan, p) =>
       typeof plan === 'number'
         ? refusedPartition(partitions[p]!.partition, plan)
-        : toldOf(fetching, plan, data[next++]!),
+        : toPartitionResponse(scope, plan, data[next++]!),
     ),
   }))
-  return { responses, nodeEndpoints: fetching.hints.nodeEndpoints }
+  return { responses, nodeEndpoints: scope.hints.nodeEndpoints }
 }
 
 /** @returns the position to read from, or an error code */
-function planOf(fetching: Fetching, topic: TopicImage | null, asked: Asked): Read | number {
-  const { request, version } = fetching.call
+function planRead(
+  scope: FetchScope,
+  topic: TopicImage | null,
+  requested: PartitionRequest,
+): ReadPlan | number {
+  const { request, version } = scope.call
   // An Apache Kafka broker cannot be a follower: replicas authenticate with the cluster secret on the native port.
   if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
     return KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
   if (topic === null && version >= TOPIC_IDS_FROM_VERSION) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
-  const partition = topic?.partitions[asked.partition]
+  const partition = topic?.partitions[requested.partition]
   if (topic === null || partition === undefined) return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
-  const near = inSyncNear(fetching, partition)
-  const isNear = near.includes(fetching.broker.nodeId)
-  const nearer = isNear ? null : (near[0] ?? null)
+  const sameRack = isrInClientRack(scope, partition)
+  const isSameRack = sameRack.includes(scope.broker.nodeId)
+  const preferredReplica = isSameRack ? null : (sameRack[0] ?? null)
   return {
     topicId: topic.topicId,
-    partition: asked.partition,
-    currentLeaderEpoch: Math.max(-1, asked.currentLeaderEpoch),
-    fetchOffset: asked.fetchOffset,
-    lastFetchedEpoch: Math.max(-1, asked.lastFetchedEpoch),
+    partition: requested.partition,
+    currentLeaderEpoch: Math.max(-1, requested.currentLeaderEpoch),
+    fetchOffset: requested.fetchOffset,
+    lastFetchedEpoch: Math.max(-1, requested.lastFetchedEpoch),
     // On a redirect the leader still validates the offset, because a client with an out-of-range offset returns to it.
-    maxBytes: nearer === null ? within(asked.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
-    fromReplica: isNear,
+    maxBytes:
+      preferredReplica === null ? within(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
+    fromReplica: isSameRack,
     awaitsCommit: true,
-    nearer,
+    preferredReplica,
   }
 }
 
 /** The ISR members in the client's rack (KIP-392). */
-function inSyncNear({ broker, call }: Fetching, { isr }: PartitionImage): readonly NodeId[] {
+function isrInClientRack({ broker, call }: FetchScope, { isr }: PartitionImage): readonly NodeId[] {
   const { rackId } = call.request
   return rackId === ''
     ? []
     : isr.filter((nodeId) => kafkaBroker(broker, call.connection, nodeId)?.rack === rackId)
 }
 
-function toldOf({ call, hints }: Fetching, read: Read, data: PartitionData): Told {
+function toPartitionResponse(
+  { call, hints }: FetchScope,
+  read: ReadPlan,
+  data: PartitionData,
+): PartitionResponse {
   const { error, diverging, batches, bounds } = data
   if (error !== null) {
     const { errorCode } = kafkaErrorOf(error, 'read')
@@ -117,19 +126,19 @@ function toldOf({ call, hints }: Fetching, read: Read, data: PartitionData): Tol
   }
   if (call.version < ZSTD_FROM_VERSION && batches.some(hasZstd))
     return refusedPartition(read.partition, KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE)
-  const told = {
+  const response = {
     partitionIndex: read.partition,
     highWatermark: bounds.highWatermark,
     lastStableOffset: bounds.lastStableOffset,
     logStartOffset: bounds.logStartOffset,
     abortedTransactions: call.request.isolationLevel === READ_COMMITTED ? [] : null,
-    preferredReadReplica: read.nearer ?? -1,
+    preferredReadReplica: read.preferredReplica ?? -1,
     records: batches,
   }
-  return diverging === null ? told : { ...told, divergingEpoch: diverging }
+  return diverging === null ? response : { ...response, divergingEpoch: diverging }
 }
 
-export function refusedPartition(partitionIndex: number, errorCode: number): Told {
+export function refusedPartition(partitionIndex: number, errorCode: number): PartitionResponse {
   return { partitionIndex, errorCode, highWatermark: -1 }
 }
 

@@ -74,7 +74,7 @@ function lifecycleAt(
     previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },
     directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null },
     registry: { appliedOffset: 1, offlineLogs: [], damagedLogs: [], droppedTails: [], resume: () => {} },
-    survey: { unreachable: new Set() },
+    prober: { unreachable: new Set() },
   })
 }
 
@@ -88,7 +88,7 @@ it('a broker stops, the active controller is silent, and heartbeats may wait lon
   expect(lifecycle.isFenced).toBe(false)
   controllers.silent.add(1)
   controllers.active = 2
-  const leaving = lifecycle.leave()
+  const leaving = lifecycle.controlledShutdown()
   await controllers.pass(2_500)
   expect(log.named('controlled-shutdown').map(({ fields }) => fields)).toEqual([{ moved: true }])
   sleeper.stop()

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ControllerLink, controllersKnown } from '../../../src/broker/cluster/controller-link.ts'
+import { ControllerLink, knownControllers } from '../../../src/broker/cluster/controller-link.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -19,14 +19,14 @@ const listed = [
 
 describe('whom a broker asks for the active controller', () => {
   it('no metadata yet -> those it was given, all of whom count', () => {
-    expect(controllersKnown(listed, EMPTY_IMAGE)).toEqual(
+    expect(knownControllers(listed, EMPTY_IMAGE)).toEqual(
       listed.map((known) => ({ ...known, isVoter: true })),
     )
   })
 
   it('voters that were added -> where they said, else where their broker is; one that was removed does not count', () => {
     const image = { ...registered(EMPTY_IMAGE, 4), voters: [voter(2), voter(3, 'ws://three:1'), voter(4)] }
-    expect(controllersKnown(listed, image)).toEqual([
+    expect(knownControllers(listed, image)).toEqual([
       { nodeId: 1, url: 'ws://one:1', isVoter: false },
       { nodeId: 2, url: 'ws://two:1', isVoter: true },
       { nodeId: 3, url: 'ws://three:1', isVoter: true },
@@ -40,7 +40,7 @@ describe('whom a broker asks for the active controller', () => {
       environment: { clock } as unknown as BrokerEnvironment,
       connectPeer: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
-      voters: () => controllersKnown(listed, { ...EMPTY_IMAGE, voters: [voter(2), voter(3)] }),
+      voters: () => knownControllers(listed, { ...EMPTY_IMAGE, voters: [voter(2), voter(3)] }),
     })
     const text = 'No active controller was found within 0 ms (voters 2, 3); a majority of them must run.'
     await expect(link.request(describeQuorum, { timeoutMs: 0 }, { timeoutMs: 0 })).rejects.toMatchObject({

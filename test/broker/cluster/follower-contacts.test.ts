@@ -16,7 +16,7 @@ function contactsWith(fetchWaitMaxMs = 500) {
   const pass = (ms: number): void => {
     for (let passedMs = 0; passedMs < ms; passedMs += 500) {
       clock.advance(500)
-      contacts.look()
+      contacts.tick()
     }
   }
   return { clock, contacts, pass, silences: () => silences }
@@ -27,20 +27,20 @@ describe('the contacts of a leader with its followers', () => {
     const { clock, contacts, pass } = contactsWith()
     expect(contacts.silentMs(2)).toBe(Number.POSITIVE_INFINITY)
     clock.advance(300)
-    contacts.heard(2, false)
+    contacts.recordContact(2, false)
     pass(3_000)
     clock.advance(7)
     expect(contacts.silentMs(2)).toBe(3_007)
-    contacts.heard(2, true)
+    contacts.recordContact(2, true)
     expect([contacts.silentMs(2), contacts.isFull(2), contacts.isFull(3)]).toEqual([0, true, false])
   })
 
   it('this process stood still -> messages sent meanwhile have yet to be read, so no follower was silent for that long', () => {
     const { clock, contacts } = contactsWith()
-    contacts.heard(2, false)
+    contacts.recordContact(2, false)
     clock.advance(60_000)
     expect(contacts.silentMs(2)).toBe(1_000)
-    contacts.look()
+    contacts.tick()
     clock.advance(500)
     expect(contacts.silentMs(2)).toBe(1_500)
   })
@@ -55,14 +55,14 @@ describe('the contacts of a leader with its followers', () => {
 
   it('records wait for a follower that has not asked for a while -> it is looked for', () => {
     const { contacts, pass, silences } = contactsWith()
-    contacts.heard(2, false)
+    contacts.recordContact(2, false)
     pass(1_000)
-    contacts.awaited([2])
+    contacts.checkSilence([2])
     expect(silences()).toBe(0)
     pass(500)
-    contacts.awaited([])
+    contacts.checkSilence([])
     expect(silences()).toBe(0)
-    contacts.awaited([2])
+    contacts.checkSilence([2])
     expect(silences()).toBe(1)
   })
 })

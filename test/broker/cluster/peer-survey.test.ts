@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { PeerSurvey } from '../../../src/broker/cluster/peer-survey.ts'
+import { PeerProber } from '../../../src/broker/cluster/peer-survey.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { Connection } from '../../../src/net/connection.ts'
@@ -15,7 +15,7 @@ function survey() {
   let peers: readonly NodeId[] = [2, 3]
   let changes = 0
   const answering = { request: () => Promise.resolve({ body: {} }) } as unknown as Connection
-  const asked = new PeerSurvey({
+  const asked = new PeerProber({
     clock,
     log,
     connect: (nodeId) =>

@@ -24,7 +24,7 @@ function asking(kinds: readonly Voter[]) {
   const controllers = () =>
     kinds.map((kind, i) => ({ nodeId: i + 1, url: null, isVoter: kind !== 'no-voter' }))
   const voterTimes = new VoterTimes({ clock, connectPeer, controllers })
-  const told = async (asking: ReturnType<VoterTimes['ask']>) =>
+  const told = async (asking: ReturnType<VoterTimes['query']>) =>
     (await asking).map(({ nodeId, answer }) => [nodeId, answer?.wallMs ?? null])
   return { clock, asked, voterTimes, told }
 }
@@ -32,7 +32,7 @@ function asking(kinds: readonly Voter[]) {
 describe('the times of the voters', () => {
   it('all answer, or say that they cannot -> at once, and only those that vote', async () => {
     const { clock, asked, voterTimes, told } = asking(['answers', 'unreachable', 'no-voter', 'answers'])
-    const times = await told(voterTimes.ask(() => false))
+    const times = await told(voterTimes.query(() => false))
     expect([times, asked]).toEqual([
       [
         [1, 1],
@@ -53,8 +53,8 @@ describe('the times of the voters', () => {
     ]
     const isMajority = (voters: readonly { readonly answer: unknown }[]): boolean =>
       voters.filter(({ answer }) => answer !== null).length === 2
-    expect(await told(voterTimes.ask(isMajority))).toEqual(expected)
-    const all = told(voterTimes.ask(() => false))
+    expect(await told(voterTimes.query(isMajority))).toEqual(expected)
+    const all = told(voterTimes.query(() => false))
     await setImmediate()
     clock.advance(5_000)
     expect(await all).toEqual(expected)
@@ -63,11 +63,11 @@ describe('the times of the voters', () => {
 
   it('the broker stops -> the wait ends, and no voter is asked any more', async () => {
     const { clock, asked, voterTimes, told } = asking(['silent'])
-    const waiting = told(voterTimes.ask(() => false))
+    const waiting = told(voterTimes.query(() => false))
     await setImmediate()
     voterTimes.stop()
     expect(await waiting).toEqual([[1, null]])
-    expect(await told(voterTimes.ask(() => false))).toEqual([[1, null]])
+    expect(await told(voterTimes.query(() => false))).toEqual([[1, null]])
     expect([asked, clock.pendingTimers]).toEqual([[1], 0])
   })
 })

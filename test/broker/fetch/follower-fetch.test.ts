@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
-import { MovingThrottle } from '../../../src/broker/following/moving-throttle.ts'
+import { ReassignmentThrottle } from '../../../src/broker/following/moving-throttle.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
@@ -32,7 +32,7 @@ function movingTo2(isr: readonly number[]): ClusterImage {
 async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: null }) {
   const hosted = await hostedPartition(1, moving.bytesPerSecond === null ? {} : { isr: [1] })
   const { clock } = hosted
-  const throttle = new MovingThrottle({
+  const throttle = new ReassignmentThrottle({
     clock,
     image: () => moving.image,
     bytesPerSecond: () => moving.bytesPerSecond,

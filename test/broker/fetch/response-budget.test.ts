@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
 import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
-import { readWithLease } from '../../../src/broker/fetch/leased-read.ts'
+import { readWithinBudget } from '../../../src/broker/fetch/leased-read.ts'
 import { totalBytes } from '../../../src/broker/fetch/partition-data.ts'
 import {
   MEMORY_WAIT_MIN_MS,
@@ -329,14 +329,14 @@ describe('response budget', () => {
     const response = new PendingResponse(connection)
     const options = { budget, connection, response, priority: 'backlog', maxBytes: MIB } as const
     const read = async () => ({ payload: [new Uint8Array(MIB)] })
-    await expect(readWithLease(options, () => Promise.reject(new Error('disk')))).rejects.toThrow('disk')
+    await expect(readWithinBudget(options, () => Promise.reject(new Error('disk')))).rejects.toThrow('disk')
     expect(budget.usedBytes).toBe(0)
-    await readWithLease(options, read)
+    await readWithinBudget(options, read)
     response.finish()
-    const refused = readWithLease({ ...options, connection: new Reader() }, read)
+    const refused = readWithinBudget({ ...options, connection: new Reader() }, read)
     clock.advance(MEMORY_WAIT_MIN_MS)
     await expect(refused).rejects.toMatchObject({ code: 'SERVER_BUSY' })
-    const admitted = readWithLease(options, read)
+    const admitted = readWithinBudget(options, read)
     connection.readSocket()
     expect((await admitted).payload).toHaveLength(1)
     connection.readSocket()

@@ -15,7 +15,7 @@ describe('a follower that is refused', () => {
         logStartOffset: null,
       })
       expect(follower.nextFetch()).toBeNull()
-      const { pauseMs } = follower
+      const { backoffMs: pauseMs } = follower
       clock.advance(pauseMs)
       return pauseMs
     }
@@ -38,7 +38,7 @@ describe('a follower that is refused', () => {
       await follower.handleResponse(follower.nextFetch()!, {
         ...{ kind: 'records', batches, highWatermark: 2, logStartOffset: 0 },
       })
-      const { pauseMs } = follower
+      const { backoffMs: pauseMs } = follower
       clock.advance(pauseMs)
       return pauseMs
     }

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { ThresholdWaiters } from '../../../src/base/async/threshold-waiters.ts'
-import { LeaderDoubts } from '../../../src/broker/following/leader-doubts.ts'
+import { MetadataDelay } from '../../../src/broker/following/leader-doubts.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { clusterOf, withFencing } from '../../metadata/cluster-fixture.ts'
 
@@ -23,7 +23,7 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
     const startMs = clock.monotonicMs()
     const elapsedMs = (): number => clock.monotonicMs() - startMs
     const images = new ThresholdWaiters(clock)
-    const doubts = new LeaderDoubts({
+    const doubts = new MetadataDelay({
       clock,
       lostLeaders: () => new Map(elapsedMs() < replacedAtMs ? [[2, startMs]] : []),
       images: () => ({

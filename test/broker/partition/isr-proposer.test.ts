@@ -57,7 +57,7 @@ class Leader implements ProposingLeader {
     this.#proposer = proposer
   }
 
-  isrAnswered(proposal: IsrProposal, answer: IsrAnswer): void {
+  onIsrResult(proposal: IsrProposal, answer: IsrAnswer): void {
     this.answers.push(answer)
     const isUncertain =
       answer.kind === 'error' && ['REQUEST_TIMED_OUT', 'CONNECTION_LOST'].includes(answer.code)

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { type Aging, LagCheck } from '../../../src/broker/partition/lag-check.ts'
+import { LagCheck, type Tickable } from '../../../src/broker/partition/lag-check.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
-class Partition implements Aging {
-  isAtRest = true
+class Partition implements Tickable {
+  isIdle = true
   readonly #name: string
   readonly #ticks: string[]
 
@@ -51,16 +51,16 @@ describe('the look for what time alone changes', () => {
 
   it('something happened in one -> looked at until it is at rest', () => {
     const { check, a, pass } = checked()
-    a.isAtRest = false
+    a.isIdle = false
     check.watch(a)
     expect(pass(1_500)).toBe('aaa')
-    a.isAtRest = true
+    a.isIdle = true
     expect(pass(1_500)).toBe('a')
   })
 
   it('a change that was not reported -> found by the next look at all partitions, and watched', () => {
     const { b, pass } = checked()
-    b.isAtRest = false
+    b.isIdle = false
     expect(pass(9_500)).toBe('')
     expect(pass(1_500)).toBe('abbb')
   })
@@ -77,28 +77,28 @@ describe('a hosted partition', () => {
     const hosted = await hostedPartition(1)
     const { partition } = hosted
     expect(hosted.unsettled()).toBe(true)
-    expect(partition.isAtRest).toBe(false)
+    expect(partition.isIdle).toBe(false)
     hosted.followerReaches(5)
     expect(hosted.unsettled()).toBe(true)
-    expect(partition.isAtRest).toBe(true)
+    expect(partition.isIdle).toBe(true)
     partition.requireLeader().apply(partition.requireLeader().core.written(6, 10))
     expect(hosted.unsettled()).toBe(true)
-    expect(partition.isAtRest).toBe(false)
+    expect(partition.isIdle).toBe(false)
   })
 
   it('follows: at rest unless a consumer waits', async () => {
     const hosted = await hostedPartition(2)
     const { partition } = hosted
     expect(hosted.unsettled()).toBe(true)
-    expect(partition.isAtRest).toBe(true)
+    expect(partition.isIdle).toBe(true)
     const waiting = { wake: () => {} }
     partition.committedFetches.add(waiting)
     expect(hosted.unsettled()).toBe(true)
-    expect(partition.isAtRest).toBe(false)
+    expect(partition.isIdle).toBe(false)
     partition.committedFetches.remove(waiting)
-    expect(partition.isAtRest).toBe(true)
-    partition.committedFetches.watch({ moved: () => {} })
+    expect(partition.isIdle).toBe(true)
+    partition.committedFetches.watch({ onChange: () => {} })
     expect(hosted.unsettled()).toBe(true)
-    expect(partition.isAtRest).toBe(false)
+    expect(partition.isIdle).toBe(false)
   })
 })

@@ -130,7 +130,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
 
   it('REP-34: the leader of the epoch has not compared the logs yet -> nothing, though the high watermark of before is known', async () => {
     const { ask, answers, follower, partition } = await following(how)
-    follower.highWatermarkNoted({ leaderEpoch: 3, highWatermark: 5 })
+    follower.onLeaderHighWatermark({ leaderEpoch: 3, highWatermark: 5 })
     expect(partition.highWatermark).toBe(2)
     expect(await ask(0)).toEqual({ seen: 'OFFSET_NOT_AVAILABLE' })
     await answers({})
@@ -144,7 +144,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     const first = await ask(2)
     const later = await ask(2, { lastFetchedEpoch: 2 })
     expect([first.seen, later.seen]).toEqual(['pending', 'pending'])
-    follower.highWatermarkNoted({ leaderEpoch: 3, highWatermark: 4 })
+    follower.onLeaderHighWatermark({ leaderEpoch: 3, highWatermark: 4 })
     await settled()
     expect([first.seen, later.seen]).toEqual([
       [2, 4],
@@ -197,7 +197,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
   it('REP-34: it has not heard of its leader for long -> a waiting consumer is sent away; committed records are still served', async () => {
     const { ask, answers, clock, follower, partition } = await following(how)
     const contact = { heardAtMs: clock.monotonicMs() }
-    follower.reads.setLeaderContact(contact)
+    follower.replica.setLeaderContact(contact)
     await answers({})
     clock.advance(SILENCE_MAX_MS)
     partition.tick()
@@ -218,7 +218,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     const refusal = { kind: 'error', code: 'STORAGE_ERROR', logStartOffset: null } as const
     await follower.handleResponse(follower.nextFetch()!, refusal)
     clock.advance(SILENCE_MAX_MS + 1)
-    follower.reads.setLeaderContact({ heardAtMs: clock.monotonicMs() })
+    follower.replica.setLeaderContact({ heardAtMs: clock.monotonicMs() })
     partition.tick()
     expect(await ask(2)).toEqual({ seen: 'OFFSET_NOT_AVAILABLE' })
     await answers({})

@@ -18,7 +18,7 @@ describe.each([
   { role: 'follower', leaderId: 2 },
 ])('a read from a $role with 5 records, of which 2 are committed', ({ leaderId }) => {
   it('each isolation -> stops at its bound, or at a lower end offset', async () => {
-    const replica = (await hostedPartition(leaderId)).partition.readsOf(true)!
+    const replica = (await hostedPartition(leaderId)).partition.readableReplica(true)!
     expect(await offsetsRead(replica, { isolation: 'logEndOffset' })).toEqual([0, 1, 2, 3, 4])
     expect(await offsetsRead(replica, { isolation: 'highWatermark' })).toEqual([0, 1])
     expect(await offsetsRead(replica, { isolation: 'lastStableOffset' })).toEqual([0, 1])
@@ -29,7 +29,7 @@ describe.each([
   it('at the bound, or without bytes to spend -> only the bounds, synchronously', async () => {
     const { partition } = await hostedPartition(leaderId, { tailCacheBytes: 0 })
     await partition.log.trimTo(1)
-    const replica = partition.readsOf(true)!
+    const replica = partition.readableReplica(true)!
     const starts = { logStartOffset: 1, localLogStartOffset: 1 }
     const empty = {
       batches: [],
@@ -41,7 +41,7 @@ describe.each([
 
   it('the role ends during a file read -> fails, except for a repair', async () => {
     const { partition } = await hostedPartition(leaderId, { tailCacheBytes: 0 })
-    const read = expect(partition.readsOf(true)!.read(ALL)).rejects.toMatchObject({
+    const read = expect(partition.readableReplica(true)!.read(ALL)).rejects.toMatchObject({
       code: 'NOT_LEADER_OR_FOLLOWER',
     })
     const repair = offsetsRead(partition, {})

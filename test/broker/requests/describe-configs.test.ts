@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { describeConfigsOf } from '../../../src/broker/requests/describe-configs.ts'
+import { describeResourceConfigs } from '../../../src/broker/requests/describe-configs.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { CurrentSettings } from '../../../src/metadata/settings/current-settings.ts'
 import { NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
@@ -16,7 +16,7 @@ describe('the settings that a node shows', () => {
     }),
   )
   const node = { nodeId: 1, image: EMPTY_IMAGE, current }
-  const rows = describeConfigsOf(node, { resource: 'broker', name: '1' }).configs
+  const rows = describeResourceConfigs(node, { resource: 'broker', name: '1' }).configs
   const row = (name: string) => rows.find((found) => found.name === name)
 
   it('all of them -> each once, with its value and whether something names it', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { ExpansionTurns } from '../../../src/broker/requests/expansion-turns.ts'
+import { DecompressionScheduler } from '../../../src/broker/requests/expansion-turns.ts'
 import { EXPANSIONS_WAITING_MAX, EXPANSIONS_WAITING_MAX_BYTES } from '../../../src/model/limits.ts'
 import { sampleBatch } from '../../compression/samples.ts'
 import { batchOf, errorOf, record } from '../../record/batches.ts'
@@ -13,7 +13,7 @@ function slowAppends() {
   let nowMs = 0
   const planned: (() => void)[] = []
   const done: string[] = []
-  const turns = new ExpansionTurns({
+  const turns = new DecompressionScheduler({
     monotonicMs: () => nowMs,
     afterPendingIo(callback) {
       planned.push(callback)
