@@ -7,7 +7,7 @@ import { type flushedNote, highWatermarkNote, type replicaFetch } from '../../pr
 import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { FollowerContacts } from '../cluster/follower-contacts.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
-import type { ReassignmentThrottle } from '../following/moving-throttle.ts'
+import type { ReassignmentThrottle } from '../following/reassignment-throttle.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { ReadLimit, ReadResult } from '../partition/replica-read.ts'

@@ -5,7 +5,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { replicaRead } from '../../protocol/replica-read.ts'
 import { partitionErrorOf } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { readWithinBudget } from './leased-read.ts'
+import { readWithinBudget } from './budgeted-read.ts'
 import { totalBytes } from './partition-data.ts'
 import type { ResponseBudget } from './response-budget.ts'
 

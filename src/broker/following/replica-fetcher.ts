@@ -15,7 +15,7 @@ import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { FollowerRole, LeaderBatches } from '../partition/follower-role.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionReplica, ReassignmentThrottle } from './moving-throttle.ts'
+import type { PartitionReplica, ReassignmentThrottle } from './reassignment-throttle.ts'
 
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
 const RESPONSE_GRACE_MS = 5_000

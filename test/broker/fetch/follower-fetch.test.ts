@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
-import { ReassignmentThrottle } from '../../../src/broker/following/moving-throttle.ts'
+import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'

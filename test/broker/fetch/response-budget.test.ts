@@ -2,9 +2,9 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
+import { readWithinBudget } from '../../../src/broker/fetch/budgeted-read.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
 import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
-import { readWithinBudget } from '../../../src/broker/fetch/leased-read.ts'
 import { totalBytes } from '../../../src/broker/fetch/partition-data.ts'
 import {
   MEMORY_WAIT_MIN_MS,

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { ThresholdWaiters } from '../../../src/base/async/threshold-waiters.ts'
-import { MetadataDelay } from '../../../src/broker/following/leader-doubts.ts'
+import { MetadataDelay } from '../../../src/broker/following/metadata-delay.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { clusterOf, withFencing } from '../../metadata/cluster-fixture.ts'
 
