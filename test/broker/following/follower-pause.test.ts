@@ -15,11 +15,12 @@ describe('a follower that is refused', () => {
         logStartOffset: null,
       })
       expect(follower.nextFetch()).toBeNull()
-      const { backoffMs: pauseMs } = follower
-      clock.advance(pauseMs)
-      return pauseMs
+      const { backoffMs } = follower
+      clock.advance(backoffMs)
+      return backoffMs
     }
-    for (const pauseMs of [5, 10, 20, 40, 80, 160, 320, 400, 400]) expect(await refusedFor()).toBe(pauseMs)
+    for (const backoffMs of [5, 10, 20, 40, 80, 160, 320, 400, 400])
+      expect(await refusedFor()).toBe(backoffMs)
     await follower.handleResponse(follower.nextFetch()!, {
       kind: 'records',
       batches: [],
@@ -38,12 +39,12 @@ describe('a follower that is refused', () => {
       await follower.handleResponse(follower.nextFetch()!, {
         ...{ kind: 'records', batches, highWatermark: 2, logStartOffset: 0 },
       })
-      const { backoffMs: pauseMs } = follower
-      clock.advance(pauseMs)
-      return pauseMs
+      const { backoffMs } = follower
+      clock.advance(backoffMs)
+      return backoffMs
     }
     // The log is in epoch 2.
-    for (const pauseMs of [5, 10, 20]) expect(await taken(1)).toBe(pauseMs)
+    for (const backoffMs of [5, 10, 20]) expect(await taken(1)).toBe(backoffMs)
     expect(await taken(2)).toBe(0)
     partition.written(6)
     expect(await taken(1, 6)).toBe(5)

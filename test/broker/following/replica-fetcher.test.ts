@@ -11,11 +11,11 @@ describe('ReplicaFetcher', () => {
     let looksLeft = looks
     let dials = 0
     const role = {
-      get pauseMs(): number {
+      get backoffMs(): number {
         return looksLeft-- > 0 ? 5 : 0
       },
-      nextFetch: (): object | null => (role.pauseMs > 0 ? null : {}),
-      reads: { setLeaderContact: () => {} },
+      nextFetch: (): object | null => (role.backoffMs > 0 ? null : {}),
+      replica: { setLeaderContact: () => {} },
       log: { health: { damagedRanges: [] } },
     }
     const fetcher = new ReplicaFetcher({

@@ -62,9 +62,9 @@ export const CANARIES: readonly Mutant[] = [
     item: 'SIM-5',
     edit: {
       file: 'src/broker/partition/isr-proposer.ts',
-      text: 'const answers = await this.#send(sent)',
+      text: 'const results = await this.#send(sent)',
       replacement: `const late = new Promise<never>((_, reject) => setTimeout(reject, 60_000))
-      const answers = await Promise.race([this.#send(sent), late])`,
+      const results = await Promise.race([this.#send(sent), late])`,
     },
     killer: { kind: 'simulation', expected: POISONED },
   },
