@@ -1,11 +1,10 @@
-// The WebSocket close codes that tell why a connection ended. Vltava sends only 1000 and 4000 to 4999, since a browser refuses to
-// send others. The WebSocket layer itself sends 1001 to 1015 (1002 malformed frame, 1003 text message, 1006 no close frame, 1008 too
-// many fragments, 1009 too large).
+// WebSocket close codes. Vltava sends only 1000 and 4000 to 4999, since browsers cannot send others. The WebSocket layer itself
+// sends 1001 to 1015 (1002 malformed frame, 1003 text message, 1006 no close frame, 1008 too many fragments, 1009 too large).
 
 export interface CloseCode {
   readonly code: number
   readonly meaning: string
-  /** Whether it makes sense to dial the same node again. */
+  /** Whether reconnecting to the same node can succeed. */
   readonly retriable: boolean
 }
 
@@ -13,7 +12,7 @@ const row = (code: number, retriable: boolean, meaning: string): CloseCode => ({
 
 export const CLOSE_CODES = {
   NORMAL: row(1000, true, 'The side that closed has no further use for the connection.'),
-  /** Never sent: a side reports it when no close frame came. */
+  /** Never sent: reported locally when no close frame arrived. */
   ABNORMAL: row(
     1006,
     true,
@@ -48,19 +47,19 @@ export const CLOSE_CODES = {
 } as const satisfies Record<string, CloseCode>
 
 export type CloseCodeName = keyof typeof CLOSE_CODES
-/** The codes that a close frame can have. */
+/** The codes that may be sent in a close frame. */
 export type SentCloseCodeName = Exclude<CloseCodeName, 'ABNORMAL'>
 
 /** Bytes of the reason in a close frame (RFC 6455 section 5.5: 125 with the code). */
 const REASON_MAX_BYTES = 123
 
-/** Makes a close reason of a text: only printable ASCII, so that one character is one byte, and cut to the size of a close frame. */
+/** Replaces everything but printable ASCII, so that one character is one byte, and truncates to fit a close frame. */
 export function closeReasonText(text: string): string {
   return text.replaceAll(/[^\x20-\x7e]/g, '?').slice(0, REASON_MAX_BYTES)
 }
 
-/** Describes the end of a connection for error messages. null: unknown. */
-export function closeText(end: { readonly code: number; readonly reason: string } | null): string {
+/** Formats a close code and reason for error messages. null is treated as an abnormal close. */
+export function describeClose(end: { readonly code: number; readonly reason: string } | null): string {
   const { code, reason } = end ?? { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
   return reason === '' ? `code ${code}` : `code ${code}: ${reason}`
 }

@@ -2,16 +2,13 @@ import { VltavaError } from '../model/errors.ts'
 import type { ClusterId } from '../model/ids.ts'
 
 export interface ClusterSide {
-  /** Must make sense at both ends: the other end gets the error too. */
+  /** Appears in the error message, which both ends of the connection see. */
   readonly name: string
-  /** null: unknown. */
+  /** null if the cluster id is not known yet. */
   readonly clusterId: ClusterId | null
 }
 
-/**
- * Checks that two sides belong to the same cluster, if both know theirs.
- * @throws VltavaError INCONSISTENT_CLUSTER_ID
- */
+/** @throws VltavaError INCONSISTENT_CLUSTER_ID if both cluster ids are known and differ */
 export function checkClusterId(one: ClusterSide, other: ClusterSide): void {
   if (one.clusterId === null || other.clusterId === null || one.clusterId === other.clusterId) return
   const detail =

@@ -22,7 +22,7 @@ import { DETAIL_MAX_CHARACTERS } from '../protocol/error-schema.ts'
 import { decodeDetail, decodeResponseBody, encodeBody } from '../protocol/wire/codec.ts'
 import { decodeFrame, encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import { LINK_CONTROL_KEY } from '../protocol/wire/link-control.ts'
-import { CLOSE_CODES, type CloseCodeName, closeText, type SentCloseCodeName } from './close-codes.ts'
+import { CLOSE_CODES, type CloseCodeName, describeClose, type SentCloseCodeName } from './close-codes.ts'
 import type { LinkMonitor } from './link/link-monitor.ts'
 import { LinkControl } from './link-control.ts'
 import { RequestTable } from './request-table.ts'
@@ -30,16 +30,19 @@ import { ServedRequests } from './served-requests.ts'
 import type { TlsInfo } from './tls.ts'
 import type { Channel, CloseReason, Pulse } from './transport.ts'
 
-/** The node at the other end, which has proved the cluster secret. It never changes on one connection. */
+/** A remote node that has proved it knows the cluster secret. Fixed for the life of a connection. */
 export interface PeerIdentity {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
 }
 
-/** The APIs that the other end may call: `new` only hello, `greeted` only its login or proof, `client` those for clients, `peer` all. */
-export type Session = 'new' | 'greeted' | 'client' | 'peer'
+/**
+ * Determines which APIs the remote end may call: `new` only hello, `greeted` only authentication, `client` client APIs, `peer`
+ * all.
+ */
+export type SessionState = 'new' | 'greeted' | 'client' | 'peer'
 
-/** A message to send. The parts of the payload go out uncopied and must not change any more. */
+/** A message to send. The payload is not copied, so the caller must not modify it afterwards. */
 export interface Outgoing<T> {
   readonly body: T
   readonly payload?: readonly Uint8Array[]
@@ -47,24 +50,21 @@ export interface Outgoing<T> {
 
 export interface Incoming<T> {
   readonly body: T
-  /** A view on the received message; empty where the API has none. */
+  /** A view into the received message; empty if the API has no payload. */
   readonly payload: Uint8Array
 }
 
 export interface RequestOptions {
   readonly payload?: readonly Uint8Array[]
-  /**
-   * Milliseconds until the request fails with REQUEST_TIMED_OUT. The time that it or its response spends on a slow link does not
-   * count while bytes are moving.
-   */
+  /** Time until the request fails with REQUEST_TIMED_OUT. Time spent transferring over a slow link does not count. */
   readonly timeoutMs: number
-  /** Milliseconds after which it fails even while bytes are moving. Default: no limit. */
+  /** Hard timeout that applies even while bytes are being transferred. Default: none. */
   readonly limitMs?: number
-  /** Called each time the other end reports progress with the bytes of this request, or with those ahead of it. */
+  /** Called whenever the remote end reports receiving more of this request, or of the data queued before it. */
   readonly onUploadProgress?: () => void
 }
 
-/** Serves incoming requests and one-way messages; `Router` is one. */
+/** Handles incoming requests and one-way messages. Implemented by `Router`. */
 export interface Dispatcher {
   dispatch(connection: Connection, frame: Frame): void
 }
@@ -79,26 +79,26 @@ export interface ConnectionOptions {
 }
 
 /**
- * One connection: requests and responses in both directions over a channel, answered in any order. Every request ends with a
- * response, with an error response, at its deadline, or with the connection.
+ * Multiplexes requests in both directions over a channel; responses may arrive in any order. Every request settles: with a
+ * response, an error response, a timeout, or when the connection closes.
  */
 export class Connection {
   readonly remoteAddress: string
-  /** The URL at which the other end says it dialled this node; null where unknown. */
+  /** The URL that the remote end says it connected to; null if unknown. */
   readonly dialedUrl: string | null
   /** Set on the accepting side of a connection with TLS. */
   readonly tls: TlsInfo | null
-  /** null within one process. */
-  readonly pulse: Pulse | null
-  /** The speed and progress of the link; null within one process. */
+  /** null for in-process channels. */
+  readonly liveness: Pulse | null
+  /** Measures throughput and transfer progress; null for in-process channels. */
   readonly link: LinkMonitor | null
-  /** Requests of the other end that the router serves. */
+  /** Incoming requests that are being handled. */
   readonly served: ServedRequests
-  /** The name that the client at the other end gave itself in its hello. */
+  /** The client id from the remote end's hello request. */
   clientId = ''
-  /** Resolves when the channel is gone; never rejects. */
+  /** Resolves when the channel has closed; never rejects. */
   readonly closed: Promise<CloseReason>
-  /** The client at the other end. Only a login replaces it; a renewal keeps the principal and may change the scopes. */
+  /** The authenticated client. Re-authentication keeps the principal but may change the scopes. */
   login: Login = ANONYMOUS
 
   readonly #channel: Channel
@@ -111,17 +111,17 @@ export class Connection {
   readonly #drainCallbacks = new Set<() => void>()
   readonly #throttleCallbacks = new Set<(apiKey: number, throttleMs: number) => void>()
   #isOpen = true
-  #session: Session
+  #session: SessionState
   #identity: PeerIdentity | null = null
   #headerMaxBytes: number
   #remoteVersions: ReadonlyMap<number, number> | null = null
-  /** Why this side ended the connection, or how the channel ended; null while it is open. */
+  /** null while the connection is open. */
   #closeReason: CloseReason | null = null
   #isChannelClosed = false
   #responses = 0
   #lateResponses = 0
 
-  /** Starts to receive. */
+  /** Starts receiving immediately. */
   constructor(options: ConnectionOptions) {
     const { channel, router, clock, log, side } = options
     this.#channel = channel
@@ -134,8 +134,8 @@ export class Connection {
       nextCorrelationId: () => this.#requests.nextId(),
       onUploadProgress: () => this.#requests.uploadProgressed(),
     })
-    this.pulse = channel.pulse ?? (channel.hidesPartialMessages === true ? this.#control : null)
-    this.link = this.pulse === null ? null : this.#control.monitor
+    this.liveness = channel.pulse ?? (channel.hidesPartialMessages === true ? this.#control : null)
+    this.link = this.liveness === null ? null : this.#control.monitor
     this.#requests = new RequestTable(clock, this.link)
     this.remoteAddress = channel.remoteAddress
     this.dialedUrl = channel.dialedUrl ?? null
@@ -158,12 +158,12 @@ export class Connection {
     })
   }
 
-  /** False once either side closed: no request is sent or answered any more. */
+  /** False once either side has closed; no further requests or responses are sent. */
   get isOpen(): boolean {
     return this.#isOpen
   }
 
-  get session(): Session {
+  get session(): SessionState {
     return this.#session
   }
 
@@ -176,41 +176,41 @@ export class Connection {
     return this.#identity
   }
 
-  /** Bytes that wait to be sent. Senders of much data pause while this is large; see `onDrain`. */
+  /** Bytes queued for sending. Bulk senders should pause while this is high; see `onDrain`. */
   get bufferedBytes(): number {
     return this.#channel.bufferedBytes
   }
 
-  /** Requests of this side in flight. */
+  /** Outgoing requests that await a response. */
   get requestsInFlight(): number {
     return this.#requests.size
   }
 
-  /** Whether a large message may be on the link, in either direction. */
+  /** Whether a large message may be in transit, in either direction. */
   get mayCarryLargeMessage(): boolean {
     return this.#control.monitor.isUploading || this.#requests.awaitsPayload
   }
 
-  /** How often the other end has reported progress with a message that was still arriving. */
+  /** Number of upload progress reports received from the remote end. */
   get progressReports(): number {
     return this.#control.progressReports
   }
 
-  /** Responses received, late ones included. */
+  /** Number of responses received, including late ones. */
   get responses(): number {
     return this.#responses
   }
 
-  /** Ignored responses: their request had failed, or never existed. */
+  /** Number of responses ignored because their request had already failed or never existed. */
   get lateResponses(): number {
     return this.#lateResponses
   }
 
   /**
    * Sends a request and waits for its response.
-   * @throws VltavaError the error that the other end answered; REQUEST_TIMED_OUT and CONNECTION_LOST, both indefinite;
-   *   CONNECTION_FAILED (definite) on a closed connection; SERVER_BUSY (definite) with REQUESTS_IN_FLIGHT_MAX in flight;
-   *   MESSAGE_TOO_LARGE; UNSUPPORTED_VERSION when the other end does not know the API.
+   * @throws VltavaError the remote error; REQUEST_TIMED_OUT and CONNECTION_LOST (outcome unknown); CONNECTION_FAILED on a closed
+   * connection and SERVER_BUSY at REQUESTS_IN_FLIGHT_MAX (not sent); MESSAGE_TOO_LARGE; UNSUPPORTED_VERSION for an unsupported
+   * API
    */
   request<A extends AnyApi>(
     api: A,
@@ -238,8 +238,8 @@ export class Connection {
   }
 
   /**
-   * Sends a one-way message, or a request without a response (produce with acks 0).
-   * @returns false on a closed connection; true only means that the channel took the message.
+   * Sends a one-way message, or a request that needs no response (produce with acks 0).
+   * @returns false on a closed connection; true means queued, not delivered
    * @throws VltavaError MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION
    */
   notify<A extends AnyApi>(api: A, body: RequestOf<A>, payload?: readonly Uint8Array[]): boolean {
@@ -263,35 +263,32 @@ export class Connection {
     this.#channel.abort(reason)
   }
 
-  /** Calls back once when the channel has closed, at once if it has already. @returns removes the callback */
+  /** Calls back once the channel has closed, immediately if it already has. @returns an unsubscribe function */
   onClose(callback: (reason: CloseReason) => void): () => void {
     if (this.#isChannelClosed && this.#closeReason !== null) callback(this.#closeReason)
     else this.#closeCallbacks.add(callback)
     return () => this.#closeCallbacks.delete(callback)
   }
 
-  /** Calls back each time `bufferedBytes` is 0 after DRAIN_THRESHOLD_BYTES or more. @returns removes the callback */
+  /** Calls back whenever `bufferedBytes` falls to 0 from DRAIN_THRESHOLD_BYTES or more. @returns an unsubscribe function */
   onDrain(callback: () => void): () => void {
     this.#drainCallbacks.add(callback)
     return () => this.#drainCallbacks.delete(callback)
   }
 
-  /** For the handshake: the other end still has to log in, or to prove that it is a peer. Until then its messages stay small. */
-  awaitProof(): void {
+  /** Handshake step: the remote end must still authenticate as a client or peer. Until then only small messages are accepted. */
+  awaitAuthentication(): void {
     assert(this.#session === 'new', 'a connection says hello once')
     this.#session = 'greeted'
   }
 
-  /** Calls back with each throttle time that the other end tells; it replaces the one before. @returns removes the callback */
+  /** Calls back with each throttle time received, which supersedes the previous one. @returns an unsubscribe function */
   onThrottle(callback: (apiKey: number, throttleMs: number) => void): () => void {
     this.#throttleCallbacks.add(callback)
     return () => this.#throttleCallbacks.delete(callback)
   }
 
-  /**
-   * For the handshake: serves the other end as a client from now on.
-   * @throws VltavaError SERVER_BUSY when this node has no place for another client
-   */
+  /** Handshake step: serves the remote end as a client. @throws VltavaError SERVER_BUSY at the limit of client connections */
   admit(): void {
     assert(!this.isAdmitted, 'a connection is admitted once')
     if (this.#channel.admit?.('client') === false) {
@@ -301,7 +298,7 @@ export class Connection {
     this.#allowLargeMessages()
   }
 
-  /** For the handshake: the other end has proved the cluster secret and is served as a peer from now on. */
+  /** Handshake step: the remote end has proved the cluster secret and is served as a peer from now on. */
   proveIdentity(identity: PeerIdentity): void {
     assert(
       this.#session === 'greeted' || this.#session === 'client',
@@ -319,18 +316,18 @@ export class Connection {
     this.#channel.limitMessages(MESSAGE_MAX_BYTES)
   }
 
-  /** For the handshake: the versions that the other end speaks, by API key. */
+  /** Handshake step: records the API versions that the remote end supports, by API key. */
   learnVersions(versions: ReadonlyMap<number, number>): void {
     this.#remoteVersions = versions
   }
 
-  /** For the handshake, on the dialing side: the other end serves this one from now on. */
-  handshakeEnded(): void {
-    // The ping asks for chunks.
+  /** Called on the dialing side when the handshake is complete. */
+  handshakeCompleted(): void {
+    // The ping asks the broker to send large messages in chunks.
     if (this.#channel.hidesPartialMessages === true) this.#control.ping()
   }
 
-  /** For the router. Does nothing once the connection is closed. @throws VltavaError MESSAGE_TOO_LARGE */
+  /** Does nothing on a closed connection. @throws VltavaError MESSAGE_TOO_LARGE */
   respond<A extends AnyApi>(api: A, request: Frame, response: Outgoing<ResponseOf<A>>, throttleMs = 0): void {
     const { apiKey, apiVersion, correlationId } = request
     const body = encodeBody(api.response, response.body)
@@ -346,7 +343,7 @@ export class Connection {
     this.#send(encodeFrame(header, response.payload))
   }
 
-  /** For the router. Does nothing once the connection is closed. */
+  /** Does nothing on a closed connection. */
   respondError(request: Frame, error: VltavaError, throttleMs = 0): void {
     const { apiKey, apiVersion, correlationId } = request
     const errorCode = ERRORS[error.code].code
@@ -364,7 +361,9 @@ export class Connection {
     )
   }
 
-  /** Tells the throttle time of a one-way request, in a response with the number 0. Older clients ignore it as a late one. */
+  /**
+   * Sends the throttle time of a one-way request as a response with correlation id 0. Older clients ignore it as a late response.
+   */
   tellThrottle({ apiKey, apiVersion }: Frame, throttleMs: number): void {
     const header = { kind: FRAME_KIND.response, apiKey, apiVersion, correlationId: 0, errorCode: 0 }
     this.#send(encodeFrame({ ...header, body: null, throttleMs: Math.max(1, throttleMs) }))
@@ -385,10 +384,7 @@ export class Connection {
     return this.#send(encodeFrame(header, payload))
   }
 
-  /**
-   * The version of requests to the other end: the older of its version and that of this node.
-   * @throws VltavaError UNSUPPORTED_VERSION when the other end does not know the API
-   */
+  /** The highest version that both ends support. @throws VltavaError UNSUPPORTED_VERSION if the remote end lacks the API */
   versionFor(api: AnyApi): number {
     if (this.#remoteVersions === null) return api.version
     const remote = this.#remoteVersions.get(api.key)
@@ -397,7 +393,7 @@ export class Connection {
     throw new VltavaError('UNSUPPORTED_VERSION', detail)
   }
 
-  /** Whether the other end named the API in its hello. */
+  /** Whether the remote end listed the API in its hello response. */
   knows(api: AnyApi): boolean {
     return this.#remoteVersions?.has(api.key) ?? true
   }
@@ -407,7 +403,7 @@ export class Connection {
     if (this.#channel.bufferedBytes > OUTPUT_BUFFER_MAX_BYTES) {
       const detail = `${this.#channel.bufferedBytes} bytes wait for a reader that does not read`
       this.#log.warn('connection-output-overflow', { remoteAddress: this.remoteAddress, detail })
-      // A close frame would wait behind these bytes.
+      // Abort, because a close frame would be queued behind the unsent bytes.
       this.abort('OUTPUT_OVERFLOW', detail)
       return false
     }
@@ -429,7 +425,7 @@ export class Connection {
     else this.#router.dispatch(this, frame)
   }
 
-  /** @returns null for a chunk of an unfinished message, and for a message about the link. @throws VltavaError */
+  /** @returns null for a chunk of an incomplete message, and for a link control message. @throws VltavaError */
   #decode(bytes: Uint8Array): Frame | null {
     const message = this.#control.assemble(bytes)
     if (message === null) return null
@@ -470,7 +466,7 @@ export class Connection {
       const detail = decodeDetail(response.body)
       promise.reject(new VltavaError(errorNameOf(response.errorCode), detail === '' ? undefined : detail))
     } catch (error) {
-      // Indefinite: the other end may have served the request.
+      // The outcome is unknown: the remote end may have processed the request.
       const detail = isError(error) ? error.message : undefined
       promise.reject(new VltavaError('PROTOCOL_VIOLATION', detail, { cause: error, definite: false }))
       this.#closeForViolation(error)
@@ -505,13 +501,13 @@ export class Connection {
   }
 }
 
-/** The request was sent, and its response can no longer come. */
+/** The error for a request that was sent before the connection closed. */
 function lostError(api: AnyApi, remoteAddress: string, reason: CloseReason): VltavaError {
-  const detail = `The connection to ${remoteAddress} ended while ${api.name} was under way (${closeText(reason)}).`
+  const detail = `The connection to ${remoteAddress} ended while ${api.name} was under way (${describeClose(reason)}).`
   return new VltavaError('CONNECTION_LOST', detail, { definite: false, cause: reason.error })
 }
 
 function notSentError(api: AnyApi, remoteAddress: string, reason: CloseReason | null): VltavaError {
-  const detail = `${api.name} was not sent: the connection to ${remoteAddress} is closed (${closeText(reason)}).`
+  const detail = `${api.name} was not sent: the connection to ${remoteAddress} is closed (${describeClose(reason)}).`
   return new VltavaError('CONNECTION_FAILED', detail, { definite: true, cause: reason?.error })
 }

@@ -1,45 +1,45 @@
-// The port of the Kafka listener: connections that carry frames, each behind its size as a big-endian int32.
+// The network interface of the Kafka listener: streams of frames, each prefixed with its size as a big-endian int32.
 import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsInfo } from './tls.ts'
 import type { Listener, RequestBytes } from './transport.ts'
 
 export interface FrameHandlers {
-  /** Gets each frame without its size. The receiver owns the bytes, which can be a view of a larger buffer. */
+  /** Receives each frame without its size prefix. The handler owns the bytes, which can be a view of a larger buffer. */
   onFrame(frame: Uint8Array): void
-  /** A size is negative or above the limit. No frame follows. @param bytes the size and what arrived with it */
+  /** The size prefix is negative or above the limit; no more frames follow. @param bytes the prefix and the data read with it */
   onBadSize(bytes: Uint8Array, maxBytes?: number): void
-  /** `isCongested` is false again. */
+  /** Called when `isCongested` becomes false. */
   onDrain(): void
-  /** Called once, and last. @param unfinishedBytes the size of a frame that has arrived only in part; else 0 */
+  /** Called once, after all other handlers. @param unfinishedBytes the size of a partly received frame, or 0 */
   onClose(unfinishedBytes: number): void
 }
 
 export interface FrameStream {
   readonly remoteHost: string
-  /** The address of this machine that the other end has reached. */
+  /** The local address that the client connected to. */
   readonly localHost: string
   /** Absent or null without TLS. */
   readonly tls?: TlsInfo | null
-  /** Whether the other end reads more slowly than this one sends. */
+  /** Whether the client reads more slowly than the broker sends. */
   readonly isCongested: boolean
   readonly requestBytes: RequestBytes
-  /** Absent where sent bytes do not wait in this process. */
+  /** Absent if the implementation does not buffer outgoing bytes. */
   readonly sendQueue?: SendQueue
-  /** The size of the frame that has arrived in part. */
+  /** The size of the partly received frame. */
   readonly unfinishedBytes?: number
-  /** Starts to deliver; earlier bytes wait. */
+  /** Starts delivering frames, including any that arrived earlier. */
   start(handlers: FrameHandlers): void
-  /** Sends the parts, which include the size and must not change any more. */
+  /** The parts include the size prefix and must not be modified afterwards. */
   send(parts: readonly Uint8Array[]): void
-  /** Present if the stream has no place of a client yet. @returns false when none is free */
+  /** Acquires a client connection slot; absent if the stream already has one. @returns false if none is free */
   readonly admit?: (() => boolean) | undefined
-  /** Replaces `frameMaxBytes` for the frames to come. Absent where no memory is at stake. */
+  /** Overrides `frameMaxBytes` for subsequent frames. Absent if the implementation does not limit memory. */
   limitFrames?(maxBytes: number): void
-  /** Stops or resumes reading. Frames that are read already still arrive. */
+  /** Stops or resumes reading. Frames that were already read are still delivered. */
   setPaused(isPaused: boolean): void
-  /** For a long pause: the unfinished frame leaves the memory that all clients share. Absent where none is at stake. */
-  setAside?(isAside: boolean): void
-  /** Closes after the bytes sent before, or after CLOSE_TIMEOUT_MS. */
+  /** Excludes the partly received frame from the shared request memory during a long pause. Absent if memory is not limited. */
+  setAside?(isThrottled: boolean): void
+  /** Closes once pending bytes are sent, or after CLOSE_TIMEOUT_MS. */
   close(): void
   /** Closes at once and drops the unsent bytes. Absent where there is no `sendQueue`. */
   abort?(): void
@@ -50,7 +50,9 @@ export interface FrameListenOptions {
   /** 0 chooses a free port. */
   readonly port: number
   readonly frameMaxBytes: number
-  /** A stream without a certificate then takes no place of a client until `admit`, so strangers cannot fill them (SEC-39). */
+  /**
+   * Streams without a client certificate get no slot until `admit`, so unauthenticated clients cannot exhaust the slots (SEC-39).
+   */
   readonly needsLogin?: boolean
   /** Default: no TLS. */
   readonly tls?: ListenerTls

@@ -1,8 +1,8 @@
 // The accepting side of the handshake (net/open-connection.ts has the dialing side):
 //
-// 1. The dialer says hello. A node that wants to speak as a peer adds a claim: its identity, the node that it dialled, a nonce.
-// 2. The acceptor answers with its own nonce and proof (net/peer-proof.ts).
-// 3. The dialer checks the proof and sends its own. Then each end knows the identity of the other.
+// 1. The dialer sends hello. A peer adds a claim: its identity, the node id that it expects, and a nonce.
+// 2. The acceptor responds with its own nonce and proof (net/peer-proof.ts).
+// 3. The dialer verifies that proof and sends its own. Both ends are then authenticated.
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Mac } from '../base/cpu.ts'
@@ -16,7 +16,13 @@ import { authenticate, hello } from '../protocol/hello.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection } from './connection.ts'
-import { checkClusterSecret, freshNonce, type ProofTranscript, proofOf, WRONG_PROOF } from './peer-proof.ts'
+import {
+  checkClusterSecret,
+  computeProof,
+  freshNonce,
+  type ProofTranscript,
+  WRONG_PROOF,
+} from './peer-proof.ts'
 import { RefusedPeers } from './refused-peers.ts'
 import type { Call, Router } from './router.ts'
 import type { Channel } from './transport.ts'
@@ -25,10 +31,10 @@ type HelloResponse = ResponseOf<typeof hello>
 
 type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
-/** Decides about clients at their hello. It admits those that announce a login once they have logged in. */
+/** Checks each client's hello request. A client that announces a login is admitted once it has authenticated. */
 export interface Doorkeeper {
   readonly needsLogin: boolean
-  /** @throws VltavaError for a client that must log in and announces no login */
+  /** @throws VltavaError if authentication is required and the client announces no login */
   greet(connection: Connection, logsIn: boolean): void
 }
 
@@ -38,25 +44,25 @@ export interface AcceptorOptions {
   readonly router: Router
   readonly clock: Clock
   readonly log: Log
-  /** Draws the nonces; cryptographically strong outside of tests. */
+  /** Generates the nonces; cryptographically strong outside of tests. */
   readonly random: Random
   readonly mac: Mac
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
   readonly isBroker: boolean
   readonly isController: boolean
-  /** Software and version, for the logs of the other end; at most 100 characters. */
+  /** Software name and version, for the remote end's logs; at most 100 characters. */
   readonly software: string
-  /** The present cluster of this node; null before the cluster is formed. */
+  /** Returns null before the cluster is formed. */
   readonly clusterId: () => ClusterId | null
   /**
-   * The cluster secret, at least CLUSTER_SECRET_MIN_BYTES. null refuses every peer, since no peer is accepted without a proof. A
-   * node without peers draws a secret of its own at each start.
+   * The cluster secret, at least CLUSTER_SECRET_MIN_BYTES. null rejects all peers. A standalone node generates one at each
+   * startup.
    */
   readonly secret: Uint8Array | null
 }
 
-/** Makes a connection of an accepted channel. It must say hello first. */
+/** Wraps an accepted channel in a connection whose first request must be hello. */
 export type Acceptor = (channel: Channel) => Connection
 
 /**
@@ -67,32 +73,32 @@ export type Acceptor = (channel: Channel) => Connection
 export function registerHandshake(options: AcceptorOptions): Acceptor {
   const { router, clock, log, secret, nodeId } = options
   if (secret !== null) checkClusterSecret(secret)
-  /** Answered claims that wait for the proof of the dialer. */
+  /** Peer handshakes that await the dialer's proof. */
   const claims = new WeakMap<Connection, ProofTranscript>()
-  const refused = new RefusedPeers(log)
-  const failed = ({ remoteAddress }: Connection, claimedNodeId: NodeId, error: unknown): void =>
-    refused.failed(claimedNodeId, error, { remoteAddress, claimedNodeId })
-  const answerHelloOf = (call: Call<typeof hello>): HelloResponse => {
+  const failureLog = new RefusedPeers(log)
+  const logFailure = ({ remoteAddress }: Connection, claimedNodeId: NodeId, error: unknown): void =>
+    failureLog.failed(claimedNodeId, error, { remoteAddress, claimedNodeId })
+  const onHello = (call: Call<typeof hello>): HelloResponse => {
     try {
-      return answerHello({ options, claims, call })
+      return handleHello({ options, claims, call })
     } catch (error) {
-      if (call.body.peer !== null) failed(call.connection, call.body.peer.nodeId, error)
+      if (call.body.peer !== null) logFailure(call.connection, call.body.peer.nodeId, error)
       throw error
     }
   }
-  const checkProofOf = (call: Call<typeof authenticate>): ResponseOf<typeof authenticate> => {
+  const onAuthenticate = (call: Call<typeof authenticate>): ResponseOf<typeof authenticate> => {
     const claim = claims.get(call.connection)
     try {
-      const answer = checkProof({ options, claims, call })
-      if (claim !== undefined) refused.succeeded(claim.dialer.nodeId)
-      return answer
+      const response = checkProof({ options, claims, call })
+      if (claim !== undefined) failureLog.succeeded(claim.dialer.nodeId)
+      return response
     } catch (error) {
-      if (claim !== undefined) failed(call.connection, claim.dialer.nodeId, error)
+      if (claim !== undefined) logFailure(call.connection, claim.dialer.nodeId, error)
       throw error
     }
   }
-  router.handle(hello, (call) => ({ body: answerHelloOf(call) }), { closeAfterError: 'REFUSED' })
-  router.handle(authenticate, (call) => ({ body: checkProofOf(call) }), { closeAfterError: 'REFUSED' })
+  router.handle(hello, (call) => ({ body: onHello(call) }), { closeAfterError: 'REFUSED' })
+  router.handle(authenticate, (call) => ({ body: onAuthenticate(call) }), { closeAfterError: 'REFUSED' })
   return (channel) => {
     const connection = new Connection({ channel, router, clock, log, side: 'accepted' })
     const timer = setTimerAfterIo(clock, HELLO_TIMEOUT_MS, () => {
@@ -102,20 +108,20 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
       timer.cancel()
       const claim = claims.get(connection)
       if (claim !== undefined && reason === WRONG_PROOF)
-        failed(connection, claim.dialer.nodeId, otherSecret(claim.dialer.nodeId, nodeId))
+        logFailure(connection, claim.dialer.nodeId, wrongSecretError(claim.dialer.nodeId, nodeId))
     })
     return connection
   }
 }
 
-interface Acceptance<A extends typeof hello | typeof authenticate> {
+interface HandshakeStep<A extends typeof hello | typeof authenticate> {
   readonly options: AcceptorOptions
   readonly claims: WeakMap<Connection, ProofTranscript>
   readonly call: Call<A>
 }
 
-function answerHello(acceptance: Acceptance<typeof hello>): HelloResponse {
-  const { options, claims, call } = acceptance
+function handleHello(step: HandshakeStep<typeof hello>): HelloResponse {
+  const { options, claims, call } = step
   const { connection, body: request } = call
   if (connection.session !== 'new') {
     throw new VltavaError('INVALID_REQUEST', 'A connection says hello once.')
@@ -125,13 +131,13 @@ function answerHello(acceptance: Acceptance<typeof hello>): HelloResponse {
   connection.clientId = request.clientId
   const caller = `${peer === null ? 'the client' : `node ${peer.nodeId}`} at ${connection.remoteAddress}`
   checkClusterId({ name: `Node ${options.nodeId}`, clusterId }, { name: caller, clusterId: otherId })
-  const proof = request.peer === null ? null : answerClaim({ acceptance, claim: request.peer, clusterId })
+  const proof = request.peer === null ? null : handleClaim({ step, claim: request.peer, clusterId })
   if (proof === null) options.doorkeeper?.greet(connection, request.logsIn)
-  if (proof !== null || request.logsIn) connection.awaitProof()
+  if (proof !== null || request.logsIn) connection.awaitAuthentication()
   else connection.admit()
   if (proof !== null) claims.set(connection, proof.transcript)
   return {
-    // A stranger does not learn the release of a locked node (SEC-37).
+    // Do not reveal the version to unauthenticated clients (SEC-37).
     software: options.doorkeeper?.needsLogin && !connection.isAdmitted ? 'vltava' : options.software,
     clusterId,
     nodeId: options.nodeId,
@@ -143,13 +149,13 @@ function answerHello(acceptance: Acceptance<typeof hello>): HelloResponse {
   }
 }
 
-function answerClaim(input: {
-  readonly acceptance: Acceptance<typeof hello>
+function handleClaim(input: {
+  readonly step: HandshakeStep<typeof hello>
   readonly claim: PeerClaim
   readonly clusterId: ClusterId | null
 }): { readonly transcript: ProofTranscript; readonly mac: Uint8Array } {
   const { claim, clusterId } = input
-  const { options, call } = input.acceptance
+  const { options, call } = input.step
   const { nodeId, incarnationId, mac, secret } = options
   if (claim.expectedNodeId !== nodeId) {
     const detail = `The caller expected node ${claim.expectedNodeId} at this address, but this is node ${nodeId}.`
@@ -168,19 +174,19 @@ function answerClaim(input: {
       nodeId: claim.nodeId,
       incarnationId: claim.incarnationId,
       clusterId: call.body.clusterId,
-      // A copy: the claim outlives the message.
+      // Copy the nonce, because the transcript outlives the request buffer.
       nonce: new Uint8Array(claim.nonce),
     },
     acceptor: { nodeId, incarnationId, clusterId, nonce: freshNonce(options.random) },
   }
-  return { transcript, mac: proofOf({ mac, secret, prover: 'acceptor', transcript }) }
+  return { transcript, mac: computeProof({ mac, secret, prover: 'acceptor', transcript }) }
 }
 
-function checkProof(acceptance: Acceptance<typeof authenticate>): ResponseOf<typeof authenticate> {
-  const { options, claims, call } = acceptance
+function checkProof(step: HandshakeStep<typeof authenticate>): ResponseOf<typeof authenticate> {
+  const { options, claims, call } = step
   const { connection, body } = call
   const transcript = claims.get(connection)
-  // One try for each claim.
+  // Allow only one proof attempt per claim.
   claims.delete(connection)
   if (transcript === undefined || options.secret === null) {
     throw new VltavaError(
@@ -189,15 +195,15 @@ function checkProof(acceptance: Acceptance<typeof authenticate>): ResponseOf<typ
     )
   }
   const { mac, secret } = options
-  if (!mac.equal(body.mac, proofOf({ mac, secret, prover: 'dialer', transcript }))) {
-    throw otherSecret(transcript.dialer.nodeId, options.nodeId)
+  if (!mac.equal(body.mac, computeProof({ mac, secret, prover: 'dialer', transcript }))) {
+    throw wrongSecretError(transcript.dialer.nodeId, options.nodeId)
   }
   const { nodeId, incarnationId } = transcript.dialer
   connection.proveIdentity({ nodeId, incarnationId })
   return {}
 }
 
-function otherSecret(dialer: NodeId, acceptor: NodeId): VltavaError {
+function wrongSecretError(dialer: NodeId, acceptor: NodeId): VltavaError {
   const detail = `Node ${dialer} does not have the cluster secret of node ${acceptor}.`
   return new VltavaError('AUTHENTICATION_FAILED', detail)
 }

@@ -1,4 +1,4 @@
-// One end of the exchange of pings, progress reports and chunks (protocol/wire/link-control.ts).
+// Implements one end of the link control protocol: pings, progress reports and chunked messages (protocol/wire/link-control.ts).
 import type { Clock } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import { KEEPALIVE_INTERVAL_MS } from '../model/limits.ts'
@@ -15,46 +15,46 @@ import { LinkMonitor, PROGRESS_BYTES } from './link/link-monitor.ts'
 import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
 import type { Channel, Pulse } from './transport.ts'
 
-/** Well below the half second after which a sender suspects its connection (net/stuck-watch.ts). */
+/** Well below the 500 ms after which a sender suspects a stuck connection (net/stuck-watch.ts). */
 const REPORT_INTERVAL_MS = 200
 
 export interface LinkControlOptions {
   readonly channel: Channel
   readonly clock: Clock
-  /** Sends a message through the connection, which calls `send` here. @returns false if it is closed */
+  /** Sends through the connection, which in turn calls `LinkControl.send`. @returns false if the connection is closed */
   readonly sendMessage: (parts: readonly Uint8Array[]) => boolean
   readonly nextCorrelationId: () => number
-  /** The other end has reported that more of the sent bytes have arrived. */
+  /** Called when the remote end reports having received more bytes. */
   readonly onUploadProgress: () => void
 }
 
-/** It is also the pulse of a channel whose platform has no pings. */
+/** Also provides `Liveness` for channels without WebSocket pings, as in browsers. */
 export class LinkControl implements Pulse {
   readonly monitor: LinkMonitor
   readonly #options: LinkControlOptions
-  /** The bytes of all whole messages received. */
+  /** Total size of all complete messages received. */
   #messageBytes = 0
   #incoming: ChunkedMessage | null = null
   #sendsChunks = false
-  /** Whether the other end has ever asked for chunks. Such a client cannot see WebSocket pongs. */
-  #isOtherEndBlind = false
-  /** The value in the last ping. */
-  #askedForChunks = false
+  /** Whether the remote end has ever requested chunks. Such a client (a browser) cannot see WebSocket pongs. */
+  #remoteNeedsReports = false
+  /** The `wantsChunks` value of the last ping sent. */
+  #requestedChunks = false
   #pongs = 0
   #progressReports = 0
-  #isUnderstood = false
-  /** The last check whether this end has been silent. */
+  #isSupportedByRemote = false
+  /** State of the last `#pingIfSilent` check. */
   #lastCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
   /** When the next progress report is due; null between two messages. */
   #reportDueMs: number | null = null
 
   constructor(options: LinkControlOptions) {
     const { channel, clock } = options
-    const { pulse } = channel
+    const { pulse: liveness } = channel
     this.#options = options
     this.monitor = new LinkMonitor({
       clock,
-      receivedBytes: pulse === undefined ? () => this.receivedBytes : () => pulse.receivedBytes,
+      receivedBytes: liveness === undefined ? () => this.receivedBytes : () => liveness.receivedBytes,
       sendPing: () => this.#sendPing(),
     })
   }
@@ -71,12 +71,12 @@ export class LinkControl implements Pulse {
     return this.#pongs
   }
 
-  /** An older broker sends no chunks, so its silence may be a large message. */
-  get isBlind(): boolean {
-    return !this.#isUnderstood
+  /** Older brokers send no chunks, so silence may just mean that a large message is in transit. */
+  get hidesProgress(): boolean {
+    return !this.#isSupportedByRemote
   }
 
-  /** Reports that told of more received bytes. */
+  /** Number of progress reports that confirmed additional bytes. */
   get progressReports(): number {
     return this.#progressReports
   }
@@ -85,7 +85,7 @@ export class LinkControl implements Pulse {
     this.monitor.ping()
   }
 
-  /** Gives a message to the channel, in chunks if the other end wants that. */
+  /** Sends a message, in chunks if it is large and the remote end has requested chunks. */
   send(parts: readonly Uint8Array[]): void {
     const { channel } = this.#options
     let messageBytes = 0
@@ -99,10 +99,7 @@ export class LinkControl implements Pulse {
     this.monitor.sent(messageBytes)
   }
 
-  /**
-   * Takes what the channel delivered.
-   * @returns a whole message; null while chunks are missing. @throws VltavaError PROTOCOL_VIOLATION
-   */
+  /** Reassembles chunks. @returns a complete message, or null while chunks are missing. @throws VltavaError PROTOCOL_VIOLATION */
   assemble(bytes: Uint8Array): Uint8Array | null {
     if (this.#options.channel.hidesPartialMessages === true && bytes.length >= PROGRESS_BYTES)
       this.#pingIfSilent()
@@ -110,7 +107,7 @@ export class LinkControl implements Pulse {
     if (message === null) return null
     this.#incoming = null
     this.#messageBytes += message.length
-    if (this.#isUnderstood && this.#wantsChunks !== this.#askedForChunks) this.ping()
+    if (this.#isSupportedByRemote && this.#wantsChunks !== this.#requestedChunks) this.ping()
     return message
   }
 
@@ -118,7 +115,7 @@ export class LinkControl implements Pulse {
   handle({ kind, correlationId, errorCode, body }: Frame): void {
     if (kind === FRAME_KIND.request) {
       this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks
-      this.#isOtherEndBlind ||= this.#sendsChunks
+      this.#remoteNeedsReports ||= this.#sendsChunks
       this.#report(correlationId, 0)
     } else if (kind === FRAME_KIND.oneWay) {
       if (this.#options.channel.hidesPartialMessages !== true)
@@ -129,18 +126,18 @@ export class LinkControl implements Pulse {
       this.#incoming = new ChunkedMessage(decodeWire(chunksFollowSchema, body).messageBytes)
     } else if (correlationId !== 0) {
       this.#pongs++
-      this.#isUnderstood = errorCode === 0
+      this.#isSupportedByRemote = errorCode === 0
       this.monitor.pongReceived(correlationId)
     } else if (this.monitor.progressReported(decodeWire(progressReportSchema, body).receivedBytes)) {
       this.#progressReports++
       this.#options.onUploadProgress()
     } else {
-      // The other end is alive but does not read, so this stands in for its pong.
+      // A report without progress counts as a pong: the remote end is alive but has paused reading.
       this.#pongs++
     }
   }
 
-  /** Called after each read of the socket. @param partialBytes the received part of an unfinished message; 0 without one */
+  /** Called after each socket read. @param partialBytes the bytes received of an incomplete message, or 0 */
   read(partialBytes: number): void {
     if (partialBytes === 0) {
       this.#reportDueMs = null
@@ -152,12 +149,12 @@ export class LinkControl implements Pulse {
     this.#reportDueMs = nowMs + REPORT_INTERVAL_MS
   }
 
-  /** This end has stopped reading. The channel shows that with WebSocket pongs, which a browser cannot see. */
+  /** Called while reading is paused. The channel then sends WebSocket pongs, but a browser cannot see those, so send a report. */
   stillPaused(): void {
-    if (this.#isOtherEndBlind) this.#report(0, 0)
+    if (this.#remoteNeedsReports) this.#report(0, 0)
   }
 
-  /** The keepalive pings of the broker wait behind a long download. It would take a client that sends nothing meanwhile for dead. */
+  /** The broker's keepalive pings queue behind a long download, so the client must send something or be considered dead. */
   #pingIfSilent(): void {
     const nowMs = this.#options.clock.monotonicMs()
     if (nowMs - this.#lastCheck.atMs < KEEPALIVE_INTERVAL_MS / 2) return
@@ -170,7 +167,7 @@ export class LinkControl implements Pulse {
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
   }
 
-  /** Chunks cost a copy, so a fast link goes without. If it turns slow, the stuck-connection watch replaces the connection. */
+  /** Chunking costs a copy, so fast links skip it. If the link slows down, `StuckWatch` replaces the connection. */
   get #wantsChunks(): boolean {
     return this.#options.channel.hidesPartialMessages === true && !this.monitor.isDownloadFast
   }
@@ -178,8 +175,8 @@ export class LinkControl implements Pulse {
   #sendPing(): number | null {
     const { sendMessage, nextCorrelationId } = this.#options
     const correlationId = nextCorrelationId()
-    this.#askedForChunks = this.#wantsChunks
-    const body = encodeBody(pingSchema, { wantsChunks: this.#askedForChunks })
+    this.#requestedChunks = this.#wantsChunks
+    const body = encodeBody(pingSchema, { wantsChunks: this.#requestedChunks })
     return sendMessage(controlFrame(FRAME_KIND.request, correlationId, body)) ? correlationId : null
   }
 }

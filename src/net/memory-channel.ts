@@ -4,27 +4,26 @@ import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../model/limits.ts'
 import { CLOSE_CODES, closeReasonText } from './close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from './transport.ts'
 
-/** A message or a close on its way to the other end. */
-type Parcel = { readonly bytes: Uint8Array } | { readonly close: CloseReason }
+/** A message or close frame in transit. */
+type Packet = { readonly bytes: Uint8Array } | { readonly close: CloseReason }
 
 const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 
 /**
- * One end of a channel within one process. Messages are copied, and delivered in order through Clock.afterPendingIo: never in the turn
- * of the sender, and after the I/O that waits already. So two ends that answer each other at once cannot starve the process.
+ * One end of an in-process channel. Messages are copied and delivered in order through Clock.afterPendingIo, never synchronously,
+ * so two ends that respond to each other immediately cannot starve the event loop.
  */
 export class MemoryChannel implements Channel {
   readonly remoteAddress: string
   readonly #clock: Clock
-  readonly #onGone: (channel: MemoryChannel) => void
-  /** `join` sets it before the end is used. */
+  readonly #onClosed: (channel: MemoryChannel) => void
+  /** Set by `join` before first use. */
   #other!: MemoryChannel
   #handlers: ChannelHandlers | null = null
-  /** On the way to this end. */
-  #inbox: Parcel[] = []
-  #isDeliverySet = false
-  /** Why the channel was aborted, until `onClose` gets it. */
-  #dropped: CloseReason | null = null
+  #inbox: Packet[] = []
+  #isDeliveryScheduled = false
+  /** The abort reason, kept until it is passed to `onClose`. */
+  #abortReason: CloseReason | null = null
   #closeTimer: Timer | null = null
   #bufferedBytes = 0
   #messageMaxBytes = MESSAGE_MAX_BYTES
@@ -33,14 +32,13 @@ export class MemoryChannel implements Channel {
   constructor(options: {
     readonly clock: Clock
     readonly remoteAddress: string
-    readonly onGone: (channel: MemoryChannel) => void
+    readonly onClosed: (channel: MemoryChannel) => void
   }) {
     this.#clock = options.clock
     this.remoteAddress = options.remoteAddress
-    this.#onGone = options.onGone
+    this.#onClosed = options.onClosed
   }
 
-  /** Connects two ends. */
   static join(a: MemoryChannel, b: MemoryChannel): void {
     a.#other = b
     b.#other = a
@@ -72,14 +70,14 @@ export class MemoryChannel implements Channel {
       position += part.length
     }
     this.#bufferedBytes += length
-    this.#otherEnd().#arrive({ bytes })
+    this.#otherEnd().#enqueue({ bytes })
   }
 
   close(code: number, reason: string): void {
     if (this.#state !== 'open') return
     this.#state = 'closing'
-    this.#otherEnd().#arrive({ close: { code, reason: closeReasonText(reason) } })
-    // The other end answers once it reads the close. An end that was never started does not.
+    this.#otherEnd().#enqueue({ close: { code, reason: closeReasonText(reason) } })
+    // The other end echoes the close frame when it reads it, unless it was never started.
     this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.abort())
   }
 
@@ -93,58 +91,58 @@ export class MemoryChannel implements Channel {
     return this.#other
   }
 
-  /** Closes this end in a turn of its own. Messages on their way are lost. */
+  /** Closes this end asynchronously and discards undelivered messages. */
   #drop(reason: CloseReason): void {
-    if (this.#state === 'closed' || this.#dropped !== null) return
+    if (this.#state === 'closed' || this.#abortReason !== null) return
     this.#state = 'closing'
-    this.#dropped = reason
+    this.#abortReason = reason
     this.#scheduleDelivery()
   }
 
-  #arrive(parcel: Parcel): void {
+  #enqueue(packet: Packet): void {
     if (this.#state === 'closed') return
-    this.#inbox.push(parcel)
+    this.#inbox.push(packet)
     this.#scheduleDelivery()
   }
 
   #scheduleDelivery(): void {
-    if (this.#isDeliverySet || this.#handlers === null) return
-    if (this.#inbox.length === 0 && this.#dropped === null) return
-    this.#isDeliverySet = true
+    if (this.#isDeliveryScheduled || this.#handlers === null) return
+    if (this.#inbox.length === 0 && this.#abortReason === null) return
+    this.#isDeliveryScheduled = true
     this.#clock.afterPendingIo(() => this.#deliver())
   }
 
   #deliver(): void {
-    this.#isDeliverySet = false
-    if (this.#dropped !== null) {
-      this.#finish(this.#dropped)
+    this.#isDeliveryScheduled = false
+    if (this.#abortReason !== null) {
+      this.#finish(this.#abortReason)
       return
     }
-    const parcels = this.#inbox
+    const packets = this.#inbox
     this.#inbox = []
-    for (const parcel of parcels) {
-      if ('close' in parcel) {
-        // As on a real channel, a close frame is answered with the same code.
-        if (this.#state === 'open') this.#otherEnd().#arrive(parcel)
-        this.#finish(parcel.close)
+    for (const packet of packets) {
+      if ('close' in packet) {
+        // Echo the close frame, as a WebSocket does.
+        if (this.#state === 'open') this.#otherEnd().#enqueue(packet)
+        this.#finish(packet.close)
         return
       }
-      this.#take(parcel.bytes)
-      // A handler may have aborted the channel, which drops the rest.
-      if (this.#dropped !== null) return
+      this.#receive(packet.bytes)
+      // A handler may have aborted the channel, which discards the remaining messages.
+      if (this.#abortReason !== null) return
     }
   }
 
-  #take(bytes: Uint8Array): void {
-    this.#otherEnd().#taken(bytes.length)
-    // A closing end reads further messages without delivering them.
+  #receive(bytes: Uint8Array): void {
+    this.#otherEnd().#onReadByRemote(bytes.length)
+    // Discard messages that arrive while closing.
     if (this.#state !== 'open') return
     if (bytes.length <= this.#messageMaxBytes) this.#handlers?.onMessage(bytes)
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${bytes.length} bytes`)
   }
 
   /** Called when the other end has read bytes. */
-  #taken(bytes: number): void {
+  #onReadByRemote(bytes: number): void {
     if (this.#state === 'closed') return
     this.#bufferedBytes -= bytes
     if (this.#bufferedBytes === 0 && this.#state === 'open') this.#handlers?.onDrain?.()
@@ -156,6 +154,6 @@ export class MemoryChannel implements Channel {
     this.#inbox = []
     this.#closeTimer?.cancel()
     this.#handlers?.onClose(reason)
-    this.#onGone(this)
+    this.#onClosed(this)
   }
 }

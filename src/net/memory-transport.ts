@@ -13,10 +13,10 @@ import type {
   Transport,
 } from './transport.ts'
 
-/** The first port for listeners that ask for a free one. */
-const FREE_PORTS_FROM = 49_152
-/** The name of users without an endpoint. */
-const NAMELESS = 'memory'
+/** The first port assigned to listeners that request port 0. */
+const FIRST_EPHEMERAL_PORT = 49_152
+/** The endpoint name for callers that do not use `endpoint()`. */
+const DEFAULT_ENDPOINT = 'memory'
 
 interface Link {
   readonly dialerName: string
@@ -25,29 +25,28 @@ interface Link {
 }
 
 /**
- * A network within one process, without losses, delays and reordering (net/memory-channel.ts). A node with both roles reaches its own
- * controller through it, and tests run whole clusters on it. Addresses are the host:port of listeners. Endpoints have names, by which
- * `disconnect` finds their channels. It has no HTTP side.
+ * An in-process network without loss, delay, reordering or HTTP. A combined broker and controller reaches its own controller
+ * through it, and tests run whole clusters on it. Listeners are addressed by host:port; endpoint names are for `disconnect`.
  */
 export class MemoryNetwork implements Transport, ListenerFactory {
   readonly #clock: Clock
   readonly #listeners = new Map<string, MemoryListener>()
   readonly #links = new Set<Link>()
-  #nextPort = FREE_PORTS_FROM
+  #nextPort = FIRST_EPHEMERAL_PORT
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   connect(url: string, options: ConnectOptions): Promise<Channel> {
-    return this.#connect({ name: NAMELESS, url, options })
+    return this.#connect({ name: DEFAULT_ENDPOINT, url, options })
   }
 
   listen(options: ListenOptions): Promise<Listener> {
-    return this.#listen(NAMELESS, options)
+    return this.#listen(DEFAULT_ENDPOINT, options)
   }
 
-  /** The network as the endpoint of this name. */
+  /** A view of the network whose channels and listeners belong to the named endpoint. */
   endpoint(name: string): Transport & ListenerFactory {
     return {
       connect: (url, options) => this.#connect({ name, url, options }),
@@ -72,15 +71,15 @@ export class MemoryNetwork implements Transport, ListenerFactory {
     const { name, url } = dial
     const { signal } = dial.options
     return new Promise((resolve, reject) => {
-      const key = keyOf(parseServerUrl(url))
-      const giveUp = (): void => reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))
+      const key = addressKey(parseServerUrl(url))
+      const onAbort = (): void => reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))
       if (signal?.aborted === true) {
-        giveUp()
+        onAbort()
         return
       }
-      signal?.addEventListener('abort', giveUp)
+      signal?.addEventListener('abort', onAbort)
       this.#clock.afterPendingIo(() => {
-        signal?.removeEventListener('abort', giveUp)
+        signal?.removeEventListener('abort', onAbort)
         if (signal?.aborted === true) return
         const listener = this.#listeners.get(key)
         if (listener !== undefined) resolve(this.#link(name, listener))
@@ -95,12 +94,12 @@ export class MemoryNetwork implements Transport, ListenerFactory {
     const accepted = new MemoryChannel({
       clock,
       remoteAddress: dialerName,
-      onGone: (channel) => listener.forget(channel),
+      onClosed: (channel) => listener.remove(channel),
     })
     const dialer = new MemoryChannel({
       clock,
-      remoteAddress: keyOf(listener.options),
-      onGone: () => this.#links.delete(link),
+      remoteAddress: addressKey(listener.options),
+      onClosed: () => this.#links.delete(link),
     })
     const link = { dialerName, listenerName: listener.name, dialer }
     this.#links.add(link)
@@ -111,7 +110,7 @@ export class MemoryNetwork implements Transport, ListenerFactory {
 
   #listen(name: string, options: ListenOptions): Promise<Listener> {
     const port = options.port === 0 ? this.#freePort(options.host) : options.port
-    const key = keyOf({ host: options.host, port })
+    const key = addressKey({ host: options.host, port })
     if (this.#listeners.has(key)) {
       const detail = `port ${port} on ${options.host} is in use; choose another one, or stop what listens there.`
       return Promise.reject(new VltavaError('INVALID_ARGUMENT', detail))
@@ -126,7 +125,7 @@ export class MemoryNetwork implements Transport, ListenerFactory {
   }
 
   #freePort(host: string): number {
-    while (this.#listeners.has(keyOf({ host, port: this.#nextPort }))) this.#nextPort++
+    while (this.#listeners.has(addressKey({ host, port: this.#nextPort }))) this.#nextPort++
     return this.#nextPort++
   }
 }
@@ -157,7 +156,7 @@ class MemoryListener implements Listener {
     this.options.onChannel(channel)
   }
 
-  forget(channel: MemoryChannel): void {
+  remove(channel: MemoryChannel): void {
     this.#channels.delete(channel)
     if (this.#channels.size === 0) this.#closed?.resolve()
   }
@@ -173,6 +172,6 @@ class MemoryListener implements Listener {
   }
 }
 
-function keyOf(address: { readonly host: string; readonly port: number }): string {
+function addressKey(address: { readonly host: string; readonly port: number }): string {
   return `${address.host}:${address.port}`
 }

@@ -6,14 +6,14 @@ export interface MeteredCall {
   readonly connection: Connection
   readonly frame: Frame
   readonly api: AnyApi
-  /** Decoded and checked. */
+  /** The decoded and validated request body. */
   readonly body: unknown
 }
 
-/** The quotas of a node, as its router sees them. Calls of peers never come here. */
+/** Applies client quotas for the router. Requests from peers bypass it. */
 export interface Meter {
-  /** Calls `serve` at once or later, perhaps with a body that asks for less, or answers with an error itself. */
+  /** Calls `serve` now or after a delay, possibly with reduced limits in the body, or sends an error response itself. */
   pass(call: MeteredCall, serve: (body: unknown) => void): void
-  /** Called right before an answer leaves. @returns its throttle time in milliseconds */
-  answered(call: MeteredCall, answer: Outgoing<unknown>): number
+  /** Called just before a response is sent. @returns the throttle time in milliseconds */
+  answered(call: MeteredCall, response: Outgoing<unknown>): number
 }

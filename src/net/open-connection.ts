@@ -10,7 +10,13 @@ import { authenticate, CLIENT_ID_DEFAULT, hello } from '../protocol/hello.ts'
 import { logIn } from '../protocol/security/login.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection } from './connection.ts'
-import { checkClusterSecret, freshNonce, type ProofTranscript, proofOf, WRONG_PROOF } from './peer-proof.ts'
+import {
+  checkClusterSecret,
+  computeProof,
+  freshNonce,
+  type ProofTranscript,
+  WRONG_PROOF,
+} from './peer-proof.ts'
 import type { Router } from './router.ts'
 import type { Transport } from './transport.ts'
 
@@ -18,39 +24,39 @@ type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 export type HelloResponse = ResponseOf<typeof hello>
 
-/** With these a node can speak as a peer. */
+/** What a node needs to authenticate as a peer. */
 export interface PeerCredentials {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
-  /** The node that must be at the other end. */
+  /** The handshake fails if a different node responds. */
   readonly expectedNodeId: NodeId
   /** At least CLUSTER_SECRET_MIN_BYTES. */
   readonly secret: Uint8Array
   readonly mac: Mac
-  /** Draws the nonce; cryptographically strong outside of tests. */
+  /** Generates the nonce; cryptographically strong outside of tests. */
   readonly random: Random
 }
 
-/** Logs a client in after its hello. @param leftMs the time that the handshake has left */
-export type LogIn = (connection: Connection, leftMs: () => number) => Promise<void>
+/** Authenticates a client after its hello. @param remainingMs the time until the handshake deadline */
+export type LogIn = (connection: Connection, remainingMs: () => number) => Promise<void>
 
 export interface OpenOptions {
   readonly transport: Transport
   /** ws://host:port or wss://host:port. */
   readonly url: string
-  /** Serves the one-way messages and requests of the other end. */
+  /** Handles requests and one-way messages from the remote end. */
   readonly router: Router
   readonly clock: Clock
   readonly log: Log
   readonly software: string
   readonly clientId?: string
-  /** null: unknown. */
+  /** null if the cluster id is not known yet. */
   readonly clusterId: ClusterId | null
-  /** null: connects as a client. */
+  /** null to connect as a client. */
   readonly asPeer: PeerCredentials | null
-  /** Default: the client is anonymous, or has a certificate. */
+  /** Omit for anonymous clients and those that authenticate by TLS certificate. */
   readonly logIn?: LogIn | undefined
-  /** Milliseconds until the handshake must be complete. */
+  /** Timeout for connecting and the whole handshake. */
   readonly timeoutMs: number
   readonly signal?: AbortSignal
 }
@@ -61,10 +67,9 @@ export interface OpenedConnection {
 }
 
 /**
- * Dials and says hello. A peer also proves the cluster secret and checks the proof of the other end.
- * @throws VltavaError CONNECTION_FAILED (nothing listens, no answer in time, no Vltava node); INCONSISTENT_CLUSTER_ID;
- *   INVALID_REQUEST (another node than expected); AUTHENTICATION_FAILED (one side lacks the secret); INVALID_ARGUMENT (a bad URL or a
- *   short secret); the errors of the login
+ * Connects and performs the handshake. A peer also exchanges proofs of the cluster secret.
+ * @throws VltavaError CONNECTION_FAILED (unreachable, timeout, not a Vltava node); INCONSISTENT_CLUSTER_ID; INVALID_REQUEST
+ * (unexpected node id); AUTHENTICATION_FAILED (wrong secret); INVALID_ARGUMENT (bad URL or short secret); errors of `logIn`
  */
 export async function openConnection(options: OpenOptions): Promise<OpenedConnection> {
   const { transport, url, router, clock, log, asPeer, timeoutMs, signal } = options
@@ -80,8 +85,8 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   signal?.addEventListener('abort', onAbort)
   try {
     if (signal?.aborted === true) onAbort()
-    const server = await greet({ options, connection, deadlineMs })
-    connection.handshakeEnded()
+    const server = await performHandshake({ options, connection, deadlineMs })
+    connection.handshakeCompleted()
     return { connection, server }
   } catch (error) {
     const isWrongProof = error instanceof VltavaError && error.code === 'AUTHENTICATION_FAILED'
@@ -92,22 +97,22 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   }
 }
 
-async function greet(greeting: {
+async function performHandshake(input: {
   readonly options: OpenOptions
   readonly connection: Connection
   readonly deadlineMs: number
 }): Promise<HelloResponse> {
-  const { options, connection, deadlineMs } = greeting
+  const { options, connection, deadlineMs } = input
   const { clock, software, clusterId, asPeer, url, clientId = CLIENT_ID_DEFAULT } = options
   const remainingMs = (): number => Math.max(0, deadlineMs - clock.monotonicMs())
-  const claim = asPeer === null ? null : claimOf(asPeer)
+  const claim = asPeer === null ? null : createClaim(asPeer)
   const request = { software, clusterId, peer: claim, logsIn: options.logIn !== undefined, clientId }
   const { body: server } = await connection.request(hello, request, { timeoutMs: remainingMs() })
   const caller = asPeer === null ? 'This client' : `Node ${asPeer.nodeId}`
-  const place = `node ${server.nodeId} at ${url}`
-  checkClusterId({ name: caller, clusterId }, { name: place, clusterId: server.clusterId })
+  const remote = `node ${server.nodeId} at ${url}`
+  checkClusterId({ name: caller, clusterId }, { name: remote, clusterId: server.clusterId })
   connection.learnVersions(new Map(server.apiVersions.map(({ key, version }) => [key, version])))
-  // A client has no use for a node without a broker, and says so itself.
+  // Skip authentication on a controller-only node: the client rejects such a node with its own error.
   if (options.logIn !== undefined && server.isBroker) {
     const detail = `Node ${server.nodeId} at ${url} runs a release without logins. Upgrade it, or connect without a login.`
     if (!connection.knows(logIn)) throw new VltavaError('SASL_AUTHENTICATION_FAILED', detail)
@@ -115,16 +120,16 @@ async function greet(greeting: {
   }
   if (asPeer === null || claim === null) return server
   const transcript = verifiedTranscript({ options, asPeer, claim, server })
-  // Before authenticate is answered: the first notes of the other end may arrive in the same read as that answer.
+  // Admit the peer now: its first notifications may arrive in the same read as the authenticate response.
   const { nodeId, incarnationId } = transcript.acceptor
   connection.proveIdentity({ nodeId, incarnationId })
   const { mac, secret } = asPeer
-  const proof = { mac: proofOf({ mac, secret, prover: 'dialer', transcript }) }
+  const proof = { mac: computeProof({ mac, secret, prover: 'dialer', transcript }) }
   await connection.request(authenticate, proof, { timeoutMs: remainingMs() })
   return server
 }
 
-function claimOf(asPeer: PeerCredentials): PeerClaim {
+function createClaim(asPeer: PeerCredentials): PeerClaim {
   const { nodeId, incarnationId, expectedNodeId, random } = asPeer
   return { nodeId, incarnationId, expectedNodeId, nonce: freshNonce(random) }
 }
@@ -151,14 +156,17 @@ function verifiedTranscript(input: {
     },
     acceptor: { nodeId, incarnationId, clusterId, nonce: proof?.nonce ?? new Uint8Array(0) },
   }
-  if (proof === null || !mac.equal(proof.mac, proofOf({ mac, secret, prover: 'acceptor', transcript }))) {
+  if (
+    proof === null ||
+    !mac.equal(proof.mac, computeProof({ mac, secret, prover: 'acceptor', transcript }))
+  ) {
     const detail = `Node ${nodeId} at ${options.url} does not have the cluster secret of node ${claim.nodeId}.`
     throw new VltavaError('AUTHENTICATION_FAILED', detail)
   }
   return transcript
 }
 
-/** No request except the handshake was sent, so every failure half way means that no connection was made. */
+/** Only handshake requests were sent, so a timeout or lost connection is reported as a definite failure to connect. */
 function handshakeError(error: unknown, options: OpenOptions): unknown {
   if (!(error instanceof VltavaError)) return error
   const { url, timeoutMs } = options

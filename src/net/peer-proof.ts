@@ -1,7 +1,6 @@
-// The proof of the cluster secret. Each node sends an HMAC-SHA256 under the secret. It covers node id, incarnation id, cluster id and
-// a fresh nonce of both nodes, and a label for the direction. So a proof is useless on another connection, for another node or run,
-// and cannot be sent back to its maker. The secret itself never travels. A relay between the two nodes stays unnoticed and can change
-// the messages that follow; only TLS prevents that.
+// Mutual proof of the cluster secret, which itself is never sent. Each node sends an HMAC-SHA256 over a direction label and both
+// nodes' node id, incarnation id, cluster id and nonce, so a proof cannot be replayed or reflected. It does not stop a man in the
+// middle from altering later messages; only TLS does.
 import { assert } from '../base/assert.ts'
 import { concatBytes, viewOf } from '../base/bytes.ts'
 import type { Mac } from '../base/cpu.ts'
@@ -11,14 +10,14 @@ import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
 import { CLUSTER_SECRET_MIN_BYTES } from '../model/limits.ts'
 import { NONCE_BYTES } from '../protocol/hello.ts'
 
-/** The close reason of a dialer that found the proof of the acceptor wrong. The acceptor learns it only from here. */
+/** The close reason that a dialer sends when the acceptor's proof is wrong. The acceptor has no other way to find out. */
 export const WRONG_PROOF = 'the proof of the cluster secret is wrong'
 
-/** The part of one side in both proofs. */
+/** One node's inputs to both proofs. */
 export interface ProofParty {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
-  /** From its hello; null before its cluster is formed. */
+  /** As exchanged in hello; null before the cluster is formed. */
   readonly clusterId: ClusterId | null
   readonly nonce: Uint8Array
 }
@@ -35,8 +34,7 @@ const LABELS: Readonly<Record<Prover, string>> = {
   acceptor: 'vltava.v1 proof of the acceptor',
 }
 
-/** The proof of one of the two sides. */
-export function proofOf(options: {
+export function computeProof(options: {
   readonly mac: Mac
   readonly secret: Uint8Array
   readonly prover: Prover
@@ -48,8 +46,8 @@ export function proofOf(options: {
     ...partyFields(transcript.dialer),
     ...partyFields(transcript.acceptor),
   ]
-  // Each field has its length in front, so that no other list of fields gives the same bytes.
-  return mac.hmacSha256(secret, concatBytes(fields.flatMap((field) => [lengthOf(field), field])))
+  // Length-prefix each field to make the encoding unambiguous.
+  return mac.hmacSha256(secret, concatBytes(fields.flatMap((field) => [lengthPrefix(field), field])))
 }
 
 /** @throws VltavaError INVALID_ARGUMENT for a secret that is too short */
@@ -61,7 +59,6 @@ export function checkClusterSecret(secret: Uint8Array): void {
   )
 }
 
-/** Unpredictable bytes that make each handshake unique. */
 export function freshNonce(random: Random): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES)
   random.fill(nonce)
@@ -73,7 +70,7 @@ function partyFields(party: ProofParty): readonly Uint8Array[] {
   return [ascii(String(nodeId)), ascii(incarnationId), ascii(clusterId ?? ''), nonce]
 }
 
-function lengthOf(field: Uint8Array): Uint8Array {
+function lengthPrefix(field: Uint8Array): Uint8Array {
   const length = new Uint8Array(4)
   viewOf(length).setUint32(0, field.length, true)
   return length

@@ -1,25 +1,24 @@
 // Lets a handler learn when its response has left the process, so that it can account for the memory of the response until then.
 
-/** The bytes that wait in the process to be sent on one socket. */
+/** The outgoing bytes that the process buffers for one socket. */
 export interface SendQueue {
-  /** Whether it keeps an encrypted copy of the bytes. */
+  /** Whether TLS keeps an additional, encrypted copy of the bytes. */
   readonly isEncrypted: boolean
-  /** Changes whenever the operating system takes a part of a long write. Its value has no other meaning. */
+  /** An opaque value that changes whenever the kernel accepts part of a long write. */
   readonly progress: number
-  /** Calls back once, when the operating system has taken all bytes written so far, or the socket is gone. */
+  /** Calls back once, when the kernel has accepted all bytes written so far or the socket has closed. */
   whenSent(callback: () => void): void
 }
 
 /** The sending side of a connection, in any protocol. */
 export interface ResponseOutput {
   readonly remoteAddress: string
-  /** null where sent bytes do not wait in this process. */
+  /** null if the implementation does not buffer outgoing bytes. */
   readonly sendQueue: SendQueue | null
   /** Closes the connection at once and drops its unsent bytes. */
   disconnect(reason: string): void
 }
 
-/** The response to one request. */
 export class PendingResponse {
   readonly output: ResponseOutput
   #callbacks: (() => void)[] | null = null
@@ -29,7 +28,7 @@ export class PendingResponse {
     this.output = output
   }
 
-  /** Calls back once, when the response or an error in its place has left the process, or never will. */
+  /** Calls back once, when the response (or error response) has left the process or can no longer be sent. */
   whenSent(callback: () => void): void {
     if (!this.#isFinished) {
       this.#callbacks ??= []
@@ -38,7 +37,7 @@ export class PendingResponse {
     else this.output.sendQueue.whenSent(callback)
   }
 
-  /** For the connection: the request is over, and its response, if any, is written to the socket. */
+  /** Called when the request has completed and its response, if any, has been written to the socket. */
   finish(): void {
     this.#isFinished = true
     const callbacks = this.#callbacks

@@ -1,14 +1,14 @@
 import type { Log, LogFields } from '../base/log.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
-import { tlsFailureOf } from './tls.ts'
+import { tlsFailureCause } from './tls.ts'
 
-/** A limit, since anyone can claim any id. */
+/** Bounds the map, since an unauthenticated caller can claim any node id. */
 const PEERS_MAX = 100
 
 /**
- * Logs handshakes between nodes that cannot succeed: another secret, another cluster, a duplicate node id. Nodes try again several
- * times a second, so each peer and reason gets one line.
+ * Logs peer handshakes that fail permanently: wrong secret, wrong cluster, duplicate node id. Nodes retry several times a second,
+ * so each peer and error code is logged only once.
  */
 export class RefusedPeers {
   readonly #log: Log
@@ -18,11 +18,11 @@ export class RefusedPeers {
     this.#log = log
   }
 
-  /** Ignores temporary errors, such as a node that does not run. */
+  /** Ignores transient errors, such as a node being down. */
   failed(peer: NodeId, error: unknown, fields: LogFields): void {
     if (!(error instanceof VltavaError)) return
-    const { code, message } = tlsFailureOf(error) ?? error
-    if (!LASTING.has(code) || this.#codes.get(peer) === code) return
+    const { code, message } = tlsFailureCause(error) ?? error
+    if (!PERMANENT_ERRORS.has(code) || this.#codes.get(peer) === code) return
     const [oldest] = this.#codes.keys()
     if (this.#codes.size >= PEERS_MAX && oldest !== undefined) this.#codes.delete(oldest)
     this.#codes.set(peer, code)
@@ -30,13 +30,13 @@ export class RefusedPeers {
     this.#log.warn(event, { ...fields, code, reason: message })
   }
 
-  /** The next failure is logged again. */
+  /** Resets the peer, so that its next failure is logged again. */
   succeeded(peer: NodeId): void {
     this.#codes.delete(peer)
   }
 }
 
-const LASTING: ReadonlySet<string> = new Set([
+const PERMANENT_ERRORS: ReadonlySet<string> = new Set([
   'AUTHENTICATION_FAILED',
   'INCONSISTENT_CLUSTER_ID',
   'INVALID_REQUEST',

@@ -1,9 +1,9 @@
-// A request times out when the other end has had `timeoutMs` for it, and not because a slow link is still carrying it:
+// Request timeouts exclude the time that a slow link spends on the transfer:
 //
-// 1. While the other end reports that the request, or the bytes ahead of it, are still arriving, its deadline starts anew.
-// 2. If responses are still arriving at the deadline, its own may be queued behind them. A ping goes out as a barrier, since its
-//    pong arrives after all that the other end had sent by then.
-// 3. The request fails when the pong or the response to a later request overtakes it, or when nothing has arrived for `timeoutMs`.
+// 1. The deadline restarts whenever the remote end reports that the request, or the data before it, is still arriving.
+// 2. If response bytes are still arriving at the deadline, this request's response may be queued behind them. A ping is sent as a
+//    barrier: its pong arrives after everything that the remote end had sent by then.
+// 3. The request fails when the pong or a later request's response arrives first, or when nothing arrives for `timeoutMs`.
 import { assert } from '../base/assert.ts'
 import { FROZEN_FROM_MS } from '../base/async/freeze-watch.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
@@ -13,14 +13,13 @@ import type { AnyApi } from '../protocol/api.ts'
 import type { Frame } from '../protocol/wire/frame.ts'
 import type { LinkMonitor } from './link/link-monitor.ts'
 
-/** A request that waits for its response. */
 export interface PendingRequest {
   readonly api: AnyApi
   readonly timeoutMs: number
-  /** The request fails after this time even while the link makes progress. */
+  /** Hard timeout that applies even while the link makes progress. */
   readonly limitMs?: number | undefined
   readonly onUploadProgress?: (() => void) | undefined
-  /** Gets the response undecoded. */
+  /** Receives the response frame with its body not yet decoded. */
   onResponse(frame: Frame): void
   onFailure(error: VltavaError): void
 }
@@ -30,23 +29,23 @@ interface Entry {
   request: PendingRequest | null
   deadlineMs: number
   readonly limitAtMs: number
-  /** Where the request ends in the bytes that the connection has sent. */
+  /** The connection's `sentBytes` at the end of this request. */
   readonly endBytes: number
-  /** The sent bytes when the deadline passed; null before. */
+  /** `sentBytes` when the deadline passed; null until then. */
   barrierBytes: number | null
-  wasFrozen: boolean
+  wasExtendedForPause: boolean
 }
 
 const CORRELATION_IDS = 2 ** 32
 
-/** A link is polled for progress a few times within the timeout of each request. */
+/** How often link progress is polled within a request's timeout. */
 const POLLS_PER_TIMEOUT = 4
 const POLL_INTERVAL_MIN_MS = 25
 const POLL_INTERVAL_MAX_MS = 500
 
 /**
- * The requests that one side of a connection has in flight, by correlation id. One timer serves all
- * of them, and a response leaves it as it is: a timer for each request would cost more than the rest of a small request.
+ * The outgoing requests in flight on a connection, by correlation id. They share one timer, which responses do not reset: a timer
+ * per request would cost more than all other work for a small request.
  */
 export class RequestTable {
   readonly #clock: Clock
@@ -55,16 +54,16 @@ export class RequestTable {
   #nextId = 1
   #timer: Timer | null = null
   #timerDueMs = Number.POSITIVE_INFINITY
-  /** No entry has a lower `barrierBytes`. */
+  /** A lower bound of `barrierBytes` over all entries. */
   #firstBarrierBytes = Number.POSITIVE_INFINITY
 
-  /** @param link null: deadlines are fixed */
+  /** @param link if null, deadlines are never extended */
   constructor(clock: Clock, link: LinkMonitor | null = null) {
     this.#clock = clock
     this.#link = link
   }
 
-  /** Whether a response may bring record batches. */
+  /** Whether any pending response may carry record batches. */
   get awaitsPayload(): boolean {
     for (const { request } of this.#entries.values())
       if (request!.api.payload?.response !== undefined) return true
@@ -75,7 +74,7 @@ export class RequestTable {
     return this.#entries.size
   }
 
-  /** A correlation id that no request in flight has; 1 to 2^32-1. */
+  /** An unused correlation id, from 1 to 2^32-1. */
   nextId(): number {
     let id = this.#nextId
     while (this.#entries.has(id)) id = followingId(id)
@@ -83,7 +82,7 @@ export class RequestTable {
     return id
   }
 
-  /** Starts the deadline of the request that was sent last. */
+  /** Registers the request that was just sent and starts its timeout. */
   add(correlationId: number, request: PendingRequest): void {
     const { timeoutMs, limitMs = Number.POSITIVE_INFINITY } = request
     const nowMs = this.#clock.monotonicMs()
@@ -94,13 +93,13 @@ export class RequestTable {
       limitAtMs: nowMs + limitMs,
       endBytes: this.#link?.sentBytes ?? 0,
       barrierBytes: null,
-      wasFrozen: false,
+      wasExtendedForPause: false,
     })
     const dueMs = Math.min(deadlineMs, this.#nextPollMs(nowMs, timeoutMs))
     if (dueMs < this.#timerDueMs) this.#setTimer(dueMs)
   }
 
-  /** The other end has reported progress. The requests that it does not have yet start their time anew. */
+  /** Called on a progress report. Restarts the timeout of requests that the remote end has not fully received. */
   uploadProgressed(): void {
     const nowMs = this.#clock.monotonicMs()
     const confirmedBytes = this.#link?.confirmedBytes ?? 0
@@ -112,12 +111,12 @@ export class RequestTable {
     }
   }
 
-  /** Call it after a response or pong. Fails the overdue requests whose responses would have arrived before it. */
+  /** Call after a response or pong. Fails overdue requests whose responses should have arrived before it. */
   expireOvertaken(): void {
     if (this.#link !== null && this.#link.confirmedBytes > this.#firstBarrierBytes) this.#expire()
   }
 
-  /** Removes the request of a response; undefined for a late, repeated or invented response. */
+  /** Removes and returns the request for a response; undefined for a late, duplicate or unknown response. */
   take(correlationId: number): PendingRequest | undefined {
     const entry = this.#entries.get(correlationId)
     if (entry === undefined) return undefined
@@ -125,19 +124,17 @@ export class RequestTable {
     return this.#remove(correlationId, entry)
   }
 
-  /** Fails every request in flight. */
-  failAll(errorOf: (request: PendingRequest) => VltavaError): void {
+  failAll(createError: (request: PendingRequest) => VltavaError): void {
     this.#timer?.cancel()
     this.#timer = null
     this.#timerDueMs = Number.POSITIVE_INFINITY
     const requests = [...this.#entries].map(([id, entry]) => this.#remove(id, entry))
-    for (const request of requests) request.onFailure(errorOf(request))
+    for (const request of requests) request.onFailure(createError(request))
   }
 
   /**
-   * Clears the entry as well. When a Map of V8 is resized, its old table stays until the next full garbage collection if it was
-   * promoted already, and keeps answered requests alive with payloads of megabytes. Measured with fetches of 256 KiB: 1 GB cost
-   * 17 full collections with these references, and none without.
+   * Also clears the entry. After V8 resizes a Map, a promoted old table survives until the next full GC and would keep completed
+   * requests and their payloads alive. Measured with 256 KiB fetches: 17 full GCs per GB without clearing, none with it.
    */
   #remove(id: number, entry: Entry): PendingRequest {
     const { request } = entry
@@ -166,7 +163,7 @@ export class RequestTable {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const [id, entry] of this.#entries) {
       const { timeoutMs } = entry.request!
-      if (this.#link !== null && lateMs >= FROZEN_FROM_MS) excuseFreeze(entry, { lateMs, nowMs })
+      if (this.#link !== null && lateMs >= FROZEN_FROM_MS) extendForPause(entry, { lateMs, nowMs })
       const endMs = this.#endMs(entry, { nowMs, downloadedAtMs })
       if (Math.min(endMs, entry.limitAtMs) <= nowMs) {
         expired.push({ request: this.#remove(id, entry), isDelayed: endMs > nowMs })
@@ -205,15 +202,14 @@ export class RequestTable {
 }
 
 /**
- * Gives a request the time back in which this process did not run. Only once, because a hidden browser tab runs its timers late
- * every time.
+ * Extends a deadline by the time that this process was paused. Only once, because a hidden browser tab always runs timers late.
  */
-function excuseFreeze(
+function extendForPause(
   entry: Entry,
   { lateMs, nowMs }: { readonly lateMs: number; readonly nowMs: number },
 ): void {
-  if (entry.wasFrozen) return
-  entry.wasFrozen = true
+  if (entry.wasExtendedForPause) return
+  entry.wasExtendedForPause = true
   entry.deadlineMs = Math.min(entry.deadlineMs + lateMs, nowMs + entry.request!.timeoutMs)
 }
 
@@ -229,7 +225,7 @@ function timeoutError({ api, timeoutMs, limitMs }: PendingRequest, isDelayed: bo
   })
 }
 
-/** Whether a request reached its `limitMs` while the link was moving. That says nothing against the other end. */
+/** Whether a request hit `limitMs` while the link was making progress, which does not indicate a problem with the remote node. */
 export function isDelayedByLink(error: VltavaError): boolean {
   return error.cause === SLOW_LINK
 }

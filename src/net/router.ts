@@ -13,32 +13,32 @@ import type { Connection, Dispatcher, Incoming, Outgoing } from './connection.ts
 import type { Meter, MeteredCall } from './meter.ts'
 import { PendingResponse } from './pending-response.ts'
 
-/** A request as its handler gets it. The connection tells who the caller is, never the message. */
+/** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
 export interface Call<A extends AnyApi> extends Incoming<RequestOf<A>> {
   readonly connection: Connection
-  /** The version of the request: the older of the versions of both ends. */
+  /** The highest version that both ends support. */
   readonly apiVersion: number
   readonly response: PendingResponse
 }
 
-/** null: no answer, which is allowed for one-way calls only. */
-export type Answer<A extends AnyApi> = Outgoing<ResponseOf<A>> | null
+/** null means no response, which is allowed only for one-way calls. */
+export type HandlerResult<A extends AnyApi> = Outgoing<ResponseOf<A>> | null
 
 /**
- * Serves one API, at once or with a promise. The answer to a one-way call is dropped. The caller gets code and message of a
- * VltavaError. Any other error is logged and answered as UNKNOWN_SERVER_ERROR, except an AssertionError, which ends the process.
+ * Handles one API, synchronously or not. The result of a one-way call is dropped. A VltavaError is sent to the caller. Any other
+ * error is logged and sent as UNKNOWN_SERVER_ERROR, except an AssertionError, which terminates the process.
  */
-export type Handler<A extends AnyApi> = (call: Call<A>) => Answer<A> | Promise<Answer<A>>
+export type Handler<A extends AnyApi> = (call: Call<A>) => HandlerResult<A> | Promise<HandlerResult<A>>
 
 export interface HandlerOptions {
   /** Closes the connection with this code after an error response; for the steps of the handshake. */
   readonly closeAfterError?: SentCloseCodeName
 }
 
-/** The rules of a node. Every handler passes it, so none can be added without a check. */
+/** Enforces ACLs. The router wraps every handler with it, so no handler can skip authorization. */
 export interface Gate {
   guarded(api: AnyApi, handler: Handler<AnyApi>): Handler<AnyApi>
-  /** A client called an API of peers. */
+  /** Called when a client attempts a peer-only API. */
   refused(connection: Connection, api: AnyApi): void
 }
 
@@ -51,49 +51,53 @@ interface Route extends HandlerOptions {
   readonly handler: Handler<AnyApi>
 }
 
-/** Checks whether a connection may call an API, and gives the call to its handler. */
+/** Checks that a connection may call an API and dispatches the call to its handler. */
 export class Router implements Dispatcher {
   readonly #log: Log
-  readonly #gate: Gate | null
+  readonly #authorizer: Gate | null
   readonly #routes = new Map<number, Route>()
-  #meter: Meter | null = null
-  #refusedCalls = 0
+  #quotas: Meter | null = null
+  #rejectedCalls = 0
   #droppedCalls = 0
 
-  constructor(log: Log, gate: Gate | null = null) {
-    this.#gate = gate
+  constructor(log: Log, authorizer: Gate | null = null) {
+    this.#authorizer = authorizer
     this.#log = log
   }
 
-  /** Requests and one-way messages that the connection was not allowed to send (SEC-30, SEC-31). */
-  get refusedCalls(): number {
-    return this.#refusedCalls
+  /** Number of calls that their connection was not allowed to make (SEC-30, SEC-31). */
+  get rejectedCalls(): number {
+    return this.#rejectedCalls
   }
 
-  /** One-way messages that failed, or found no handler or no free place. Their senders get no answer. */
+  /** Number of one-way messages that failed, had no handler or exceeded the in-flight limit. Their senders are not notified. */
   get droppedCalls(): number {
     return this.#droppedCalls
   }
 
   handle<A extends AnyApi>(api: A, handler: Handler<A>, options: HandlerOptions = {}): void {
-    // `dispatch` checks callers by this table: an API outside of it would have no check.
+    // `dispatch` authorizes callers by the API table, so an API missing from it would go unchecked.
     assert(API_BY_KEY.get(api.key) === api, `API ${api.name} is not in the table`)
     assert(!this.#routes.has(api.key), `API ${api.name} has a handler already`)
-    const given = handler as Handler<AnyApi>
-    this.#routes.set(api.key, { api, handler: this.#gate?.guarded(api, given) ?? given, ...options })
+    const anyHandler = handler as Handler<AnyApi>
+    this.#routes.set(api.key, {
+      api,
+      handler: this.#authorizer?.guarded(api, anyHandler) ?? anyHandler,
+      ...options,
+    })
   }
 
-  meterBy(meter: Meter): void {
-    this.#meter = meter
+  meterBy(quotas: Meter): void {
+    this.#quotas = quotas
   }
 
-  /** Serves a request or one-way message. The response of a synchronous handler leaves in this turn. */
+  /** Handles a request or one-way message. A synchronous handler's response is sent before this returns. */
   dispatch(connection: Connection, frame: Frame): void {
-    // The check comes before the lookup of a handler, so that a stranger cannot find out which APIs this node serves.
+    // Authorize before looking up the handler, so that unauthenticated callers cannot probe which APIs this node serves.
     const api = API_BY_KEY.get(frame.apiKey)
     if (!mayCall(connection, api)) {
-      if (api?.caller === 'peer') this.#gate?.refused(connection, api)
-      this.#refuse(connection, frame)
+      if (api?.caller === 'peer') this.#authorizer?.refused(connection, api)
+      this.#reject(connection, frame)
       return
     }
     const route = this.#routes.get(frame.apiKey)
@@ -108,8 +112,8 @@ export class Router implements Dispatcher {
   #serve(connection: Connection, frame: Frame, route: Route): void {
     const { api } = route
     const call = { connection, frame, route, api, body: decodeRequestBody(api, frame.body) }
-    if (this.#meter === null || connection.identity !== null) this.#run(call, call.body)
-    else this.#meter.pass(call, (body) => this.#run(call, body))
+    if (this.#quotas === null || connection.identity !== null) this.#run(call, call.body)
+    else this.#quotas.pass(call, (body) => this.#run(call, body))
   }
 
   #run(call: RoutedCall, body: unknown): void {
@@ -123,10 +127,10 @@ export class Router implements Dispatcher {
     const response = new PendingResponse(connection.served)
     let isParked = false
     try {
-      const answer = route.handler({ connection, body, payload, apiVersion, response })
-      isParked = answer instanceof Promise
-      if (answer instanceof Promise) this.#park(call, answer, response)
-      else this.#respond(call, answer)
+      const result = route.handler({ connection, body, payload, apiVersion, response })
+      isParked = result instanceof Promise
+      if (result instanceof Promise) this.#park(call, result, response)
+      else this.#respond(call, result)
     } catch (error) {
       this.#fail({ ...call, error })
     } finally {
@@ -137,15 +141,15 @@ export class Router implements Dispatcher {
     }
   }
 
-  #park(call: RoutedCall, parked: Promise<Answer<AnyApi>>, response: PendingResponse): void {
+  #park(call: RoutedCall, parked: Promise<HandlerResult<AnyApi>>, response: PendingResponse): void {
     const { connection, frame } = call
     connection.served.hold(frame)
     parked.then(
-      (answer) => {
+      (result) => {
         connection.served.free(frame)
         connection.served.end()
         try {
-          this.#respond(call, answer)
+          this.#respond(call, result)
         } catch (error) {
           this.#fail({ ...call, error })
         }
@@ -160,18 +164,18 @@ export class Router implements Dispatcher {
     )
   }
 
-  #respond(call: RoutedCall, answer: Answer<AnyApi>): void {
+  #respond(call: RoutedCall, result: HandlerResult<AnyApi>): void {
     const { connection, frame, api } = call
-    if (answer === null) {
+    if (result === null) {
       if (frame.kind !== FRAME_KIND.request) return
       throw new VltavaError('INVALID_REQUEST', `This ${api.name} has no response; send it one-way.`)
     }
-    const throttleMs = connection.identity === null ? this.#meter?.answered(call, answer) : 0
-    if (frame.kind === FRAME_KIND.request) connection.respond(api, frame, answer, throttleMs)
+    const throttleMs = connection.identity === null ? this.#quotas?.answered(call, result) : 0
+    if (frame.kind === FRAME_KIND.request) connection.respond(api, frame, result, throttleMs)
   }
 
-  #refuse(connection: Connection, frame: Frame): void {
-    this.#refusedCalls++
+  #reject(connection: Connection, frame: Frame): void {
+    this.#rejectedCalls++
     const isNew = !connection.isAdmitted
     if (frame.kind === FRAME_KIND.request) {
       const detail = isNew
@@ -195,9 +199,9 @@ export class Router implements Dispatcher {
       this.#log.error('request-failed', { api: route?.api.name ?? frame.apiKey, remoteAddress, error })
     }
     if (frame.kind === FRAME_KIND.request) {
-      // The message of any other error can hold paths and internals; it stays in the log.
-      const answered = error instanceof VltavaError ? error : new VltavaError('UNKNOWN_SERVER_ERROR')
-      connection.respondError(frame, answered)
+      // Other error messages may contain paths and internals, so they are only logged.
+      const publicError = error instanceof VltavaError ? error : new VltavaError('UNKNOWN_SERVER_ERROR')
+      connection.respondError(frame, publicError)
     } else {
       this.#droppedCalls++
     }
@@ -206,9 +210,9 @@ export class Router implements Dispatcher {
 }
 
 function mayCall(connection: Connection, api: AnyApi | undefined): boolean {
-  // A mere claim to be a peer must not get around the login (SEC-32).
+  // Claiming to be a peer must not bypass authentication (SEC-32).
   if (connection.session === 'greeted') return api === logIn || api === authenticate || api === hello
-  // Only a connection that said hello learns that an API is unknown.
+  // Report an unknown API only after hello.
   if (api === undefined) return connection.session !== 'new'
   switch (api.caller) {
     case 'anyone':

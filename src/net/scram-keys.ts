@@ -1,13 +1,13 @@
-// The keys of SCRAM (RFC 5802, section 3), for both ends. As in Kafka, a password counts as its UTF-8 without SASLprep.
+// SCRAM key derivation (RFC 5802, section 3) for client and server. As in Kafka, passwords are UTF-8 encoded without SASLprep.
 import type { Hashing, HashName, Stretching } from '../base/hashing.ts'
 
 export const SCRAM_HASHES = { 'SCRAM-SHA-256': 'SHA-256', 'SCRAM-SHA-512': 'SHA-512' } as const
 
-/** The stretching of new credentials: Kafka's default. An unknown user is told the same. */
+/** PBKDF2 parameters for new credentials (Kafka's default). Also reported for unknown users. */
 export const NEW_CREDENTIAL = { iterations: 4_096, saltBytes: 24 } as const
 
 export interface ScramKeys {
-  /** Enough to log in, so no server stores it. */
+  /** Sufficient to authenticate, so the server never stores it. */
   readonly clientKey: Uint8Array
   readonly storedKey: Uint8Array
   readonly serverKey: Uint8Array
@@ -26,7 +26,7 @@ export async function keysOfSalted(
 export async function keysOfPassword(
   hashing: Hashing,
   hash: HashName,
-  given: Stretching & { readonly password: string },
+  params: Stretching & { readonly password: string },
 ): Promise<ScramKeys> {
-  return keysOfSalted(hashing, hash, await hashing.stretch(hash, given.password, given))
+  return keysOfSalted(hashing, hash, await hashing.stretch(hash, params.password, params))
 }

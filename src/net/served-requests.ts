@@ -4,7 +4,7 @@ import { CLOSE_CODES } from './close-codes.ts'
 import type { ResponseOutput, SendQueue } from './pending-response.ts'
 import type { Channel } from './transport.ts'
 
-/** The requests of one connection that are being served. Their number is bounded, and the payloads of parked ones are counted. */
+/** Limits the incoming requests in progress on one connection, and accounts for the payload memory of parked ones. */
 export class ServedRequests implements ResponseOutput {
   readonly #channel: Channel
   #requests = 0
@@ -25,34 +25,33 @@ export class ServedRequests implements ResponseOutput {
     this.#channel.abort({ code: CLOSE_CODES.OUTPUT_OVERFLOW.code, reason })
   }
 
-  /** Whether few places are left. */
+  /** Whether the connection is close to its limit of in-flight requests. */
   get isCrowded(): boolean {
     return this.#requests >= 0.75 * REQUESTS_IN_FLIGHT_MAX
   }
 
-  /** Stops or resumes reading requests, where the channel can. */
+  /** Stops or resumes reading requests, if the channel supports that. */
   setPaused(isPaused: boolean): void {
     this.#channel.setPaused?.(isPaused)
   }
 
-  /** Takes a place. @returns false when REQUESTS_IN_FLIGHT_MAX are taken */
+  /** Counts a request as in flight. @returns false at REQUESTS_IN_FLIGHT_MAX */
   begin(): boolean {
     if (this.#requests >= REQUESTS_IN_FLIGHT_MAX) return false
     this.#requests++
     return true
   }
 
-  /** Frees the place of a request. */
   end(): void {
     this.#requests--
   }
 
-  /** Counts the payload of a parked request, which stays in memory until the answer. */
+  /** Accounts for the payload of a parked request, which stays in memory until the response. */
   hold({ payload }: Frame): void {
     if (payload.length > 0) this.#channel.requestBytes?.hold(payload.length)
   }
 
-  /** Undoes `hold` once the request is answered. */
+  /** Undoes `hold` when the request completes. */
   free({ payload }: Frame): void {
     if (payload.length > 0) this.#channel.requestBytes?.free(payload.length)
   }

@@ -1,7 +1,7 @@
-// Addresses of servers. Every setting and option that names servers reads them here, so that all take the same forms.
+// Parses server addresses for all configs and options, so that they accept the same formats.
 import { VltavaError } from '../model/errors.ts'
 
-/** `host:port` or `scheme://host[:port][/path]`; the host a name, an IPv4 address or an IPv6 address in brackets. */
+/** `host:port` or `scheme://host[:port][/path]`, where host is a name, an IPv4 address or an IPv6 address in brackets. */
 const ADDRESS = /^(?:(wss?):\/\/)?(\[[0-9a-f:.]+\]|[^\s,/?#@:[\]]+)(?::(\d{1,5}))?(\/[^\s?#]*)?$/i
 
 const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
@@ -10,9 +10,8 @@ const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
 ])
 
 /**
- * Reads `host:port` (which means `ws`), `ws://host:port` and `wss://host:port`. With a scheme, the port is optional (80 and 443)
- * and a path may follow.
- * @returns the URL in lower case, with its port and without a final `/`; null if the text is no address
+ * Accepts `host:port` (implies `ws`), `ws://host[:port][/path]` and `wss://host[:port][/path]`; the default ports are 80 and 443.
+ * @returns the URL with lower-case scheme and host, an explicit port and no bare `/` path; null if the address is invalid
  */
 export function readServerAddress(text: string): string | null {
   const match = ADDRESS.exec(text)
@@ -24,18 +23,18 @@ export function readServerAddress(text: string): string | null {
   const port = Number(givenPort ?? DEFAULT_PORTS.get(scheme))
   if (port < 1 || port > 65_535) return null
   const url = `${scheme}://${host!.toLowerCase()}:${port}${path === '/' ? '' : path}`
-  // Such as [1:2] or 300.1.1.1, which no transport could dial.
+  // Reject hosts that match the pattern but are invalid, such as [1:2] or 300.1.1.1.
   return hostnameOf(url) === null ? null : url
 }
 
 /**
- * Writes a host of a listener as in a URL: an IPv6 address gets brackets.
- * @returns null if a URL cannot hold it, as an address with a zone (`fe80::1%eth0`), which has a meaning on this machine only
+ * Formats a listener host for use in a URL, with brackets around an IPv6 address.
+ * @returns null if a URL cannot contain it, such as an address with a zone id (`fe80::1%eth0`)
  */
 export function hostInUrl(host: string): string | null {
   const bare = withoutBrackets(host)
-  const written = bare.includes(':') ? `[${bare}]` : bare
-  return hostnameOf(`ws://${written}:1`) === null ? null : written.toLowerCase()
+  const formatted = bare.includes(':') ? `[${bare}]` : bare
+  return hostnameOf(`ws://${formatted}:1`) === null ? null : formatted.toLowerCase()
 }
 
 /** Sockets take IPv6 addresses without brackets. */
@@ -43,7 +42,7 @@ export function withoutBrackets(host: string): string {
   return host.replace(/^\[(.*)\]$/, '$1')
 }
 
-/** Whether a URL stands for all addresses of a machine. One can listen there, but not connect to it from elsewhere. */
+/** Whether the host is a wildcard such as 0.0.0.0, which is valid for listening but not for connecting from elsewhere. */
 export function isWildcardUrl(url: string): boolean {
   // The URL parser normalizes addresses: 0 and 0x0 become 0.0.0.0.
   return WILDCARDS.has(hostnameOf(url) ?? '')
@@ -56,7 +55,7 @@ export function isLoopbackHost(host: string): boolean {
 
 const WILDCARDS: ReadonlySet<string> = new Set(['0.0.0.0', '[::]', '[::ffff:0:0]'])
 
-/** null if the text is no URL. Does not use URL.canParse, which older browsers lack. */
+/** null for an invalid URL. Avoids URL.canParse, which older browsers lack. */
 function hostnameOf(url: string): string | null {
   try {
     return new URL(url).hostname
@@ -81,11 +80,12 @@ export function parseServerUrl(url: string): ServerUrl {
   try {
     parsed = new URL(url)
   } catch (error) {
-    throw refused(url, 'is not a URL', error)
+    throw invalidAddressError(url, 'is not a URL', error)
   }
   const defaultPort = DEFAULT_PORTS.get(parsed.protocol.slice(0, -1))
-  if (defaultPort === undefined) throw refused(url, `begins with ${parsed.protocol}//`)
-  if (parsed.username !== '' || parsed.password !== '') throw refused(parsed.host, 'has a user or password')
+  if (defaultPort === undefined) throw invalidAddressError(url, `begins with ${parsed.protocol}//`)
+  if (parsed.username !== '' || parsed.password !== '')
+    throw invalidAddressError(parsed.host, 'has a user or password')
   return {
     host: parsed.hostname.replace(/^\[|\]$/g, ''),
     port: parsed.port === '' ? defaultPort : Number(parsed.port),
@@ -93,7 +93,7 @@ export function parseServerUrl(url: string): ServerUrl {
   }
 }
 
-function refused(url: string, problem: string, cause?: unknown): VltavaError {
+function invalidAddressError(url: string, problem: string, cause?: unknown): VltavaError {
   const detail = `The server address ${JSON.stringify(url)} ${problem}; use ws://host:port or wss://host:port.`
   return new VltavaError('INVALID_ARGUMENT', detail, { cause })
 }

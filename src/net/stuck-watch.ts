@@ -1,5 +1,5 @@
-// Replaces connections that hang after a network failure. Such a connection goes on only when TCP retransmits, and TCP doubles the
-// wait each time: it can stay silent after the failure for as long as the failure lasted. A new connection works at once.
+// Replaces connections that are stuck after a network outage. TCP backs off its retransmissions exponentially, so a connection
+// can stay silent for as long again as the outage lasted, while a new connection works immediately.
 
 import { Sleeper } from '../base/async/sleeper.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
@@ -9,60 +9,60 @@ import type { Connection } from './connection.ts'
 import { PROGRESS_BYTES } from './link/link-monitor.ts'
 import type { Pulse } from './transport.ts'
 
-/** The interval of checks of a connection, and of dials while it is silent. */
+/** How often a connection is checked, and how often a replacement is attempted while it is silent. */
 const INTERVAL_MS = 500
-/** The time that a ping has before a new connection is tried, at first. */
-const PATIENCE_MIN_MS = 500
+/** The initial time to wait for a pong before trying a new connection. */
+const PING_TIMEOUT_MIN_MS = 500
 /**
- * On a slow link a ping waits until the message before it has passed, and an older node or a proxy may hide the progress. So the
- * successor of a connection gets more time until it is idle, or the same long message would be cut off again and again.
+ * On a slow link a ping queues behind the previous message, and an older node or a proxy may hide the progress. So a replacement
+ * connection gets a longer ping timeout until it is idle; otherwise the same large message would be aborted again and again.
  */
-const PATIENCE_GROWTH = 4
-/** A check that is this late shows that the process was frozen. The measured delays of the link are then out of date. */
-const THAWED_FROM_MS = 300
-/** A process that had stalled answers on both connections at about the same time; this is the tolerance. */
+const PING_TIMEOUT_GROWTH = 4
+/** A check that runs this late means that the process was paused, and that the measured link delays are stale. */
+const PAUSE_THRESHOLD_MS = 300
+/** A stalled remote process responds on both connections at about the same time; this is the tolerance. */
 const GRACE_MS = 200
-/** Answers from before the failure can still arrive after a new connection works. So the old one is checked a few more times. */
+/** Responses sent before the outage can still arrive after a new connection works, so the old one is rechecked a few times. */
 const COMPARISONS_MAX = 5
-/** More than the notifications that arrive during a dial. */
+/** Download progress must exceed this, which is more than the notifications that can arrive while connecting. */
 const BURST_MIN_BYTES = 8 * 1024
-/** A dial can take seconds. The first one after the failure must not wait for those before it. */
+/** Attempts run concurrently: each can take seconds, and the first one after the outage must not wait for earlier ones. */
 const DIALS_MAX = 4
 
-export interface Watched {
+export interface WatchedConnection {
   readonly connection: Connection
   /** Opens another connection to the same node, handshake included. */
   readonly dial: (signal: AbortSignal) => Promise<Connection>
-  /** The new connection takes the place of the old one, which ends right after this call. */
+  /** Called with the replacement just before the old connection is aborted. */
   readonly onReplaced: (successor: Connection) => void
 }
 
-/** Watches the dialed connections of a process, and replaces those that hang. */
+/** Watches outgoing connections and replaces those that are stuck. */
 export class StuckWatch {
   readonly #clock: Clock
   readonly #log: Log
   readonly #watches = new Set<Watch>()
-  /** The patience with connections that replaced another one. */
-  readonly #inheritedPatienceMs = new WeakMap<Connection, number>()
+  /** The initial ping timeout of each replacement connection. */
+  readonly #inheritedTimeoutMs = new WeakMap<Connection, number>()
 
   constructor(options: { readonly clock: Clock; readonly log: Log }) {
     this.#clock = options.clock
     this.#log = options.log
   }
 
-  /** Watches a connection until it closes. Does nothing within one process. */
-  add(watched: Watched): void {
+  /** Watches a connection until it closes. Ignores in-process connections. */
+  add(watched: WatchedConnection): void {
     const { connection } = watched
-    const { pulse } = connection
-    if (pulse === null || !connection.isOpen) return
+    const { liveness } = connection
+    if (liveness === null || !connection.isOpen) return
     const watch = new Watch({
       ...watched,
-      pulse,
+      liveness,
       clock: this.#clock,
       log: this.#log,
-      inheritedPatienceMs: this.#inheritedPatienceMs.get(connection) ?? 0,
-      onReplaced: (successor, patienceMs) => {
-        this.#inheritedPatienceMs.set(successor, patienceMs)
+      inheritedTimeoutMs: this.#inheritedTimeoutMs.get(connection) ?? 0,
+      onReplaced: (successor, pingTimeoutMs) => {
+        this.#inheritedTimeoutMs.set(successor, pingTimeoutMs)
         watched.onReplaced(successor)
       },
     })
@@ -78,16 +78,16 @@ export class StuckWatch {
   }
 }
 
-interface WatchOptions extends Omit<Watched, 'onReplaced'> {
-  readonly pulse: Pulse
+interface WatchOptions extends Omit<WatchedConnection, 'onReplaced'> {
+  readonly liveness: Pulse
   readonly clock: Clock
   readonly log: Log
-  readonly inheritedPatienceMs: number
-  readonly onReplaced: (successor: Connection, patienceMs: number) => void
+  readonly inheritedTimeoutMs: number
+  readonly onReplaced: (successor: Connection, pingTimeoutMs: number) => void
 }
 
 interface Counts {
-  readonly signs: number
+  readonly activity: number
   readonly pongs: number
   readonly responses: number
   readonly progressReports: number
@@ -95,38 +95,37 @@ interface Counts {
 }
 
 /**
- * Silence proves nothing: the other process may have stalled, or the failure may last. A connection hangs if a new connection was
- * answered while the old one had a ping without an answer.
+ * Silence alone proves nothing: the remote process may be stalled, or the outage may continue. A connection counts as stuck only
+ * if a new connection completes its handshake while a ping on the old one is outstanding.
  */
 class Watch {
   readonly #options: WatchOptions
   readonly #ended = new AbortController()
   readonly #sleeper: Sleeper
   #timer: Timer
-  /** The counts when the other end was last heard, or when no answer was due. */
-  #signs = 0
+  /** Counter values when the remote end last showed activity, or when no response was expected. */
+  #activity = 0
   #sentBytes = 0
   #pongs = 0
-  /** When the other end was heard last. */
-  #heardAtMs = 0
-  /** When the unanswered ping was sent; null if none is. */
+  #activeAtMs = 0
+  /** When the outstanding ping was sent; null if there is none. */
   #pingedAtMs: number | null = null
-  /** The patience that the delays on this connection call for. */
-  #measuredPatienceMs = PATIENCE_MIN_MS
-  /** A guess, for the requests that were cut off with the connection before this one. */
-  #inheritedPatienceMs: number
-  /** The responses of the handshake, and the responses at the last check. */
-  readonly #firstResponses: number
+  /** The ping timeout derived from the delays observed on this connection. */
+  #measuredTimeoutMs = PING_TIMEOUT_MIN_MS
+  /** A longer ping timeout for resending the requests that were aborted with the previous connection. */
+  #inheritedTimeoutMs: number
+  /** The response count after the handshake, and at the last check. */
+  readonly #handshakeResponses: number
   #responses: number
-  #lookDueMs = 0
+  #checkDueMs = 0
   #dials = 0
 
   constructor(options: WatchOptions) {
     this.#options = options
-    this.#inheritedPatienceMs = options.inheritedPatienceMs
-    this.#firstResponses = this.#responses = options.connection.responses
+    this.#inheritedTimeoutMs = options.inheritedTimeoutMs
+    this.#handshakeResponses = this.#responses = options.connection.responses
     this.#sleeper = new Sleeper(options.clock)
-    this.#timer = this.#nextLook()
+    this.#timer = this.#scheduleCheck()
   }
 
   stop(): void {
@@ -135,105 +134,105 @@ class Watch {
     this.#ended.abort()
   }
 
-  get #patienceMs(): number {
-    return Math.max(this.#measuredPatienceMs, this.#inheritedPatienceMs)
+  get #pingTimeoutMs(): number {
+    return Math.max(this.#measuredTimeoutMs, this.#inheritedTimeoutMs)
   }
 
   /**
-   * Grows when the other end answers, reports progress or sends a part of a response. A few bytes may be notifications, which do not
-   * prove that the other end hears us.
+   * Increases on pongs, responses, progress reports and partial responses. A few bytes alone do not count: they may be
+   * notifications, which do not prove that the remote end receives anything.
    */
-  get #signsNow(): number {
-    const { connection, pulse } = this.#options
-    const messages = pulse.pongs + connection.responses + connection.progressReports
-    return messages + Math.floor(pulse.receivedBytes / PROGRESS_BYTES)
+  get #currentActivity(): number {
+    const { connection, liveness } = this.#options
+    const messages = liveness.pongs + connection.responses + connection.progressReports
+    return messages + Math.floor(liveness.receivedBytes / PROGRESS_BYTES)
   }
 
-  #nextLook(): Timer {
-    this.#lookDueMs = this.#options.clock.monotonicMs() + INTERVAL_MS
-    return setTimerAfterIo(this.#options.clock, INTERVAL_MS, () => this.#look())
+  #scheduleCheck(): Timer {
+    this.#checkDueMs = this.#options.clock.monotonicMs() + INTERVAL_MS
+    return setTimerAfterIo(this.#options.clock, INTERVAL_MS, () => this.#check())
   }
 
-  #look(): void {
-    const { connection, clock, pulse } = this.#options
+  #check(): void {
+    const { connection, clock, liveness } = this.#options
     const nowMs = clock.monotonicMs()
-    const lateMs = nowMs - this.#lookDueMs
-    this.#timer = this.#nextLook()
-    if (pulse.isBlind === true) return
-    const { sentBytes, pongs } = pulse
-    const signs = this.#signsNow
-    if (lateMs >= THAWED_FROM_MS) this.#thawed(lateMs)
-    if (pongs !== this.#pongs) this.#ponged(nowMs)
-    else if (signs !== this.#signs && connection.responses === this.#responses) this.#progressed(nowMs)
+    const lateMs = nowMs - this.#checkDueMs
+    this.#timer = this.#scheduleCheck()
+    if (liveness.hidesProgress === true) return
+    const { sentBytes, pongs } = liveness
+    const activity = this.#currentActivity
+    if (lateMs >= PAUSE_THRESHOLD_MS) this.#discountPause(lateMs)
+    if (pongs !== this.#pongs) this.#onPong(nowMs)
+    else if (activity !== this.#activity && connection.responses === this.#responses) this.#onProgress(nowMs)
     this.#pongs = pongs
     this.#responses = connection.responses
-    const hasCaughtUp = connection.requestsInFlight === 0 && connection.responses > this.#firstResponses
-    if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedPatienceMs = 0
-    const isAwaited = sentBytes > this.#sentBytes || connection.requestsInFlight > 0
-    const isHeard = signs !== this.#signs || !isAwaited
-    if (isHeard) {
-      this.#signs = signs
+    const hasCaughtUp = connection.requestsInFlight === 0 && connection.responses > this.#handshakeResponses
+    if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedTimeoutMs = 0
+    const expectsResponse = sentBytes > this.#sentBytes || connection.requestsInFlight > 0
+    const isActive = activity !== this.#activity || !expectsResponse
+    if (isActive) {
+      this.#activity = activity
       this.#sentBytes = sentBytes
-      this.#heardAtMs = nowMs
+      this.#activeAtMs = nowMs
     }
     if (this.#pingedAtMs === null) {
-      // A long patience is measured again with each request, so that it shrinks once the link is fast again.
-      const isLearning = isAwaited && this.#patienceMs > PATIENCE_MIN_MS
-      if (isHeard && !isLearning) return
-      pulse.ping()
+      // While the ping timeout is raised, ping along with requests, so that it shrinks once the link is fast again.
+      const isLearning = expectsResponse && this.#pingTimeoutMs > PING_TIMEOUT_MIN_MS
+      if (isActive && !isLearning) return
+      liveness.ping()
       this.#pingedAtMs = nowMs
-    } else if (!isHeard) {
-      const silentMs = nowMs - Math.max(this.#pingedAtMs, this.#heardAtMs)
-      if (silentMs >= this.#patienceMs && this.#dials < DIALS_MAX) this.#tryAnother()
+    } else if (!isActive) {
+      const silentMs = nowMs - Math.max(this.#pingedAtMs, this.#activeAtMs)
+      if (silentMs >= this.#pingTimeoutMs && this.#dials < DIALS_MAX) this.#dialReplacement()
     }
   }
 
-  /** Adapts the patience: the next message may take as long as the one that delayed this ping. */
-  #ponged(nowMs: number): void {
+  /** Adapts the ping timeout: the next message may take as long as the one that delayed this ping. */
+  #onPong(nowMs: number): void {
     // The pong may have arrived right after the last check.
     const waitedMs = this.#pingedAtMs === null ? 0 : nowMs - this.#pingedAtMs - INTERVAL_MS
-    this.#measuredPatienceMs = Math.max(PATIENCE_MIN_MS, this.#measuredPatienceMs / 2, 2 * waitedMs)
-    if (this.#pingedAtMs !== null) this.#inheritedPatienceMs /= 2
+    this.#measuredTimeoutMs = Math.max(PING_TIMEOUT_MIN_MS, this.#measuredTimeoutMs / 2, 2 * waitedMs)
+    if (this.#pingedAtMs !== null) this.#inheritedTimeoutMs /= 2
     this.#pingedAtMs = null
   }
 
-  /** A message has come further after a silence. The link delivers in bursts, and the next gap may be as long. */
-  #progressed(nowMs: number): void {
+  /** Called when a transfer resumes after a gap. The link delivers in bursts, so the ping timeout must cover another such gap. */
+  #onProgress(nowMs: number): void {
     if (this.#pingedAtMs === null) return
-    const silentMs = nowMs - this.#heardAtMs - INTERVAL_MS
-    this.#measuredPatienceMs = Math.max(this.#measuredPatienceMs, 2 * silentMs)
+    const silentMs = nowMs - this.#activeAtMs - INTERVAL_MS
+    this.#measuredTimeoutMs = Math.max(this.#measuredTimeoutMs, 2 * silentMs)
   }
 
-  /** The time in which this process did not run is neither silence of the other end nor a delay of the link. */
-  #thawed(frozenMs: number): void {
-    this.#heardAtMs += frozenMs
-    if (this.#pingedAtMs !== null) this.#pingedAtMs += frozenMs
-    // A busy process is late too. If its repeated requests still wait for their first response, they need the patience.
-    if (this.#options.connection.responses === this.#firstResponses) return
-    this.#measuredPatienceMs = PATIENCE_MIN_MS
-    this.#inheritedPatienceMs = 0
+  /** Discounts the time that this process was paused, which is neither remote silence nor link delay. */
+  #discountPause(pausedMs: number): void {
+    this.#activeAtMs += pausedMs
+    if (this.#pingedAtMs !== null) this.#pingedAtMs += pausedMs
+    // A busy process also runs timers late. Keep the raised timeout while resent requests still await their first response.
+    if (this.#options.connection.responses === this.#handshakeResponses) return
+    this.#measuredTimeoutMs = PING_TIMEOUT_MIN_MS
+    this.#inheritedTimeoutMs = 0
   }
 
   #counts(): Counts {
-    const { connection, pulse } = this.#options
+    const { connection, liveness } = this.#options
     const { responses, progressReports } = connection
-    const { pongs, receivedBytes } = pulse
-    return { signs: this.#signsNow, pongs, responses, progressReports, receivedBytes }
+    const { pongs, receivedBytes } = liveness
+    return { activity: this.#currentActivity, pongs, responses, progressReports, receivedBytes }
   }
 
-  /** Whether the connection has answered a ping since, or has moved on with an unfinished message. */
-  #hasMovedSince(before: Counts): boolean {
+  /** Whether the connection has since received a pong or made progress on a partly transferred message. */
+  #hasProgressedSince(before: Counts): boolean {
     const now = this.#counts()
     if (now.pongs > before.pongs || now.progressReports > before.progressReports) return true
     return now.responses === before.responses && now.receivedBytes - before.receivedBytes >= BURST_MIN_BYTES
   }
 
-  #tryAnother(): void {
+  #dialReplacement(): void {
     const before = this.#counts()
     this.#dials++
     this.#options
       .dial(this.#ended.signal)
-      // If the dial fails, the next check dials again.
+      // If connecting fails, the next check tries again.
       .then(
         (successor) => this.#compare(successor, before),
         () => {},
@@ -241,18 +240,18 @@ class Watch {
       .finally(() => this.#dials--)
   }
 
-  /** @param before the counts before the successor was dialled */
+  /** Replaces the connection if it stays silent although `successor` works. @param before the counters before connecting */
   async #compare(successor: Connection, before: Counts): Promise<void> {
-    let { signs } = before
+    let { activity } = before
     for (let i = 0; i < COMPARISONS_MAX; i++) {
       await this.#sleeper.sleep(GRACE_MS)
-      if (this.#sleeper.isStopped || !successor.isOpen || this.#hasMovedSince(before)) break
-      const signsNow = this.#signsNow
-      if (signsNow === signs) {
+      if (this.#sleeper.isStopped || !successor.isOpen || this.#hasProgressedSince(before)) break
+      const latest = this.#currentActivity
+      if (latest === activity) {
         this.#replace(successor)
         return
       }
-      signs = signsNow
+      activity = latest
     }
     successor.close()
   }
@@ -261,9 +260,9 @@ class Watch {
     const { connection, log, onReplaced } = this.#options
     this.stop()
     log.info('connection-replaced', { remoteAddress: connection.remoteAddress })
-    // Small messages cannot have delayed the ping, so the connection was dead. Without any response that is not certain.
-    const mayBeSlow = connection.mayCarryLargeMessage || connection.responses === this.#firstResponses
-    onReplaced(successor, mayBeSlow ? PATIENCE_GROWTH * this.#patienceMs : 0)
+    // Small messages cannot delay a ping, so the connection was dead, not slow. That is uncertain if no response ever arrived.
+    const mayBeSlow = connection.mayCarryLargeMessage || connection.responses === this.#handshakeResponses
+    onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH * this.#pingTimeoutMs : 0)
     connection.abort('KEEPALIVE_TIMEOUT', 'no answer to a ping, while a new connection was answered')
   }
 }

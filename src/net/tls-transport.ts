@@ -5,12 +5,12 @@ export function secureUrlOf(url: string): string {
   return url.replace(/^ws:/i, 'wss:')
 }
 
-/** Dials every address with TLS. Metadata and lists of voters may still say ws://, and must not lead anyone out of TLS. */
+/** Forces TLS for every address. Metadata and voter lists may still contain ws:// URLs, which must not cause a downgrade. */
 export function onlyTls(transport: Transport): Transport {
   return { connect: (url, options) => transport.connect(secureUrlOf(url), options) }
 }
 
-/** Gives each dial of a wss:// address the present credentials. */
+/** Passes the current TLS credentials to each connection attempt. */
 export function withCredentials(transport: Transport, credentials: () => TlsCredentials): Transport {
   return { connect: (url, options) => transport.connect(url, { ...options, credentials: credentials() }) }
 }

@@ -1,56 +1,55 @@
-// The transport port: message channels between two processes. test/contracts/transport-contract.ts checks every implementation.
+// The transport interface: message channels between processes. test/contracts/transport-contract.ts checks every implementation.
 import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from './tls.ts'
 
-/** The WebSocket subprotocol that both sides name. A change that old nodes cannot read gets a new one. */
+/** The WebSocket subprotocol. An incompatible protocol change requires a new name. */
 export const SUBPROTOCOL = 'vltava.v1'
 
-/** How a channel ended. */
 export interface CloseReason {
   /** A code of net/close-codes.ts or of the WebSocket layer. */
   readonly code: number
   readonly reason: string
-  /** The error of the platform, if any; for logs. */
+  /** The underlying platform error, if any; for logs. */
   readonly error?: unknown
 }
 
 export interface ChannelHandlers {
   /**
-   * Gets each whole message in the order of sending. The receiver owns the bytes. They can be a view that keeps a larger buffer
-   * alive, so copy what is kept for long.
+   * Receives complete messages in order. The handler owns the bytes, but they can be a view of a larger buffer: copy what is
+   * kept.
    */
   onMessage(bytes: Uint8Array): void
-  /** Called exactly once, last, and in a turn of its own. */
+  /** Called exactly once, asynchronously, after all other handlers. */
   onClose(reason: CloseReason): void
-  /** `bufferedBytes` is 0 again after it was above DRAIN_THRESHOLD_BYTES. May also come after smaller amounts. */
+  /** Called when `bufferedBytes` falls to 0 from above DRAIN_THRESHOLD_BYTES, and possibly also from smaller amounts. */
   onDrain?(): void
   /**
-   * On the accepting side, after each read of the socket and the messages that it completed.
-   * @param partialBytes the received part of an unfinished message; 0 between two messages
+   * Called on the accepting side after each socket read, once the messages that it completed have been delivered.
+   * @param partialBytes the bytes received of an incomplete message, or 0
    */
   onRead?(partialBytes: number): void
-  /** Called several times a second while the channel does not read. */
+  /** Called several times a second while reading is paused. */
   onStillPaused?(): void
 }
 
 /** Wait for `onDrain` only while `bufferedBytes` is above this; below it may never be called. */
 export const DRAIN_THRESHOLD_BYTES = 64 * 1024
 
-/** Signs of life of the other end, apart from messages. */
+/** Transport-level counters and pings that show whether the remote end is alive. */
 export interface Pulse {
-  /** All bytes received so far, those of pongs and of unfinished messages included. */
+  /** Total bytes received, including pongs and incomplete messages. */
   readonly receivedBytes: number
-  /** All bytes given to the platform to send. */
+  /** Total bytes passed to the socket. */
   readonly sentBytes: number
-  /** Answers to pings so far. */
+  /** Number of pongs received. */
   readonly pongs: number
-  /** True while `receivedBytes` misses unfinished messages, so that silence proves nothing. */
-  readonly isBlind?: boolean
-  /** Asks for a pong. Ping and pong wait behind the messages sent before them. */
+  /** True while `receivedBytes` excludes incomplete messages, so that silence does not imply a dead connection. */
+  readonly hidesProgress?: boolean
+  /** Sends a ping. Both ping and pong queue behind earlier messages. */
   ping(): void
 }
 
-/** Counts the payloads of requests that are in memory because the requests are being served. */
+/** Accounts for the payload memory of requests that are being handled. */
 export interface RequestBytes {
   hold(bytes: number): void
   free(bytes: number): void
@@ -60,63 +59,62 @@ export interface RequestBytes {
 export interface Channel {
   /** The address of the other end, for logs and error messages. */
   readonly remoteAddress: string
-  /** The URL at which the other end says it dialled this one, checked for its form only; absent or null if unknown. */
+  /** The URL that the remote end says it connected to; only its syntax is validated. Absent or null if unknown. */
   readonly dialedUrl?: string | null
-  /** True for a channel over a network that shows a message only when all of it has arrived, as in a browser. */
+  /** True for a network channel that cannot observe partly received messages, as in a browser. */
   readonly hidesPartialMessages?: boolean
   /** Set on the accepting side of a channel with TLS. */
   readonly tls?: TlsInfo | null
   /**
-   * Bytes given to `send` that the platform has not taken yet. This is the only back pressure: `send` never waits and never refuses.
-   * Senders of much data pause while this number is high, and go on at `onDrain`.
+   * Bytes passed to `send` that the platform has not accepted yet. This is the only backpressure: `send` never blocks or rejects.
+   * Bulk senders should pause while it is high and resume at `onDrain`.
    */
   readonly bufferedBytes: number
-  /** Absent if the platform has no pings: in a browser, and within one process. */
+  /** Absent if the platform has no pings: in browsers and for in-process channels. */
   readonly pulse?: Pulse
   /** Absent if the channel cannot tell when sent bytes have left the process. */
   readonly sendQueue?: SendQueue
-  /** Absent if the bytes of requests are not limited. */
+  /** Absent if request memory is not limited. */
   readonly requestBytes?: RequestBytes | undefined
   /**
-   * Tells an accepted channel what kind of caller it has. The listener reserves places for peers and always reads from them. It
-   * pauses clients with large requests while too many bytes of requests are in memory. Absent if both kinds are treated alike.
-   * @returns false when no place is free for another client
+   * Classifies an accepted channel. The listener reserves connection slots for peers and never pauses them; it pauses clients
+   * that send large requests while request memory is full. Absent if both are treated alike.
+   * @returns false if no client connection slot is free
    */
   admit?(caller: 'client' | 'peer'): boolean
-  /** Stops or resumes reading; neither end takes the other for dead meanwhile. Messages that are read already still arrive. */
+  /** Stops or resumes reading without triggering keepalive timeouts. Messages that were already read are still delivered. */
   setPaused?(isPaused: boolean): void
-  /** Starts to deliver. Call it once, right after getting the channel; earlier messages wait. */
+  /** Starts delivering messages, including any that arrived earlier. Call once, right after obtaining the channel. */
   start(handlers: ChannelHandlers): void
   /**
-   * Sends the joined parts as one message. The parts must not change any more, since the channel may hold them until the network
-   * takes them. Does nothing after `close`, `abort` or `onClose`.
+   * Sends the concatenated parts as one message. They may not be copied, so do not modify them afterwards. Does nothing after
+   * `close`, `abort` or `onClose`.
    */
   send(parts: readonly Uint8Array[]): void
   /**
-   * Limits the size of received messages; at first MESSAGE_MAX_BYTES. A larger message is not delivered and ends the channel with
-   * code MESSAGE_TOO_LARGE, before all of it has arrived if the platform can tell.
+   * Limits the size of received messages (initially MESSAGE_MAX_BYTES). A larger message closes the channel with
+   * MESSAGE_TOO_LARGE, as soon as the platform knows its size.
    */
   limitMessages(maxBytes: number): void
   /**
-   * Closes the channel after the messages sent before. The other side gets the code (1000 or 4000 to 4999) and the reason (cut to
-   * 123 ASCII characters). This side gets only `onClose` from now on, when the other side has agreed or after CLOSE_TIMEOUT_MS.
+   * Closes gracefully after pending messages. The remote end gets the code (1000 or 4000 to 4999) and the reason (truncated to
+   * 123 ASCII characters). Only `onClose` is called from now on, when the close is acknowledged or after CLOSE_TIMEOUT_MS.
    */
   close(code: number, reason: string): void
   /**
-   * Closes the channel at once; sent messages may be lost. The other side sees code 1006 (1005 from a browser). `onClose` follows
-   * here in a turn of its own, with the given code and reason (default 1006).
+   * Closes immediately; pending messages may be lost. The remote end sees code 1006 (1005 from a browser). `onClose` is called
+   * asynchronously with the given reason (default 1006).
    */
   abort(reason?: CloseReason): void
 }
 
 export interface ConnectOptions {
-  /** Milliseconds until the channel must be open. */
   readonly timeoutMs: number
   /** Whether both ends are nodes of one cluster; their links may skip the masking of WebSocket frames. */
   readonly isPeer: boolean
-  /** For a wss:// address, in Node. Default: the authorities of the platform, and no certificate. */
+  /** For wss:// addresses in Node. Default: the platform's CAs and no client certificate. */
   readonly credentials?: TlsCredentials
-  /** Gives up early; the promise rejects at once. */
+  /** Cancels the attempt; the promise rejects immediately. */
   readonly signal?: AbortSignal
 }
 
@@ -128,16 +126,16 @@ export interface Transport {
   connect(url: string, options: ConnectOptions): Promise<Channel>
 }
 
-/** A request on the HTTP side of a listener, such as GET /healthz. Bodies are not read. */
+/** A plain HTTP request to a listener, such as GET /healthz. Request bodies are not read. */
 export interface HttpRequest {
   readonly method: 'GET' | 'HEAD'
-  /** The compressions that the caller accepts, of `br` and `gzip`. */
+  /** The accepted content encodings among `br` and `gzip`. */
   readonly encodings?: readonly string[]
-  /** Without the query. */
+  /** Without the query string. */
   readonly path: string
   /** The IP address of the client. */
   readonly host?: string | undefined
-  /** The header Authorization. */
+  /** The Authorization header. */
   readonly authorization?: string | undefined
   /** Absent or null without TLS. */
   readonly tls?: TlsInfo | null
@@ -147,36 +145,36 @@ export interface HttpResponse<Body = string> {
   readonly status: number
   readonly body: Body
   readonly contentType: string
-  /** Further headers, which win over the listener's own. */
+  /** Additional headers, which override the listener's defaults. */
   readonly headers?: Readonly<Record<string, string>>
 }
 
 export type HttpAnswer = HttpResponse<string | Uint8Array>
 
-/** Answers a request; null for an unknown path. */
+/** Returns null for an unknown path. */
 export type HttpHandler = (request: HttpRequest) => HttpAnswer | null | Promise<HttpAnswer | null>
 
 export interface ListenOptions {
   readonly host: string
   /** 0 chooses a free port. */
   readonly port: number
-  /** Gets every accepted channel, and calls `start` at once. */
+  /** Called for every accepted channel; must call `start` immediately. */
   readonly onChannel: (channel: Channel) => void
-  /** Serves plain HTTP requests, if the transport has an HTTP side. Default: every path except that of the WebSocket is 404. */
+  /** Handles plain HTTP requests, if the transport supports them. Default: 404 for every path except the WebSocket's. */
   readonly httpHandler?: HttpHandler
   /** Web origins whose pages may connect, such as `https://console.example.com`. Default: none. */
   readonly allowedOrigins?: readonly string[]
-  /** Further origins, which change while the listener runs. */
+  /** Additional allowed origins, which may change at runtime. */
   readonly consoleOrigins?: () => readonly string[]
-  /** For real sockets. Default: no TLS. */
+  /** Ignored by in-memory listeners. Default: no TLS. */
   readonly tls?: ListenerTls
 }
 
 export interface Listener {
   readonly port: number
-  /** An address of this machine that others may reach, for a listener on all addresses. */
+  /** For a listener on a wildcard address: a local address that other hosts can probably reach. */
   readonly reachableHost?: string
-  /** Accepts no more channels, closes the open ones with SHUTTING_DOWN, and resolves when all are closed. */
+  /** Stops accepting, closes the open channels with SHUTTING_DOWN, and resolves when all are closed. */
   close(): Promise<void>
 }
 

@@ -2,9 +2,9 @@
 const OPAQUE = 'null'
 
 /**
- * Reads a web origin and returns it in the form that browsers send: lower case, without the default port and a final `/`. The text
- * `null` stands for pages without an origin.
- * @returns null for a text that no browser sends, such as a host alone, a path, a wildcard or the address of a WebSocket
+ * Normalizes a web origin to the form that browsers send: lower case, without default port or trailing `/`. The string `null`
+ * stands for pages without an origin.
+ * @returns null for a string that no browser sends, such as a bare host, a path, a wildcard or a WebSocket URL
  */
 export function readOrigin(text: string): string | null {
   if (text === OPAQUE) return text
@@ -15,17 +15,17 @@ export function readOrigin(text: string): string | null {
   } catch {
     return null
   }
-  // The URL standard gives apps and browser extensions no origin, but browsers send one.
+  // The URL standard gives apps and browser extensions an opaque origin, but browsers send scheme and host.
   return url.origin === OPAQUE ? `${url.protocol}//${url.host}` : url.origin
 }
 
-/** The origins that the console of a broker has, by its advertised URL. */
+/** The web origins of a broker's console, derived from its advertised URL. */
 export function consoleOriginsOf(brokerUrl: string): readonly string[] {
   if (!URL.canParse(brokerUrl)) return []
   const { protocol, hostname, port } = new URL(brokerUrl)
-  // A port that is advertised as plain may serve TLS too. The reverse would let in a page that anybody on the way can forge.
+  // A port advertised as ws:// may serve TLS too. Never allow http for wss://: a man in the middle could forge that page.
   const [schemes, defaultPort] = protocol === 'wss:' ? [['https'], 443] : [['http', 'https'], 80]
-  // People type either name, and no name server has a say in them.
+  // Loopback names are interchangeable, and safe because they do not depend on DNS.
   const loopback = ['localhost', '127.0.0.1', '[::1]']
   const hosts = loopback.includes(hostname) ? loopback : [hostname]
   return schemes.flatMap((scheme) =>

@@ -10,7 +10,7 @@ import type { ErrorName } from '../../src/model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../src/model/errors.ts'
 import type { Connection } from '../../src/net/connection.ts'
 import { registerHandshake } from '../../src/net/handshake.ts'
-import { type Answer, type Call, Router } from '../../src/net/router.ts'
+import { type Call, type HandlerResult, Router } from '../../src/net/router.ts'
 import type { Listener, ListenerFactory } from '../../src/net/transport.ts'
 import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
 import type { AnyApi, ResponseOf } from '../../src/protocol/api.ts'
@@ -99,7 +99,7 @@ export interface FakeTopic {
 }
 
 /** A test's answer to one call; `undefined`: the broker's own. */
-type Script<A extends AnyApi> = (call: Call<A>) => Answer<A> | Promise<Answer<A>> | undefined
+type Script<A extends AnyApi> = (call: Call<A>) => HandlerResult<A> | Promise<HandlerResult<A>> | undefined
 
 /** A call that is never answered. */
 export const never = <T>(): Promise<T> => new Promise(() => {})
@@ -253,7 +253,7 @@ export class FakeBroker {
   #handle<A extends AnyApi>(
     router: Router,
     api: A,
-    handler: (call: Call<A>) => Answer<A> | Promise<Answer<A>>,
+    handler: (call: Call<A>) => HandlerResult<A> | Promise<HandlerResult<A>>,
   ): void {
     router.handle(api, (call) => {
       const made = { api: api.name, body: call.body, payload: call.payload }
@@ -325,11 +325,11 @@ export class FakeCluster {
     for (const broker of this.brokers.values()) broker.hint(topic, partitions)
   }
 
-  initProducerId(): Answer<typeof initProducerId> {
+  initProducerId(): HandlerResult<typeof initProducerId> {
     return { body: { producerId: this.#producerIds++, expirationMs: this.producerIdExpirationMs } }
   }
 
-  produce(brokerId: number, call: Call<typeof produce>): Answer<typeof produce> {
+  produce(brokerId: number, call: Call<typeof produce>): HandlerResult<typeof produce> {
     let position = 0
     const partitions = call.body.partitions.map((asked) => {
       const bytes = call.payload.subarray(position, position + asked.batchesBytes)
@@ -356,7 +356,10 @@ export class FakeCluster {
     return { body: { partitions } }
   }
 
-  fetch(brokerId: number, call: Call<typeof fetch>): Answer<typeof fetch> | Promise<Answer<typeof fetch>> {
+  fetch(
+    brokerId: number,
+    call: Call<typeof fetch>,
+  ): HandlerResult<typeof fetch> | Promise<HandlerResult<typeof fetch>> {
     const answer = this.#readAll(brokerId, call)
     const hasSomething = answer.body.partitions.some(
       ({ error, batchesBytes }) => error !== null || batchesBytes > 0,
@@ -367,7 +370,7 @@ export class FakeCluster {
     })
   }
 
-  listOffsets(brokerId: number, call: Call<typeof listOffsets>): Answer<typeof listOffsets> {
+  listOffsets(brokerId: number, call: Call<typeof listOffsets>): HandlerResult<typeof listOffsets> {
     const partitions = call.body.partitions.map((asked) => {
       const { partition, error } = this.#led(brokerId, asked)
       const { leaderEpoch, logStartOffset, logEndOffset, committedOffset: highWatermark } = partition
@@ -382,7 +385,7 @@ export class FakeCluster {
     return { body: { partitions } }
   }
 
-  metadata(call: Call<typeof clusterMetadata>): Answer<typeof clusterMetadata> {
+  metadata(call: Call<typeof clusterMetadata>): HandlerResult<typeof clusterMetadata> {
     return { body: this.metadataBody(call.body.topics) }
   }
 
@@ -404,7 +407,7 @@ export class FakeCluster {
     }
   }
 
-  createTopic(call: Call<typeof createTopic>): Answer<typeof createTopic> {
+  createTopic(call: Call<typeof createTopic>): HandlerResult<typeof createTopic> {
     const { name, partitions, replicationFactor, configs } = call.body
     if (this.topics.has(name))
       throw new VltavaError('TOPIC_ALREADY_EXISTS', `Topic "${name}" exists already.`)
@@ -419,13 +422,13 @@ export class FakeCluster {
     return { body: { ...body, metadataOffset: this.metadataOffset } }
   }
 
-  createPartitions({ body }: Call<typeof createPartitions>): Answer<typeof createPartitions> {
+  createPartitions({ body }: Call<typeof createPartitions>): HandlerResult<typeof createPartitions> {
     const { partitions } = this.topics.get(body.topic)!
     while (partitions.length < body.partitions) partitions.push(new FakePartition(1))
     return { body: { partitions: partitions.length, metadataOffset: ++this.metadataOffset } }
   }
 
-  deleteTopic(call: Call<typeof deleteTopic>): Answer<typeof deleteTopic> {
+  deleteTopic(call: Call<typeof deleteTopic>): HandlerResult<typeof deleteTopic> {
     const topic = this.topics.get(call.body.name)
     if (topic === undefined)
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `No topic "${call.body.name}".`)

@@ -251,7 +251,7 @@ describe('connection', () => {
     connection.admit()
     expect([connection.session, channel.messageMaxBytes]).toEqual(['client', MESSAGE_MAX_BYTES])
     dial('accepted')
-    connection.awaitProof()
+    connection.awaitAuthentication()
     expect(channel.messageMaxBytes).toBe(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
     connection.proveIdentity({ nodeId: 2, incarnationId: 'I'.repeat(22) })
     expect(channel.messageMaxBytes).toBe(MESSAGE_MAX_BYTES)

@@ -11,7 +11,7 @@ import {
   openConnection,
   type PeerCredentials,
 } from '../../src/net/open-connection.ts'
-import { type Prover, proofOf } from '../../src/net/peer-proof.ts'
+import { computeProof, type Prover } from '../../src/net/peer-proof.ts'
 import { Router } from '../../src/net/router.ts'
 import type { Channel, Listener } from '../../src/net/transport.ts'
 import type { RequestOf } from '../../src/protocol/api.ts'
@@ -139,7 +139,7 @@ describe('handshake', () => {
     })
     await open({ router, asPeer: peerCredentials() })
     expect(seen).toEqual([5, 'client', 1, 'peer'])
-    expect(router.refusedCalls).toBe(0)
+    expect(router.rejectedCalls).toBe(0)
   })
 
   it('SEC-33: another cluster -> INCONSISTENT_CLUSTER_ID naming both, for clients and for peers', async () => {
@@ -396,7 +396,7 @@ describe('handshake', () => {
       changes: { secret?: Uint8Array; acceptorId?: number; prover?: Prover } = {},
     ) => {
       const { secret = SECRET, acceptorId = 1, prover = 'dialer' } = changes
-      return proofOf({
+      return computeProof({
         mac,
         secret,
         prover,

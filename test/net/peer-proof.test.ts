@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest'
 import type { Mac } from '../../src/base/cpu.ts'
 import {
   checkClusterSecret,
+  computeProof,
   type ProofParty,
   type ProofTranscript,
-  proofOf,
 } from '../../src/net/peer-proof.ts'
 import { CLUSTER, incarnationOf, mac, OTHER_CLUSTER, OTHER_SECRET, SECRET } from './test-node.ts'
 
@@ -19,8 +19,8 @@ const party = (nodeId: number, changes: Partial<ProofParty> = {}): ProofParty =>
 
 const transcript: ProofTranscript = { dialer: party(1), acceptor: party(2) }
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
-const proof = (changes: Partial<Parameters<typeof proofOf>[0]> = {}): string =>
-  hex(proofOf({ mac, secret: SECRET, prover: 'dialer', transcript, ...changes }))
+const proof = (changes: Partial<Parameters<typeof computeProof>[0]> = {}): string =>
+  hex(computeProof({ mac, secret: SECRET, prover: 'dialer', transcript, ...changes }))
 
 /** A MAC that tells what it was asked for. */
 const listening = (listen: (key: Uint8Array, data: Uint8Array) => void): Mac => ({
@@ -76,7 +76,7 @@ describe('peer proof', () => {
       const hearing = listening((_, data) => {
         input = hex(data)
       })
-      proofOf({ mac: hearing, secret: SECRET, prover: 'dialer', transcript })
+      computeProof({ mac: hearing, secret: SECRET, prover: 'dialer', transcript })
       return input
     }
     fc.assert(

@@ -5,7 +5,7 @@ import { ERRORS } from '../../src/model/error-codes.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { MESSAGE_MAX_BYTES, REQUESTS_IN_FLIGHT_MAX } from '../../src/model/limits.ts'
 import { Connection } from '../../src/net/connection.ts'
-import { type Answer, Router } from '../../src/net/router.ts'
+import { type HandlerResult, Router } from '../../src/net/router.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
 import { fetchMetadata } from '../../src/protocol/broker-lifecycle.ts'
 import { metadataChanged } from '../../src/protocol/cluster-metadata.ts'
@@ -54,7 +54,7 @@ describe('router', () => {
   })
 
   it.each([
-    ['answers', (): Answer<typeof fetch> => EMPTY],
+    ['answers', (): HandlerResult<typeof fetch> => EMPTY],
     [
       'fails',
       (): never => {
@@ -96,7 +96,7 @@ describe('router', () => {
   })
 
   it('a handler that parks -> others are answered before it', async () => {
-    const parked: Deferred<Answer<typeof fetch>> = deferred()
+    const parked: Deferred<HandlerResult<typeof fetch>> = deferred()
     router.handle(fetch, () => parked.promise)
     router.handle(produce, ({ payload }) => {
       expect([...payload]).toEqual([5])
@@ -220,7 +220,7 @@ describe('router', () => {
   })
 
   it('SEC-17, SEC-40: 10^4 requests of one connection that all park -> REQUESTS_IN_FLIGHT_MAX are served', async () => {
-    const parked: Deferred<Answer<typeof fetch>>[] = []
+    const parked: Deferred<HandlerResult<typeof fetch>>[] = []
     router.handle(fetch, () => {
       parked.push(deferred())
       return parked.at(-1)!.promise
@@ -239,7 +239,7 @@ describe('router', () => {
   })
 
   it('SEC-17: the same request id again while the first is parked -> both are answered', async () => {
-    const parked: Deferred<Answer<typeof fetch>> = deferred()
+    const parked: Deferred<HandlerResult<typeof fetch>> = deferred()
     router.handle(fetch, () => parked.promise)
     channel.deliver({ ...FETCH, correlationId: 1 })
     channel.deliver({ ...FETCH, correlationId: 1 })
@@ -382,7 +382,7 @@ describe('router', () => {
         expect(channel.sent).toEqual([])
       }
       expect(called).toEqual([])
-      expect(router.refusedCalls).toBe(2 * peerApis.length)
+      expect(router.rejectedCalls).toBe(2 * peerApis.length)
       expect([connection.isOpen, connection.session, connection.identity]).toEqual([true, 'client', null])
     })
 

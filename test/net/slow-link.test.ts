@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { Connection, type RequestOptions } from '../../src/net/connection.ts'
 import { isDelayedByLink } from '../../src/net/request-table.ts'
 import { Router } from '../../src/net/router.ts'
+import type { Channel } from '../../src/net/transport.ts'
 import { listOffsets } from '../../src/protocol/list-offsets.ts'
 import { FRAME_KIND } from '../../src/protocol/wire/frame.ts'
 import { LINK_CONTROL_KEY } from '../../src/protocol/wire/link-control.ts'
@@ -19,10 +20,8 @@ const UNSUPPORTED_VERSION = 35
 function setUp(platform: 'Node' | 'a browser' = 'Node') {
   const clock = new TestClock()
   const pulse = { receivedBytes: 0, sentBytes: 0, pongs: 0, ping: () => {} }
-  const channel = Object.assign(
-    new FakeChannel(),
-    platform === 'Node' ? { pulse } : { hidesPartialMessages: true },
-  )
+  const features: Partial<Channel> = platform === 'Node' ? { pulse } : { hidesPartialMessages: true }
+  const channel = Object.assign(new FakeChannel(), features)
   const log = new RecordingLog()
   const connection = new Connection({ channel, router: new Router(log), clock, log, side: 'dialed' })
   return {
@@ -130,7 +129,7 @@ describe('chunks', () => {
     'a payload of %i bytes to a browser -> arrives unchanged',
     async (bytes) => {
       const [browser, broker] = [setUp('a browser'), setUp()]
-      browser.connection.handshakeEnded()
+      browser.connection.handshakeCompleted()
       broker.channel.deliverBytes(browser.channel.sent.pop()!)
       const waiting = browser.request()
       const payload = Buffer.alloc(bytes, 'abcdefg')
@@ -153,9 +152,9 @@ describe('chunks', () => {
     'a broker answers the first ping with code %i -> a browser is blind to progress: %s',
     (errorCode, isBlind) => {
       const { connection, channel, lastId } = setUp('a browser')
-      connection.handshakeEnded()
+      connection.handshakeCompleted()
       channel.deliver({ ...CONTROL, errorCode, correlationId: lastId(), body: [0] })
-      expect(connection.pulse!.isBlind).toBe(isBlind)
+      expect(connection.liveness!.hidesProgress).toBe(isBlind)
     },
   )
 })

@@ -33,7 +33,7 @@ class Uplink {
     this.#clock = clock
   }
 
-  readonly pulse = {
+  readonly liveness = {
     link: this,
     get receivedBytes(): number {
       this.link.arrive()

@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
-import { tlsFailureOf } from '../../net/tls.ts'
+import { tlsFailureCause } from '../../net/tls.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { withoutStop } from '../common/options.ts'
@@ -68,7 +68,7 @@ export class AnyBroker {
         if (isAnswer && retryAction(error) === 'fail') throw error
         if (isAnswer) answered = error
         failures.set(address.url, error.message)
-        const tlsFailure = tlsFailureOf(error)
+        const tlsFailure = tlsFailureCause(error)
         if (tlsFailure !== null) tlsFailures.push(tlsFailure)
       }
     }

@@ -7,7 +7,7 @@ import type { Random } from '../../base/random.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
-import { tlsFailureOf } from '../../net/tls.ts'
+import { tlsFailureCause } from '../../net/tls.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
@@ -101,7 +101,7 @@ export class ClusterCalls {
           const error = toVltavaError(thrown)
           if (retryAction(error) === 'fail') throw error
           const isReached = error.code !== 'BOOTSTRAP_UNREACHABLE'
-          if (!isReached && tlsFailureOf(error) !== null) throw error
+          if (!isReached && tlsFailureCause(error) !== null) throw error
           if (!(await this.#pause(failures, isReached ? endMs() : endMs() - afterBootstrapMs)))
             throw this.#sleeper.isStopped ? closedError('client') : error
         }

@@ -9,7 +9,7 @@ import type { Random } from '../../base/random.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { tlsFailureOf } from '../../net/tls.ts'
+import { tlsFailureCause } from '../../net/tls.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
@@ -82,7 +82,7 @@ export class MetadataCache {
     if (this.#refusedLogin !== null) return this.#refusedLogin
     if (this.view.clusterId !== null || this.#firstAskedAtMs === null) return null
     // TLS has failed with every bootstrap server, and waiting mends no certificate.
-    if (tlsFailureOf(this.#lastFailure) !== null) return this.#lastFailure
+    if (tlsFailureCause(this.#lastFailure) !== null) return this.#lastFailure
     const triedMs = this.#options.clock.monotonicMs() - this.#firstAskedAtMs
     return triedMs >= this.#options.settings.bootstrapTimeoutMs ? this.#lastFailure : null
   }

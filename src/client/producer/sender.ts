@@ -135,7 +135,7 @@ export class Sender {
         if (queue.attempts.length === 0) this.loop.dial(broker)
         return false
       }
-      const linkRoomBytes = connection.link?.uploadRoomBytes ?? Number.POSITIVE_INFINITY
+      const linkRoomBytes = connection.link?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
       dispatch = { broker, connection, batches: [], linkRoomBytes, bytes: 0 }
       dispatches.set(broker.brokerId, dispatch)
     }
@@ -145,7 +145,7 @@ export class Sender {
     if (!this.#fitsLink(dispatch)) {
       const link = dispatch.connection.link!
       this.#deadlines.restart(queue, link.uploadProgressAtMs)
-      link.onUploadRoom(this.#wake)
+      link.onUploadCapacity(this.#wake)
       return false
     }
     if (!this.#hasRoom(dispatch, quotaBytes)) {

@@ -1,24 +1,24 @@
-// Tells a slow link from a dead one. Kernels and proxies buffer megabytes, so only the receiver knows how far a transfer has come:
-// this end watches the bytes that arrive, and learns about the bytes that it sent from responses, pongs and progress reports.
+// Distinguishes a slow link from a dead one. Kernels and proxies buffer megabytes, so only the receiver knows a transfer's
+// progress. Downloads are observed directly; upload progress is inferred from responses, pongs and progress reports.
 import type { Clock } from '../../base/clock.ts'
 import { TransferWindow } from './transfer-window.ts'
 
-/** From this number of bytes on, they are data and not the heads of frames or pongs. */
+/** The minimum that counts as progress; fewer bytes may be just frame headers or pongs. */
 export const PROGRESS_BYTES = 1_024
-/** The largest head of a WebSocket frame. */
-const FRAME_HEAD_BYTES = 14
-/** A transfer of this size delays what is queued behind it on a slow link. */
+/** The maximum size of a WebSocket frame header. */
+const FRAME_HEADER_BYTES = 14
+/** On a slow link, a transfer of this size noticeably delays the messages queued after it. */
 export const LARGE_TRANSFER_BYTES = 16 * 1024
-/** The window of a link of 32 MiB/s. */
+/** The transfer window of a 32 MiB/s link. */
 const FAST_WINDOW_BYTES = 64 * 1024 * 1024
-/** Between two observations that are further apart, the link may have been idle. */
+/** If two observations are further apart than this, the link may have been idle in between. */
 const OBSERVATION_GAP_MAX_MS = 750
 
 export interface LinkMonitorOptions {
   readonly clock: Clock
-  /** All bytes received so far, including those of an unfinished message. */
+  /** Total bytes received, including those of an incomplete message. */
   readonly receivedBytes: () => number
-  /** Sends a ping that `pongReceived` will follow. @returns its correlation id; null if the connection is closed */
+  /** @returns the correlation id that `pongReceived` will get; null if the connection is closed */
   readonly sendPing: () => number | null
 }
 
@@ -26,7 +26,7 @@ export class LinkMonitor {
   readonly #options: LinkMonitorOptions
   readonly #download = new TransferWindow()
   readonly #upload = new TransferWindow()
-  /** Where each unanswered ping ends in the sent bytes, by correlation id, the oldest first. */
+  /** `sentBytes` after each outstanding ping, by correlation id, oldest first. */
   readonly #pings = new Map<number, number>()
   readonly #uploadWaiters = new Set<() => void>()
   #downloads = 0
@@ -34,9 +34,9 @@ export class LinkMonitor {
   #confirmedBytes = 0
   #reportedBytes = 0
   #reportedAtMs = Number.NEGATIVE_INFINITY
-  /** The received bytes when the last whole message had arrived. */
+  /** `receivedBytes` at the end of the last complete message. */
   #bytesAtMessage: number
-  /** Bytes of messages that no request waits for. They could flow for ever, so they are no progress. */
+  /** Bytes received that are not responses. They could keep arriving forever, so they do not count as progress. */
   #unrequestedBytes = 0
   #bytesAtProgress: number
   #polledAtMs = Number.NEGATIVE_INFINITY
@@ -47,7 +47,6 @@ export class LinkMonitor {
     this.#bytesAtMessage = this.#bytesAtProgress = options.receivedBytes()
   }
 
-  /** The bytes of all messages sent. */
   get sentBytes(): number {
     return this.#sentBytes
   }
@@ -57,12 +56,12 @@ export class LinkMonitor {
     return this.#confirmedBytes
   }
 
-  /** When the other end last reported progress with a message that was arriving slowly. */
+  /** The time of the last upload progress report. */
   get uploadProgressAtMs(): number {
     return this.#reportedAtMs
   }
 
-  /** Whether the largest response arrives within half a second, so that its progress need not be seen. */
+  /** Whether even the largest response would arrive within 500 ms, so that download progress need not be visible. */
   get isDownloadFast(): boolean {
     return this.#download.bytes >= FAST_WINDOW_BYTES
   }
@@ -71,27 +70,27 @@ export class LinkMonitor {
     return this.#sentBytes - this.#confirmedBytes >= LARGE_TRANSFER_BYTES
   }
 
-  /** The bytes that the response to a further fetch should have: the window is shared with the bulk downloads in flight. */
+  /** The response size that the next fetch should request: its share of the window among the bulk downloads in flight. */
   get downloadShareBytes(): number {
     const { clock, receivedBytes } = this.#options
-    this.#download.carried(receivedBytes(), clock.monotonicMs())
+    this.#download.transferred(receivedBytes(), clock.monotonicMs())
     return Math.max(LARGE_TRANSFER_BYTES, Math.floor(this.#download.bytes / (this.#downloads + 1)))
   }
 
-  /** A fetch was sent that is likely to fill its share. @returns ends it */
+  /** Registers a fetch that is likely to fill its share of the window. @returns a function to call when it completes */
   beginDownload(): () => void {
     this.#downloads++
     return () => void this.#downloads--
   }
 
-  /** The bytes that bulk senders may add before they wait for `onUploadRoom`. Negative after a large message. */
-  get uploadRoomBytes(): number {
-    this.#upload.carried(this.#confirmedBytes, this.#options.clock.monotonicMs())
+  /** Free bytes in the upload window; negative after a large message. Without any, bulk senders wait for `onUploadCapacity`. */
+  get uploadCapacityBytes(): number {
+    this.#upload.transferred(this.#confirmedBytes, this.#options.clock.monotonicMs())
     return this.#upload.bytes - (this.#sentBytes - this.#confirmedBytes)
   }
 
-  /** Calls back once, when more bytes are known to have arrived or the connection has closed. */
-  onUploadRoom(callback: () => void): void {
+  /** Calls back once, when more sent bytes are confirmed or the connection closes. */
+  onUploadCapacity(callback: () => void): void {
     this.#uploadWaiters.add(callback)
     this.#pingIfHalfFull()
   }
@@ -100,18 +99,18 @@ export class LinkMonitor {
     this.#sentBytes += bytes
   }
 
-  /** Bulk data was sent. Its response may take long or never come, so a ping finds out when it has arrived. */
+  /** Called after sending bulk data. Its response may be slow or never come, so a ping confirms its arrival. */
   payloadSent(): void {
     this.#pingIfHalfFull()
   }
 
-  /** A whole message has arrived. */
+  /** Called for each complete message received. */
   received(bytes: number, isRequested: boolean): void {
     this.#bytesAtMessage = this.#options.receivedBytes()
-    if (!isRequested) this.#unrequestedBytes += bytes + FRAME_HEAD_BYTES
+    if (!isRequested) this.#unrequestedBytes += bytes + FRAME_HEADER_BYTES
   }
 
-  /** The other end has received the sent bytes up to here. */
+  /** Records that the remote end has received the first `bytes` bytes sent. */
   confirm(bytes: number): void {
     if (bytes <= this.#confirmedBytes) return
     this.#confirmedBytes = Math.min(bytes, this.#sentBytes)
@@ -121,7 +120,7 @@ export class LinkMonitor {
     if (this.#uploadWaiters.size > 0) this.wakeUploaders()
   }
 
-  /** Its pong arrives after all that both ends have sent so far. */
+  /** The pong arrives after all data that either end has sent so far. */
   ping(): void {
     const id = this.#options.sendPing()
     if (id !== null) this.#pings.set(id, this.#sentBytes)
@@ -131,7 +130,7 @@ export class LinkMonitor {
     this.confirm(this.#pings.get(correlationId) ?? 0)
   }
 
-  /** The other end is in the middle of a message. @returns whether it has received more than was known */
+  /** Handles a progress report for a partly received message. @returns whether it confirms additional bytes */
   progressReported(receivedBytes: number): boolean {
     if (receivedBytes <= Math.max(this.#confirmedBytes, this.#reportedBytes)) return false
     const nowMs = this.#options.clock.monotonicMs()
@@ -144,8 +143,8 @@ export class LinkMonitor {
   }
 
   /**
-   * Call it regularly while requests are in flight.
-   * @returns a time at which responses were still arriving: the poll before the one that saw them, so that it is never too late
+   * Call regularly while requests are in flight.
+   * @returns a lower bound of the last time that response bytes arrived: the time of the poll before the one that saw them
    */
   poll(nowMs: number): number {
     const receivedBytes = this.#options.receivedBytes()
@@ -160,7 +159,7 @@ export class LinkMonitor {
     return this.#downloadedAtMs
   }
 
-  /** A request has timed out. If the link hides its progress, that is the only sign that it has become slow. */
+  /** Resets both windows after a request timeout, which is the only sign of a slowdown on a link that hides its progress. */
   timedOut(nowMs: number): void {
     this.#download.reset(this.#options.receivedBytes(), nowMs)
     this.#upload.reset(this.#confirmedBytes, nowMs)

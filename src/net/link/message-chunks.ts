@@ -1,15 +1,15 @@
-// The WebSocket of browsers and Bun shows nothing of a message until all of it has arrived, so a slow link looks like a dead one.
-// Such a client gets large messages as a series of small ones.
+// The WebSocket of browsers and Bun delivers only complete messages, so a slow link looks like a dead one. Such clients therefore
+// receive large messages in chunks.
 import { VltavaError } from '../../model/errors.ts'
 
 const CHUNK_MIN_BYTES = 16 * 1024
-/** Each chunk costs the receiver an event. Message sizes follow the speed of the link, so this many are fine enough at any speed. */
+/** Each chunk costs the receiver an event. Message sizes scale with link speed, so this many chunks suffice at any speed. */
 const CHUNKS_MAX = 32
 
 /** Smaller messages are sent whole. */
 export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES
 
-/** Cuts a message into chunks without copying it. Each chunk is a list of parts. */
+/** Splits a message without copying it. Each chunk is a list of byte views. */
 export function splitIntoChunks(
   parts: readonly Uint8Array[],
   messageBytes: number,
@@ -32,7 +32,7 @@ export function splitIntoChunks(
   return chunks
 }
 
-/** Joins the chunks of one message. */
+/** Reassembles a message from its chunks. */
 export class ChunkedMessage {
   readonly #message: Uint8Array
   #filledBytes = 0

@@ -1,40 +1,40 @@
-// This room measures the link under a connection: whether bytes are moving, and how many may be in flight.
-
-/** The window holds what the link carries in this time. Heartbeats and commits wait about as long behind bulk data. */
+/** The window is what the link transfers in this time, and so about how long heartbeats and commits queue behind bulk data. */
 const WINDOW_MS = 2_000
-/** A rate is measured over at least this time, so that a burst which a buffer absorbed counts for little. */
+/** Minimum duration of a rate sample, so that a burst absorbed by a buffer has little effect. */
 const SAMPLE_MS = 1_000
-/** Until the link has been the bottleneck once, a shorter time lets the window grow eightfold in each round trip. */
+/** Used until the link first saturates; lets the window grow eightfold per round trip. */
 const STARTUP_SAMPLE_MS = 250
-/** One second on a link of 2 Mbit/s. A fast link leaves this size behind within a few round trips. */
+/** One second at 2 Mbit/s. A fast link outgrows this within a few round trips. */
 const INITIAL_BYTES = 256 * 1024
 const MIN_BYTES = 32 * 1024
 
 /**
- * The bytes that may be in flight in one direction of a connection. The window grows with the bytes that the link has carried. It
- * shrinks only when the link was seen to be the bottleneck, so neither a pause nor a slow broker makes it smaller.
+ * Limits the bytes in flight in one direction, like a congestion window. It grows with measured throughput and shrinks only when
+ * the link is saturated, so neither an idle period nor a slow broker reduces it.
  */
 export class TransferWindow {
   #bytes = INITIAL_BYTES
   #sampleStartMs = Number.NEGATIVE_INFINITY
   #sampleStartBytes = 0
   #sampleMinMs = STARTUP_SAMPLE_MS
-  /** Since when the link has been busy with unfinished messages; null if it is not. */
+  /** When the link became saturated; null while it is not. */
   #saturated: { readonly sinceMs: number; readonly totalBytes: number } | null = null
 
   get bytes(): number {
     return this.#bytes
   }
 
-  /** @param totalBytes all bytes that have crossed the link so far */
-  carried(totalBytes: number, nowMs: number): void {
+  /** @param totalBytes all bytes transferred so far */
+  transferred(totalBytes: number, nowMs: number): void {
     const elapsedMs = nowMs - this.#sampleStartMs
     const bytes = windowAtRate(totalBytes - this.#sampleStartBytes, Math.max(this.#sampleMinMs, elapsedMs))
     this.#bytes = Math.max(this.#bytes, bytes)
     if (elapsedMs >= SAMPLE_MS) this.#startSample(totalBytes, nowMs)
   }
 
-  /** A message was seen half way. If that goes on, the rate of this time is all that the link can do. */
+  /**
+   * Called when a partly transferred message is observed. If that lasts for SAMPLE_MS, the measured rate is the link's capacity.
+   */
   saturated(totalBytes: number, nowMs: number): void {
     this.#saturated ??= { sinceMs: nowMs, totalBytes }
     const elapsedMs = nowMs - this.#saturated.sinceMs
@@ -45,12 +45,12 @@ export class TransferWindow {
     this.#startSample(totalBytes, nowMs)
   }
 
-  /** The link has caught up. */
+  /** Called when the link is no longer saturated. */
   drained(): void {
     this.#saturated = null
   }
 
-  /** Forgets that the link was fast. */
+  /** Shrinks the window to at most its initial size. */
   reset(totalBytes: number, nowMs: number): void {
     this.#bytes = Math.min(this.#bytes, INITIAL_BYTES)
     this.#startSample(totalBytes, nowMs)

@@ -1,12 +1,12 @@
-// The name by which a verified client certificate is known. With `User:` in front it is the principal, so it must not change
-// between releases.
+// Derives the principal name (after `User:`) from a verified client certificate. ACLs store it, so it must be stable across
+// releases.
 import type { X509Certificate } from 'node:crypto'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { nameProblem } from '../../model/plain-name.ts'
 
 /**
- * Node's label for each usable type of subject alternative name, in the order of preference, and the prefix of the name.
- * The prefix keeps a host called `admin` apart from the user `admin`.
+ * Node's label and the principal prefix for each supported type of subject alternative name, in order of preference. The prefix
+ * distinguishes a host called `admin` from the user `admin`.
  */
 const ALTERNATIVE_NAMES = [
   ['URI:', 'URI:'],
@@ -15,7 +15,7 @@ const ALTERNATIVE_NAMES = [
   ['IP Address:', 'IP:'],
 ] as const
 
-/** The subject, or else an alternative name, as service meshes issue them. null if it has neither. */
+/** The subject, or else a subject alternative name (as service meshes issue). null if the certificate has neither. */
 export function certificateName({ subject, subjectAltName }: X509Certificate): string | null {
   // Node escapes the values as RFC 2253 says, but gives one RDN on each line, and in the opposite order.
   if (subject) return subject.split('\n').reverse().join(',').replaceAll(' + ', '+')
@@ -26,7 +26,7 @@ export function certificateName({ subject, subjectAltName }: X509Certificate): s
     if (!written) continue
     const value = written.startsWith('"') ? (JSON.parse(written) as string) : written
     const name = label === 'URI:' && /^[a-z]+:\/\//.test(value) ? value : prefix + value
-    // A name that no ACL can hold could not be denied.
+    // Reject names that are invalid in an ACL, since no ACL could deny them.
     return nameProblem('', `User:${name}`, PRINCIPAL_MAX_CHARACTERS) === null ? name : null
   }
   return null

@@ -4,12 +4,12 @@ const SIZE_BYTES = 4
 
 type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 
-/** Cuts the reads of a socket into frames. A frame within one read is a view of it; a longer one is joined once. */
+/** Splits socket reads into size-prefixed frames. A frame within one read is a view of it; a longer one is copied once. */
 export class FrameCutter {
   maxBytes: number
-  /** The start of the next frame, with its size. */
-  #begun: Buffer | null = null
-  /** Allocated only at the second read of a frame, when the intake has admitted its size. */
+  /** The first bytes of an incomplete frame, including its size prefix. */
+  #partial: Buffer | null = null
+  /** Allocated only on the frame's second read, after the request memory pool has admitted its size. */
   #frame: Buffer | null = null
   #filledBytes = 0
   #isStopped = false
@@ -18,16 +18,16 @@ export class FrameCutter {
     this.maxBytes = maxBytes
   }
 
-  /** The size of the frame that has arrived in part; 0 between two frames. */
+  /** The full size of the partly received frame; 0 between frames. */
   get unfinishedBytes(): number {
-    if (this.#begun === null) return this.#frame?.length ?? 0
-    return this.#begun.length < SIZE_BYTES ? SIZE_BYTES : this.#begun.readInt32BE(0)
+    if (this.#partial === null) return this.#frame?.length ?? 0
+    return this.#partial.length < SIZE_BYTES ? SIZE_BYTES : this.#partial.readInt32BE(0)
   }
 
   /** Ignores all further bytes. */
   stop(): void {
     this.#isStopped = true
-    this.#begun = null
+    this.#partial = null
     this.#frame = null
   }
 
@@ -50,7 +50,7 @@ export class FrameCutter {
         this.stop()
         receiver.onBadSize(bytes.subarray(at), this.maxBytes)
       } else if (end > bytes.length) {
-        this.#begun = bytes.subarray(at)
+        this.#partial = bytes.subarray(at)
         break
       } else {
         receiver.onFrame(bytes.subarray(at + SIZE_BYTES, end))
@@ -60,14 +60,14 @@ export class FrameCutter {
     return at > 0
   }
 
-  /** Moves the begun frame into its own buffer, or in front of the read while its size is incomplete. */
+  /** Moves `#partial` into a buffer of the frame's size, or prepends it to the read if the size prefix is still incomplete. */
   #continueWith(read: Buffer): Buffer {
-    const begun = this.#begun
-    if (begun === null) return read
-    this.#begun = null
-    if (begun.length < SIZE_BYTES) return Buffer.concat([begun, read])
-    this.#frame = Buffer.allocUnsafeSlow(begun.readInt32BE(0))
-    this.#filledBytes = begun.copy(this.#frame, 0, SIZE_BYTES)
+    const partial = this.#partial
+    if (partial === null) return read
+    this.#partial = null
+    if (partial.length < SIZE_BYTES) return Buffer.concat([partial, read])
+    this.#frame = Buffer.allocUnsafeSlow(partial.readInt32BE(0))
+    this.#filledBytes = partial.copy(this.#frame, 0, SIZE_BYTES)
     return read
   }
 }

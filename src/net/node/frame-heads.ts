@@ -1,24 +1,24 @@
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 
-const HEAD_MAX_BYTES = 14
+const HEADER_MAX_BYTES = 14
 const MASK_BYTES = 4
 const IS_FINAL = 0x80
 const IS_MASKED = 0x80
-/** Pings, pongs and closes have this bit; they can come between the frames of a message. */
+/** The opcode bit of control frames (ping, pong, close), which may appear between the frames of a message. */
 const IS_CONTROL = 0x08
 
-/** Reads the heads of WebSocket frames (RFC 6455 section 5.2), which tell the size of a message before all of it has arrived. */
+/** Parses WebSocket frame headers (RFC 6455 section 5.2) to learn the size of a message before all of it has arrived. */
 export class FrameHeads {
-  readonly #head = new Uint8Array(HEAD_MAX_BYTES)
-  #headBytes = 0
+  readonly #header = new Uint8Array(HEADER_MAX_BYTES)
+  #headerBytes = 0
   #payloadBytes = 0
-  #leftBytes = 0
+  #remainingBytes = 0
   #messageBytes = 0
   #messages = 0
 
-  /** The size of the unfinished message by its frames so far; 0 between two messages. */
+  /** The size of the incomplete message according to its frame headers so far; 0 between messages. */
   get unfinishedBytes(): number {
-    // ws refuses a larger message when it reads the frame head.
+    // ws rejects a larger message as soon as it reads the frame header.
     return Math.min(this.#messageBytes, MESSAGE_MAX_BYTES)
   }
 
@@ -27,57 +27,56 @@ export class FrameHeads {
     return this.#payloadBytes
   }
 
-  /** The bytes of that payload that have not arrived. */
+  /** Payload bytes of the latest frame that have not arrived yet. */
   get leftBytes(): number {
-    return this.#leftBytes
+    return this.#remainingBytes
   }
 
-  /** Whole messages so far. */
+  /** Number of complete messages so far. */
   get messages(): number {
     return this.#messages
   }
 
-  /** Reads the next bytes of the stream. */
   read(chunk: Uint8Array, end: number = chunk.length): void {
     let position = 0
     while (position < end) {
-      if (this.#leftBytes > 0) {
-        const bytes = Math.min(this.#leftBytes, end - position)
-        this.#leftBytes -= bytes
+      if (this.#remainingBytes > 0) {
+        const bytes = Math.min(this.#remainingBytes, end - position)
+        this.#remainingBytes -= bytes
         position += bytes
       } else {
-        this.#head[this.#headBytes++] = chunk[position++]!
-        if (this.#headBytes < 2 || this.#headBytes < headBytesOf(this.#head)) continue
-        this.#headBytes = 0
-        this.#payloadBytes = payloadBytesOf(this.#head)
-        this.#leftBytes = this.#payloadBytes
-        if (!this.#isControl) this.#messageBytes += this.#leftBytes
+        this.#header[this.#headerBytes++] = chunk[position++]!
+        if (this.#headerBytes < 2 || this.#headerBytes < headerSize(this.#header)) continue
+        this.#headerBytes = 0
+        this.#payloadBytes = payloadSize(this.#header)
+        this.#remainingBytes = this.#payloadBytes
+        if (!this.#isControl) this.#messageBytes += this.#remainingBytes
       }
-      if (this.#leftBytes === 0) this.#frameEnded()
+      if (this.#remainingBytes === 0) this.#frameEnded()
     }
   }
 
   get #isControl(): boolean {
-    return (this.#head[0]! & IS_CONTROL) !== 0
+    return (this.#header[0]! & IS_CONTROL) !== 0
   }
 
   #frameEnded(): void {
-    if (this.#isControl || (this.#head[0]! & IS_FINAL) === 0) return
+    if (this.#isControl || (this.#header[0]! & IS_FINAL) === 0) return
     this.#messageBytes = 0
     this.#messages++
   }
 }
 
-function headBytesOf(head: Uint8Array): number {
-  const length = head[1]! & 0x7f
+function headerSize(header: Uint8Array): number {
+  const length = header[1]! & 0x7f
   const lengthBytes = length === 127 ? 8 : length === 126 ? 2 : 0
-  return 2 + lengthBytes + ((head[1]! & IS_MASKED) === 0 ? 0 : MASK_BYTES)
+  return 2 + lengthBytes + ((header[1]! & IS_MASKED) === 0 ? 0 : MASK_BYTES)
 }
 
-function payloadBytesOf(head: Uint8Array): number {
-  const length = head[1]! & 0x7f
+function payloadSize(header: Uint8Array): number {
+  const length = header[1]! & 0x7f
   if (length < 126) return length
   let bytes = 0
-  for (let i = 2; i < (length === 126 ? 4 : 10); i++) bytes = bytes * 256 + head[i]!
+  for (let i = 2; i < (length === 126 ? 4 : 10); i++) bytes = bytes * 256 + header[i]!
   return bytes
 }

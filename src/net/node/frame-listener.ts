@@ -9,7 +9,7 @@ import { type Accepted, TlsGate } from './tls-gate.ts'
 
 const NEEDS_TLS = 'this port requires TLS; set security.protocol of the client to SSL or SASL_SSL.'
 
-/** Listens for streams of frames over TCP. Only clients come this way, never other nodes. */
+/** A TCP listener for size-prefixed frames. Only clients connect to it, never other nodes. */
 export class TcpListenerFactory implements FrameListenerFactory {
   readonly #settings: ListenerSettings
 
@@ -19,7 +19,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
 
   async listen(options: FrameListenOptions): Promise<Listener> {
     const { clock, log } = this.#settings
-    const { places, intake, outputBuffers, connectionsMax } = capacityOf(this.#settings)
+    const { places: slots, intake: memoryPool, outputBuffers, connectionsMax } = capacityOf(this.#settings)
     const warnings = new LimitedLog(this.#settings)
     const sockets = new Set<Socket>()
     const server = createServer({
@@ -33,9 +33,9 @@ export class TcpListenerFactory implements FrameListenerFactory {
         socket.destroy()
         return
       }
-      const takePlace = (): boolean => !tcp.destroyed && places.admit(tcp, 'client')
-      const admit = options.needsLogin && !tls?.subject ? takePlace : undefined
-      if (admit === undefined && !takePlace()) {
+      const acquireSlot = (): boolean => !tcp.destroyed && slots.admit(tcp, 'client')
+      const admit = options.needsLogin && !tls?.subject ? acquireSlot : undefined
+      if (admit === undefined && !acquireSlot()) {
         warnings.warn('connections-dropped', { port: socket.localPort, connectionsMax })
         socket.destroy()
         return
@@ -45,7 +45,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
       options.onStream(
         new FrameSocket(socket, {
           clock,
-          intake,
+          memoryPool,
           outputBuffers,
           frameMaxBytes: options.frameMaxBytes,
           tls,
@@ -53,19 +53,19 @@ export class TcpListenerFactory implements FrameListenerFactory {
         }),
       )
     }
-    const gate =
+    const terminator =
       options.tls === undefined ? null : new TlsGate({ tls: options.tls, clock, warnings, onAccepted })
-    // A socket takes the place of a client only after its handshake and login.
-    if (gate !== null || options.needsLogin) server.maxConnections = connectionsMax
+    // Slots are acquired only after the TLS handshake and authentication, so limit the raw sockets as well.
+    if (terminator !== null || options.needsLogin) server.maxConnections = connectionsMax
     server.on('connection', (socket) => {
       // 'close' follows every error.
       socket.on('error', () => {})
-      places.enter(socket)
-      if (gate === null) onAccepted({ socket, tcp: socket, tls: null })
-      else gate.enter(socket)
+      slots.enter(socket)
+      if (terminator === null) onAccepted({ socket, tcp: socket, tls: null })
+      else terminator.enter(socket)
     })
     const close = async (): Promise<void> => {
-      gate?.close()
+      terminator?.close()
       const closed = [...sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve)))
       for (const socket of sockets) {
         socket.uncork()

@@ -1,19 +1,19 @@
-// Node reads a socket in new buffers of 64 KiB, and ws then copies them into one for the frame. Here the kernel writes a frame
-// straight into its own buffer, and ws, which still checks every frame, gets it in one piece. Node offers this (`onread`) only for
-// sockets that dial, which are the ones of followers and consumers, and not for TLS over a socket that can be reset (tls-dialer.ts).
+// Avoids a copy: Node normally reads into new 64 KiB buffers, which ws then concatenates. Here the kernel writes each frame
+// directly into its own buffer, and ws still validates it. Node supports this (`onread`) only for outgoing sockets (followers,
+// consumers), and not for TLS over a resettable socket (tls-dialer.ts).
 import { connect, type Socket } from 'node:net'
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import { FrameHeads } from './frame-heads.ts'
 
-/** The size of a read between two frames. Its bytes are copied, so it is small. */
+/** The read buffer between frames. Its contents are copied, so it is small. */
 const SCRATCH_BYTES = 16 * 1024
 
-/** Chooses the buffer of each read, and passes all bytes on in their order. It never writes to bytes that it has passed on. */
+/** Chooses the buffer for each read and forwards all bytes in order. It never overwrites bytes that it has forwarded. */
 export class FrameReads {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   /** null while the stream is still HTTP. */
-  #heads: FrameHeads | null = null
-  /** The payload that has arrived in part. It is not zeroed, and is passed on only when it is full. */
+  #headers: FrameHeads | null = null
+  /** The partly received payload. It is not zeroed, so it is forwarded only when full. */
   #payload: Buffer | null = null
   #target: Buffer = this.#scratch
 
@@ -22,15 +22,15 @@ export class FrameReads {
     return this.#target
   }
 
-  /** The next read begins with a frame. */
+  /** Called after the HTTP upgrade: the next read starts with a WebSocket frame. */
   beginFrames(): void {
-    this.#heads = new FrameHeads()
+    this.#headers = new FrameHeads()
   }
 
-  /** A read has put this many bytes into `target`. @returns the bytes to pass on; null while a payload is unfinished. */
+  /** Called after a read into `target`. @returns the bytes to forward; null while a payload is incomplete */
   take(readBytes: number): Buffer | null {
-    const heads = this.#heads
-    heads?.read(this.#target, readBytes)
+    const headers = this.#headers
+    headers?.read(this.#target, readBytes)
     const payload = this.#payload
     if (payload !== null) {
       if (readBytes < this.#target.length) {
@@ -41,18 +41,18 @@ export class FrameReads {
       this.#target = this.#scratch
       return payload
     }
-    // ws gets each head at once, and refuses a frame that is too large.
-    if (heads === null || heads.leftBytes === 0 || heads.payloadBytes > MESSAGE_MAX_BYTES) {
+    // Forward each frame header immediately, so that ws can reject an oversized frame.
+    if (headers === null || headers.leftBytes === 0 || headers.payloadBytes > MESSAGE_MAX_BYTES) {
       return this.#copy(readBytes)
     }
-    const begunBytes = heads.payloadBytes - heads.leftBytes
-    this.#payload = Buffer.allocUnsafeSlow(heads.payloadBytes)
-    this.#scratch.copy(this.#payload, 0, readBytes - begunBytes, readBytes)
-    this.#target = this.#payload.subarray(begunBytes)
-    return this.#copy(readBytes - begunBytes)
+    const receivedBytes = headers.payloadBytes - headers.leftBytes
+    this.#payload = Buffer.allocUnsafeSlow(headers.payloadBytes)
+    this.#scratch.copy(this.#payload, 0, readBytes - receivedBytes, readBytes)
+    this.#target = this.#payload.subarray(receivedBytes)
+    return this.#copy(readBytes - receivedBytes)
   }
 
-  /** Not from the pool of Buffer: a message that is held would keep more memory than the consumer counts for it. */
+  /** Avoids Buffer's shared pool: a retained message would pin more memory than the consumer accounts for. */
   #copy(bytes: number): Buffer {
     const copy = Buffer.allocUnsafeSlow(bytes)
     this.#scratch.copy(copy, 0, 0, bytes)
@@ -60,7 +60,7 @@ export class FrameReads {
   }
 }
 
-/** Dials a socket whose stream gets its bytes through `reads`. */
+/** Connects a socket that reads through `reads`. */
 export function dialWith(
   reads: FrameReads,
   address: { readonly host: string; readonly port: number },

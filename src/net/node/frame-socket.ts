@@ -12,14 +12,13 @@ import { SocketSendQueue } from './socket-send-queue.ts'
 
 export interface FrameSocketOptions {
   readonly clock: Clock
-  readonly intake: Intake
+  readonly memoryPool: Intake
   readonly outputBuffers: OutputBuffers
   readonly frameMaxBytes: number
   readonly admit?: FrameStream['admit']
   readonly tls: TlsInfo | null
 }
 
-/** A stream of frames on an accepted socket. */
 export class FrameSocket implements FrameStream {
   readonly remoteHost: string
   readonly localHost: string
@@ -29,14 +28,14 @@ export class FrameSocket implements FrameStream {
   readonly admit: FrameStream['admit']
   readonly #socket: Socket
   readonly #clock: Clock
-  readonly #cutter: FrameCutter
+  readonly #splitter: FrameCutter
   readonly #outputBuffers: OutputBuffers
   readonly #requestMaxBytes: number
-  readonly #pausedBy = { owner: false, intake: false }
+  readonly #pausedBy = { owner: false, memoryPool: false }
 
   constructor(
     socket: Socket,
-    { clock, intake, outputBuffers, frameMaxBytes, admit, tls }: FrameSocketOptions,
+    { clock, memoryPool, outputBuffers, frameMaxBytes, admit, tls }: FrameSocketOptions,
   ) {
     this.tls = tls
     this.#socket = socket
@@ -44,13 +43,13 @@ export class FrameSocket implements FrameStream {
     this.admit = admit
     this.#clock = clock
     this.#outputBuffers = outputBuffers
-    this.#requestMaxBytes = intake.requestMaxBytes
-    this.#cutter = new FrameCutter(Math.min(frameMaxBytes, this.#requestMaxBytes))
+    this.#requestMaxBytes = memoryPool.requestMaxBytes
+    this.#splitter = new FrameCutter(Math.min(frameMaxBytes, this.#requestMaxBytes))
     this.remoteHost = plainAddress(socket.remoteAddress)
     this.localHost = plainAddress(socket.localAddress)
-    this.requestBytes = new IntakeReader(intake, {
-      pause: () => this.#pause('intake', true),
-      resume: () => this.#pause('intake', false),
+    this.requestBytes = new IntakeReader(memoryPool, {
+      pause: () => this.#pause('memoryPool', true),
+      resume: () => this.#pause('memoryPool', false),
       // Kafka's protocol has no pings.
       showLife: () => {},
       cut: () => socket.destroy(),
@@ -62,7 +61,7 @@ export class FrameSocket implements FrameStream {
   }
 
   get unfinishedBytes(): number {
-    return this.#cutter.unfinishedBytes
+    return this.#splitter.unfinishedBytes
   }
 
   start(handlers: FrameHandlers): void {
@@ -72,12 +71,12 @@ export class FrameSocket implements FrameStream {
       return
     }
     socket.on('data', (read: Buffer) => {
-      const hasFrameEnded = this.#cutter.take(read, handlers)
-      this.requestBytes.read(this.#cutter.unfinishedBytes, hasFrameEnded)
+      const hasFrameEnded = this.#splitter.take(read, handlers)
+      this.requestBytes.read(this.#splitter.unfinishedBytes, hasFrameEnded)
     })
     socket.on('drain', () => handlers.onDrain())
     socket.on('close', () => {
-      const { unfinishedBytes } = this.#cutter
+      const { unfinishedBytes } = this.#splitter
       socket.removeAllListeners('data')
       this.requestBytes.stop()
       handlers.onClose(unfinishedBytes)
@@ -88,7 +87,7 @@ export class FrameSocket implements FrameStream {
     const socket = this.#socket
     if (!socket.writable) return
     if (socket.writableCorked === 0) {
-      // The answers of one turn share a system call: one fsync often acknowledges five produces.
+      // Batch the responses of one event loop iteration into one system call: one fsync often acknowledges five produce requests.
       socket.cork()
       setImmediate(() => socket.uncork())
     }
@@ -97,23 +96,23 @@ export class FrameSocket implements FrameStream {
   }
 
   limitFrames(maxBytes: number): void {
-    this.#cutter.maxBytes = Math.min(maxBytes, this.#requestMaxBytes)
+    this.#splitter.maxBytes = Math.min(maxBytes, this.#requestMaxBytes)
   }
 
   setPaused(isPaused: boolean): void {
     this.#pause('owner', isPaused)
   }
 
-  setAside(isAside: boolean): void {
-    this.requestBytes.setAside(isAside)
+  setAside(isThrottled: boolean): void {
+    this.requestBytes.setAside(isThrottled)
   }
 
   close(): void {
     const socket = this.#socket
     if (socket.destroyed) return
-    this.#cutter.stop()
+    this.#splitter.stop()
     this.requestBytes.stop()
-    // It reads on: closing with unread bytes resets the connection, and the client could lose its last answers.
+    // Keep reading: closing with unread bytes resets the connection, and the client could lose its last responses.
     socket.end().resume()
     const timer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => socket.destroy())
     socket.once('close', () => timer.cancel())
@@ -123,16 +122,16 @@ export class FrameSocket implements FrameStream {
     this.#socket.destroy()
   }
 
-  #pause(cause: 'owner' | 'intake', isPaused: boolean): void {
+  #pause(cause: 'owner' | 'memoryPool', isPaused: boolean): void {
     const pausedBy = this.#pausedBy
     if (pausedBy[cause] === isPaused) return
     pausedBy[cause] = isPaused
-    if (pausedBy.owner || pausedBy.intake) this.#socket.pause()
+    if (pausedBy.owner || pausedBy.memoryPool) this.#socket.pause()
     else this.#socket.resume()
   }
 }
 
-/** A listener on `::` sees IPv4 addresses as ::ffff:10.0.0.1. A socket that is reset already has none. */
+/** Strips the ::ffff: prefix of IPv4-mapped addresses. A socket that was already reset has no address. */
 function plainAddress(address: string | undefined): string {
   return (address ?? '').replace(/^::ffff:(?=\d+\.)/, '')
 }

@@ -1,14 +1,14 @@
-// One HTTP GET, for the keys of an identity provider. It follows no redirect.
+// An HTTP GET that follows no redirects, for fetching an identity provider's keys.
 import { get } from 'node:https'
 import type { TlsCredentials } from '../tls.ts'
-import { contextOptionsOf } from './tls-credentials.ts'
+import { secureContextOptions } from './tls-credentials.ts'
 
 export interface HttpGet {
   readonly url: URL
   readonly headers: Headers
   readonly signal: AbortSignal
   readonly maxBytes: number
-  /** null: the CAs of Node. */
+  /** null uses Node's default CAs. */
   readonly trust: TlsCredentials | null
 }
 
@@ -22,7 +22,7 @@ export async function httpGet(request: HttpGet): Promise<Uint8Array> {
   const { status, body } = await send(request)
   const chunks: Uint8Array[] = []
   let bytes = 0
-  // The body of a failure is read too, which frees the connection.
+  // Read the body of an error response too, to release the connection.
   for await (const chunk of body ?? []) {
     bytes += chunk.length
     if (bytes > request.maxBytes) throw new Error(`The response has more than ${request.maxBytes} bytes.`)
@@ -32,10 +32,10 @@ export async function httpGet(request: HttpGet): Promise<Uint8Array> {
   return Buffer.concat(chunks)
 }
 
-/** `fetch` obeys the proxy settings of the process, but takes no CAs. */
+/** Prefers `fetch`, which honors the proxy settings of the process but does not accept custom CAs. */
 function send({ url, headers, signal, trust }: HttpGet): Promise<HttpResult> {
   if (trust === null) return fetch(url, { headers, signal, redirect: 'manual' })
-  const options = { ...contextOptionsOf(trust), rejectUnauthorized: true, agent: false, signal }
+  const options = { ...secureContextOptions(trust), rejectUnauthorized: true, agent: false, signal }
   return new Promise((resolve, reject) => {
     get(url, { ...options, headers: Object.fromEntries(headers) }, (body) =>
       resolve({ status: body.statusCode, body }),

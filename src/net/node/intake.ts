@@ -1,5 +1,5 @@
-// Limits the bytes of requests in memory over all connections of a process, as queued.max.request.bytes does in Kafka. While any room
-// is left, a request of any size is admitted. After that the sockets of clients are not read.
+// Limits request memory across all connections, like Kafka's queued.max.request.bytes. While any memory is free, a request of any
+// size is admitted. Once it is exhausted, client sockets are paused.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
 import { KEEPALIVE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
@@ -7,43 +7,43 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { RequestBytes } from '../transport.ts'
 
 /**
- * The interval of signs of life to waiting clients. A client that hears nothing for half a second tries another connection
- * (net/stuck-watch.ts), and gives up after KEEPALIVE_TIMEOUT_MS.
+ * How often paused clients get a keepalive. A client that hears nothing for 500 ms tries another connection (net/stuck-watch.ts),
+ * and gives up after KEEPALIVE_TIMEOUT_MS.
  */
 export const SIGN_INTERVAL_MS = 200
-/** The longest time in which one message may keep others waiting: less than the request timeout of clients. */
+/** How long one slow upload may keep other clients waiting; less than the clients' request timeout. */
 const RECEIVE_MAX_MS = KEEPALIVE_TIMEOUT_MS
 
-/** The socket of a client. */
-export interface Source {
+/** The controls of a client socket. */
+export interface PausableSocket {
   pause(): void
   resume(): void
-  /** Sends a sign of life, since a paused socket does not read and answer pings. */
+  /** Sends a keepalive, since a paused socket cannot read and respond to pings. */
   showLife(): void
-  /** Aborts the connection, because its message takes too long. */
+  /** Aborts the connection because its upload is too slow. */
   cut(): void
 }
 
-export interface IntakeOptions {
+export interface RequestMemoryOptions {
   readonly clock: Clock
   readonly maxBytes: number
 }
 
 /**
- * Admitted requests never wait, so their room always comes back: an admitted message is received to its end, or aborted if it is slow
- * while others wait, and every served request ends.
+ * Cannot deadlock, because admitted requests never wait for memory: an admitted message is received completely (or aborted if it
+ * is slow while others wait), and every request eventually completes.
  */
 export class Intake {
   readonly #clock: Clock
   readonly #maxBytes: number
   #bytes = 0
-  /** In the order of arrival. */
+  /** In FIFO order. */
   readonly #waiting = new Set<IntakeReader>()
-  /** The start of each message that is being received, the oldest first. */
+  /** When each message that is being received began, oldest first. */
   readonly #receivingSinceMs = new Map<IntakeReader, number>()
-  #isSigning = false
+  #isTickScheduled = false
 
-  constructor({ clock, maxBytes }: IntakeOptions) {
+  constructor({ clock, maxBytes }: RequestMemoryOptions) {
     this.#clock = clock
     this.#maxBytes = maxBytes
   }
@@ -57,7 +57,9 @@ export class Intake {
     return { usedBytes: this.#bytes, limitBytes: this.#maxBytes }
   }
 
-  /** One request may exceed the limit by its whole size, so that size follows the limit. The largest native message always fits. */
+  /**
+   * A single request may overshoot the limit by its whole size, so the maximum scales with the limit. Native messages always fit.
+   */
   get requestMaxBytes(): number {
     return Math.max(MESSAGE_MAX_BYTES, 2 * this.#maxBytes)
   }
@@ -75,43 +77,42 @@ export class Intake {
     for (const reader of this.#waiting) {
       if (this.isFull) return
       this.#waiting.delete(reader)
-      reader.letIn()
+      reader.admit()
     }
   }
 
-  /** For a reader: a message has begun. */
+  /** Called when a reader starts receiving a message. */
   began(reader: IntakeReader): void {
     this.#receivingSinceMs.set(reader, this.#clock.monotonicMs())
   }
 
-  /** For a reader: the message is complete or aborted. */
+  /** Called when a reader's message is complete or aborted. */
   ended(reader: IntakeReader): void {
     this.#receivingSinceMs.delete(reader)
   }
 
-  /** For a reader: waits until room is free, and calls its `letIn` then. */
+  /** Queues a reader; its `admit` is called once memory is free. */
   wait(reader: IntakeReader): void {
     this.#waiting.add(reader)
-    this.#sign()
+    this.#scheduleTick()
   }
 
-  /** For a reader: stops waiting. */
-  leave(reader: IntakeReader): void {
+  cancelWait(reader: IntakeReader): void {
     this.#waiting.delete(reader)
   }
 
-  #sign(): void {
-    if (this.#isSigning) return
-    this.#isSigning = true
+  #scheduleTick(): void {
+    if (this.#isTickScheduled) return
+    this.#isTickScheduled = true
     setTimerAfterIo(this.#clock, SIGN_INTERVAL_MS, () => {
-      this.#isSigning = false
+      this.#isTickScheduled = false
       for (const reader of this.#waiting) reader.source.showLife()
-      if (this.#waiting.size > 0) this.#cutSlowest()
-      if (this.#waiting.size > 0) this.#sign()
+      if (this.#waiting.size > 0) this.#abortSlowest()
+      if (this.#waiting.size > 0) this.#scheduleTick()
     })
   }
 
-  #cutSlowest(): void {
+  #abortSlowest(): void {
     const [first] = this.#receivingSinceMs
     if (first === undefined) return
     const [reader, sinceMs] = first
@@ -119,76 +120,78 @@ export class Intake {
   }
 }
 
-/** The share of one client: its unfinished message and the requests that are being served. */
+/** One client's share of the pool: its partly received message and its requests in progress. */
 export class IntakeReader implements RequestBytes {
-  readonly source: Source
-  readonly #intake: Intake
+  readonly source: PausableSocket
+  readonly #pool: Intake
   #receivingBytes = 0
   #servedBytes = 0
-  /** The size of the message that waits for room; null while none waits. */
+  /** The size of the message that is waiting for memory; null if there is none. */
   #waitingBytes: number | null = null
-  #isAside = false
+  #isThrottled = false
 
-  constructor(intake: Intake, source: Source) {
-    this.#intake = intake
+  constructor(pool: Intake, source: PausableSocket) {
+    this.#pool = pool
     this.source = source
   }
 
   hold(bytes: number): void {
     this.#servedBytes += bytes
-    this.#intake.hold(bytes)
+    this.#pool.hold(bytes)
   }
 
   free(bytes: number): void {
     this.#servedBytes -= bytes
-    this.#intake.free(bytes)
+    this.#pool.free(bytes)
   }
 
   /**
-   * Called after each read of the socket. A client that sends only small requests without a payload, as consumers do, never waits.
-   * @param unfinishedBytes the size of the message that has arrived in part; 0 between two messages
-   * @param isOther whether a message ended since the last read
+   * Called after each socket read. A client that sends only small requests without a payload, as consumers do, never waits.
+   * @param unfinishedBytes the size of the partly received message; 0 between messages
+   * @param hasMessageEnded whether a message ended since the last call
    */
-  read(unfinishedBytes: number, isOther: boolean): void {
+  read(unfinishedBytes: number, hasMessageEnded: boolean): void {
     if (this.#waitingBytes !== null) {
       // These bytes were read before the socket paused.
       this.#waitingBytes = unfinishedBytes
       return
     }
-    if (isOther) this.#receive(0)
-    const sendsMuch = unfinishedBytes + this.#servedBytes > 0
-    if (this.#receivingBytes === 0 && sendsMuch && (this.#intake.isFull || this.#isAside)) {
+    if (hasMessageEnded) this.#receive(0)
+    const needsMemory = unfinishedBytes + this.#servedBytes > 0
+    if (this.#receivingBytes === 0 && needsMemory && (this.#pool.isFull || this.#isThrottled)) {
       this.#waitingBytes = unfinishedBytes
       this.source.pause()
-      if (!this.#isAside) this.#intake.wait(this)
+      if (!this.#isThrottled) this.#pool.wait(this)
     } else if (unfinishedBytes !== this.#receivingBytes) {
       this.#receive(unfinishedBytes)
     }
   }
 
-  /** While a quota pauses the socket, its unfinished message takes no room and is not cut as slow. Afterwards it queues anew. */
-  setAside(isAside: boolean): void {
-    this.#isAside = isAside
-    if (isAside) {
-      this.#intake.leave(this)
+  /**
+   * While a quota pauses the socket, its partial message does not count against the pool or time out. It queues again afterwards.
+   */
+  setAside(isThrottled: boolean): void {
+    this.#isThrottled = isThrottled
+    if (isThrottled) {
+      this.#pool.cancelWait(this)
       if (this.#receivingBytes > 0) this.read(this.#receivingBytes, true)
     } else if (this.#waitingBytes !== null) {
-      if (this.#intake.isFull) this.#intake.wait(this)
-      else this.letIn()
+      if (this.#pool.isFull) this.#pool.wait(this)
+      else this.admit()
     }
   }
 
-  /** For the intake. */
-  letIn(): void {
+  /** Called when memory is available for the waiting message. */
+  admit(): void {
     const bytes = this.#waitingBytes ?? 0
     this.#waitingBytes = null
     this.#receive(bytes)
     this.source.resume()
   }
 
-  /** The connection has closed. Its requests are still served to their end. */
+  /** Called when the connection closes. Requests in progress keep their memory until they complete. */
   stop(): void {
-    this.#intake.leave(this)
+    this.#pool.cancelWait(this)
     if (this.#waitingBytes !== null) this.source.resume()
     this.#waitingBytes = null
     this.#receive(0)
@@ -197,9 +200,9 @@ export class IntakeReader implements RequestBytes {
   #receive(bytes: number): void {
     const before = this.#receivingBytes
     this.#receivingBytes = bytes
-    if (before === 0 && bytes > 0) this.#intake.began(this)
-    if (before > 0 && bytes === 0) this.#intake.ended(this)
-    if (bytes > before) this.#intake.hold(bytes - before)
-    else if (bytes < before) this.#intake.free(before - bytes)
+    if (before === 0 && bytes > 0) this.#pool.began(this)
+    if (before > 0 && bytes === 0) this.#pool.ended(this)
+    if (bytes > before) this.#pool.hold(bytes - before)
+    else if (bytes < before) this.#pool.free(before - bytes)
   }
 }

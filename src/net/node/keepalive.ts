@@ -8,19 +8,17 @@ import {
 
 export interface KeepaliveOptions {
   readonly clock: Clock
-  /** All bytes the socket has received so far. */
   readonly bytesRead: () => number
-  /** All bytes the socket was given to send so far. */
   readonly bytesWritten?: () => number
   readonly ping: () => void
   /** Called once, when the other end is considered dead. */
-  readonly onDead: (why: string) => void
+  readonly onDead: (reason: string) => void
 }
 
 /**
- * Detects a dead end of a socket, such as a host that lost power and sends no FIN. It pings after every KEEPALIVE_INTERVAL_MS without
- * a message. An end without a sign of life for KEEPALIVE_TIMEOUT_MS is dead. While a message is unfinished, only its progress counts: a
- * message that arrives byte by byte, with a pong now and then, would otherwise hold its memory for ever (SEC-02, SEC-07).
+ * Detects a dead remote end, such as a host that lost power and sent no FIN. Pings after each KEEPALIVE_INTERVAL_MS without a
+ * message, and gives up after KEEPALIVE_TIMEOUT_MS without activity. While a message is incomplete only its progress counts:
+ * otherwise a trickled message with occasional pongs would hold its memory forever (SEC-02, SEC-07).
  */
 export class Keepalive {
   readonly #options: KeepaliveOptions
@@ -31,7 +29,7 @@ export class Keepalive {
   #messages = 0
   #controls = 0
   #controlBytes = 0
-  /** Bytes of the unfinished message, estimated from outside of ws. */
+  /** Bytes received of the incomplete message; an estimate, since ws does not expose them. */
   #unfinishedBytes = 0
 
   constructor(options: KeepaliveOptions) {
@@ -41,12 +39,11 @@ export class Keepalive {
     this.#timer = this.#nextTick()
   }
 
-  /** A whole message has arrived. */
   messageReceived(): void {
     this.#messages++
   }
 
-  /** A ping or pong has arrived. @param bytes its size with the frame head */
+  /** Called for each ping or pong received. @param bytes its size including the frame header */
   controlReceived(bytes: number): void {
     this.#controls++
     this.#controlBytes += bytes
@@ -64,7 +61,7 @@ export class Keepalive {
     const { clock, bytesRead, bytesWritten, ping, onDead } = this.#options
     const nowMs = clock.monotonicMs()
     const bytes = bytesRead()
-    if (this.#showsLife(bytes - this.#bytesAtTick - this.#controlBytes)) this.#aliveAtMs = nowMs
+    if (this.#isAlive(bytes - this.#bytesAtTick - this.#controlBytes)) this.#aliveAtMs = nowMs
     const isQuiet = this.#messages === 0
     this.#bytesAtTick = bytes
     this.#messages = 0
@@ -79,14 +76,14 @@ export class Keepalive {
       )
       return
     }
-    // The pings of the other end may wait behind a long download, and then only a ping from here shows that this end is alive.
+    // The remote end's pings may be queued behind a long download, so it needs our pings to know that this end is alive.
     if (isQuiet || bytesWritten?.() === this.#writtenAtTick) ping()
     this.#writtenAtTick = bytesWritten?.() ?? 0
     this.#timer = this.#nextTick()
   }
 
   /** @param dataBytes bytes received since the last tick, without pings and pongs */
-  #showsLife(dataBytes: number): boolean {
+  #isAlive(dataBytes: number): boolean {
     if (this.#messages > 0) {
       // The start of a next message in the same read is not counted; it is at most one read of 64 KiB.
       this.#unfinishedBytes = 0

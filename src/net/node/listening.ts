@@ -1,4 +1,4 @@
-// The parts that the listeners of both protocols have in common.
+// Code shared by the native and Kafka listeners.
 import type { AddressInfo, Server } from 'node:net'
 import type { Clock } from '../../base/clock.ts'
 import { LimitedLog } from '../../base/limited-log.ts'
@@ -12,19 +12,19 @@ import { Places } from './places.ts'
 export interface ListenerSettings {
   readonly clock: Clock
   readonly log: Log
-  /** The limit of open sockets, those of HTTP requests included; further ones are dropped. Default CONNECTIONS_MAX. */
+  /** Maximum open sockets, including HTTP ones; further connections are dropped. Default CONNECTIONS_MAX. */
   readonly connectionsMax?: number
-  /** Places among these that only other nodes of the cluster may take. Default 0. */
+  /** Connection slots reserved for other nodes of the cluster. Default 0. */
   readonly peerConnectionsMin?: number
-  /** The limit of bytes of requests in memory; beyond it clients wait. Default: no limit. */
+  /** Maximum request bytes in memory; beyond it clients are paused. Default: no limit. */
   readonly requestsMaxBytes?: number
-  /** The limit of bytes of unsent responses without their batches; beyond it connections are closed. Default: no limit. */
+  /** Maximum unsent response bytes, excluding record batches; beyond it connections are closed. Default: no limit. */
   readonly outputBuffersMaxBytes?: number
-  /** Replaces these limits by ones that hold for several listeners together. */
+  /** Limits shared by several listeners; overrides the ones above. */
   readonly capacity?: Capacity
 }
 
-/** The descriptors and the memory that connections may take. */
+/** The file descriptors and memory that connections may use. */
 export interface Capacity {
   readonly connectionsMax: number
   readonly places: Places

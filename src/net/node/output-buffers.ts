@@ -1,16 +1,19 @@
-// Limits the unsent responses to all clients together. OUTPUT_BUFFER_MAX_BYTES limits only one connection, so a few clients that
-// request metadata and stop reading would fill a small container. Record batches do not count here: they belong to the budget of
-// fetch responses, and many connections may share one.
+// Limits unsent responses across all clients. OUTPUT_BUFFER_MAX_BYTES is per connection, so a few clients that request metadata
+// and stop reading could still exhaust a small container. Record batches are excluded: they count against the fetch response
+// budget, and many connections may share one.
 
 import type { LimitedLog } from '../../base/limited-log.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 
-/** The objects with which Node queues a write. */
+/** Approximate size of the objects that Node allocates per queued write. */
 const WRITE_OVERHEAD_BYTES = 256
-/** Connections are closed until this part of the limit is left in use, so that the next check is many writes away. */
+/**
+ * On overflow, connections are closed until usage falls to this fraction of the limit, so that the next check is many writes
+ * away.
+ */
 const SHRINK_TO = 0.75
-/** One response counts at most as this part of the limit, or a very large one could never be sent. */
-const RESPONSE_PART_MAX = 0.5
+/** One response counts as at most this fraction of the limit; otherwise a very large one could never be sent. */
+const RESPONSE_FRACTION_MAX = 0.5
 
 export interface SendingSocket {
   readonly writableLength: number
@@ -22,12 +25,12 @@ export interface SendingSocket {
 }
 
 interface UnsentBytes {
-  /** Counted bytes, and all bytes, that were written and not yet found to be sent. */
+  /** Of the bytes not yet known to be sent: those that count against the limit, and all of them. */
   countedBytes: number
   totalBytes: number
 }
 
-/** A write only adds to a counter. The sockets are checked when the sum passes the limit. */
+/** A write only increments a counter. Sockets are inspected when the total exceeds the limit. */
 export class OutputBuffers {
   readonly #limitBytes: number
   readonly #warnings: Pick<LimitedLog, 'warn'>
@@ -51,7 +54,8 @@ export class OutputBuffers {
   add(socket: SendingSocket, parts: readonly { readonly length: number }[]): void {
     if (socket.destroyed) return
     const queue = this.#queues.get(socket) ?? this.#open(socket)
-    const bytes = WRITE_OVERHEAD_BYTES + Math.min(parts[0]?.length ?? 0, this.#limitBytes * RESPONSE_PART_MAX)
+    const bytes =
+      WRITE_OVERHEAD_BYTES + Math.min(parts[0]?.length ?? 0, this.#limitBytes * RESPONSE_FRACTION_MAX)
     queue.countedBytes += bytes
     for (const { length } of parts) queue.totalBytes += length
     this.#countedBytes += bytes
@@ -83,7 +87,7 @@ export class OutputBuffers {
   }
 
   #shrink(): void {
-    // Writes of this turn are corked, and the kernel may take them all.
+    // Flush corked writes first; the kernel may accept them all.
     for (const socket of this.#queues.keys()) socket.uncork()
     this.#subtractSent()
     const targetBytes = this.#limitBytes * SHRINK_TO

@@ -1,5 +1,5 @@
-// Finds the blocks in PEM text as people concatenate and paste it. OpenSSL reads a block only if its markers start their lines, and
-// silently stops at the first that it cannot read, so it only ever gets text that `formatPem` has written.
+// A lenient parser for pasted and concatenated PEM. OpenSSL requires markers at the start of a line and silently stops at the
+// first unreadable block, so it is only given the output of `formatPem`.
 
 export interface PemBlock {
   /** Such as `CERTIFICATE`. */
@@ -18,9 +18,9 @@ const BASE64 = /^[A-Za-z\d+/]+={0,2}$/
 /** Text outside the markers, such as bag attributes, is skipped. So are lines that start with `#`, even if they hold a block. */
 export function parsePem(text: string): readonly PemBlock[] {
   const cleaned = text
-    // UTF-16 that was read as UTF-8, byte order marks, and the invisible characters of web pages.
+    // Strip artifacts of UTF-16 decoded as UTF-8, byte order marks, and invisible characters copied from web pages.
     .replace(/[\0\uFFFD\p{Cf}]/gu, '')
-    // The line breaks of environment variables and JSON.
+    // Unescape the line breaks of environment variables and JSON.
     .replace(/\\{1,4}[rn]/g, '\n')
     .replace(/^[ \t]*#.*$/gm, '')
   const markers = [...cleaned.matchAll(new RegExp(MARKER, 'g'))].map(
@@ -35,11 +35,11 @@ export function parsePem(text: string): readonly PemBlock[] {
   for (let i = 0; i < markers.length; i++) {
     const { isBegin, label, end } = markers[i]!
     const next = markers[i + 1]
-    const isWhole = isBegin && next?.isBegin === false && next.label === label
-    const body = isWhole ? cleaned.slice(end, next.start).replace(/\s+/g, '') : ''
+    const isComplete = isBegin && next?.isBegin === false && next.label === label
+    const body = isComplete ? cleaned.slice(end, next.start).replace(/\s+/g, '') : ''
     const isEncrypted = label.startsWith('ENCRYPTED') || body.includes('Proc-Type:4,ENCRYPTED')
     blocks.push({ label, der: BASE64.test(body) ? Buffer.from(body, 'base64') : null, isEncrypted })
-    if (isWhole) i++
+    if (isComplete) i++
   }
   return blocks
 }

@@ -1,29 +1,29 @@
 import type { Socket } from 'node:net'
 import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 
-export interface PlacesOptions {
-  /** The limit of open sockets. */
+export interface ConnectionSlotsOptions {
+  /** Maximum open sockets. */
   readonly total: number
-  /** Places that clients never take. */
+  /** Slots reserved for other nodes of the cluster. */
   readonly forPeers: number
 }
 
 /**
- * Shares the places of a listener so that idle clients cannot lock other nodes out: some places are for peers. Newcomers, which have
- * not said hello yet, may use them too. When no place is left, the oldest newcomer is disconnected.
+ * Reserves connection slots for peers, so that idle clients cannot lock other nodes out. Sockets with a pending handshake may use
+ * the reserved slots too; when none is left, the oldest of them is disconnected.
  */
 export class Places {
-  readonly #options: PlacesOptions
-  /** In the order of arrival. Sockets of HTTP requests stay newcomers. */
-  readonly #newcomers = new Set<Socket>()
+  readonly #options: ConnectionSlotsOptions
+  /** Oldest first. Plain HTTP sockets stay in this set. */
+  readonly #pendingHandshakes = new Set<Socket>()
   readonly #sockets = new Set<Socket>()
   #clients = 0
 
-  constructor(options: PlacesOptions) {
+  constructor(options: ConnectionSlotsOptions) {
     this.#options = options
   }
 
-  /** Of the connections of clients. */
+  /** Estimated memory of client connections. */
   get memory(): MemoryUse {
     const { total, forPeers } = this.#options
     return {
@@ -34,29 +34,29 @@ export class Places {
 
   enter(socket: Socket): void {
     this.#sockets.add(socket)
-    this.#newcomers.add(socket)
-    socket.once('close', () => this.#leave(socket))
+    this.#pendingHandshakes.add(socket)
+    socket.once('close', () => this.#remove(socket))
     const { total, forPeers } = this.#options
-    // The newest one may be a peer.
-    if (forPeers === 0 || this.#sockets.size < total || this.#newcomers.size === 1) return
-    const [oldest] = this.#newcomers
-    this.#leave(oldest!)
+    // When full, evict the oldest pending socket rather than the new one, which may be a peer.
+    if (forPeers === 0 || this.#sockets.size < total || this.#pendingHandshakes.size === 1) return
+    const [oldest] = this.#pendingHandshakes
+    this.#remove(oldest!)
     oldest!.destroy()
   }
 
-  #leave(socket: Socket): void {
+  #remove(socket: Socket): void {
     this.#sockets.delete(socket)
-    this.#newcomers.delete(socket)
+    this.#pendingHandshakes.delete(socket)
   }
 
-  /** A newcomer has said hello. @returns false when no place is free for another client */
+  /** Called when a socket completes its handshake. @returns false if no client slot is free */
   admit(socket: Socket, caller: 'client' | 'peer'): boolean {
     if (caller === 'client') {
       if (this.#clients >= this.#options.total - this.#options.forPeers) return false
       this.#clients++
       socket.once('close', () => this.#clients--)
     }
-    this.#newcomers.delete(socket)
+    this.#pendingHandshakes.delete(socket)
     return true
   }
 }

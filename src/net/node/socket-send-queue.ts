@@ -21,8 +21,8 @@ export class SocketSendQueue implements SendQueue {
   }
 
   /**
-   * Node reports only the end of a write. Its own socket timeout reads `writeQueueSize` to tell a slow write from a stalled one, and
-   * so does this. Without that field a long write looks stalled until it ends.
+   * Node reports only the completion of a write. Like Node's own socket timeout, this reads the internal `writeQueueSize` to
+   * distinguish a slow write from a stalled one. Without that field a long write looks stalled until it completes.
    */
   get progress(): number {
     const handle = (this.#socket as { readonly _handle?: StreamHandle | null })._handle
@@ -40,7 +40,8 @@ export class SocketSendQueue implements SendQueue {
       if (callbacks.delete(callOnce)) callback()
     }
     callbacks.add(callOnce)
-    // Writes complete in order, so an empty one marks the end of those before it. A socket that is ending takes none, and closes soon.
+    // Writes complete in order, so an empty write marks the end of the earlier ones. A socket that is not writable will close
+    // soon.
     if (socket.writable) socket.write(NO_BYTES, callOnce)
   }
 

@@ -1,5 +1,5 @@
-// Stands between the accepted sockets of a listener and its protocol. The first byte tells TLS from plain, so one port serves both
-// while a cluster moves to TLS (ADR 33).
+// Terminates TLS for a listener. The first byte distinguishes TLS from plaintext, so one port can serve both while a cluster
+// migrates to TLS (ADR 33).
 import type { Socket } from 'node:net'
 import { createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls'
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
@@ -9,50 +9,51 @@ import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../model/limits.ts'
 import { nextTick } from '../../platform/node/real-timers.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
 import { certificateName } from './certificate-name.ts'
-import { contextOptionsOf } from './tls-credentials.ts'
+import { secureContextOptions } from './tls-credentials.ts'
 import { acceptProblem, clientCertificateProblem, NO_CLIENT_CERTIFICATE } from './tls-problems.ts'
 
-/** Begins every TLS connection. No HTTP method begins so, and as the size of a Kafka request it would mean 369 MB. */
+/** The first byte of every TLS connection. No HTTP method starts with it, and as a Kafka request size it would mean 369 MB. */
 const HANDSHAKE_RECORD = 0x16
 
 export interface Accepted {
-  /** Carries the protocol. */
+  /** The socket for application data. */
   readonly socket: Socket
   /** The socket that the listener accepted; `socket` itself without TLS. */
   readonly tcp: Socket
   readonly tls: TlsInfo | null
 }
 
-export interface TlsGateOptions {
+export interface TlsTerminatorOptions {
   readonly tls: ListenerTls
   readonly clock: Clock
   readonly warnings: LimitedLog
-  /** Gets plain sockets too: each protocol refuses them in its own way. */
+  /** Also called for plaintext sockets, which each protocol rejects in its own way. */
   readonly onAccepted: (accepted: Accepted) => void
-  /** The answer to a caller whose certificate is refused. Absent if the protocol has none. */
+  /** Builds the response to a client whose certificate is rejected. Absent if the protocol has none. */
   readonly refusalText?: (problem: string) => string
 }
 
-interface Waiting {
+interface PendingHandshake {
   readonly tcp: Socket
   readonly deadline: Timer
 }
 
 export class TlsGate {
-  readonly #options: TlsGateOptions
-  /** Never listens. Only a server verifies client certificates; a bare TLSSocket does not. */
+  readonly #options: TlsTerminatorOptions
+  /** Never listens. Needed because a tls.Server verifies client certificates and a bare TLSSocket does not. */
   readonly #server: Server
-  /** By their addresses, since no public field names the socket below a TLSSocket. Limited by the accepted sockets. */
-  readonly #waiting = new Map<string, Waiting>()
+  /** Keyed by address, since a TLSSocket does not expose its underlying socket. Bounded by the listener's connection limit. */
+  readonly #pending = new Map<string, PendingHandshake>()
   #credentials: TlsCredentials
 
-  constructor(options: TlsGateOptions) {
+  constructor(options: TlsTerminatorOptions) {
     const { clientAuth, credentials } = options.tls
     this.#options = options
     this.#credentials = credentials()
     this.#server = createServer({
       requestCert: clientAuth !== 'none',
-      // #secured judges every certificate. Node's own refusal gives no reason, so it serves only protocols that cannot give one.
+      // #secured checks every certificate. Node rejects without giving a reason, so use that only if the protocol cannot send
+      // one.
       rejectUnauthorized: clientAuth === 'required' && options.refusalText === undefined,
     })
     this.#useCredentials()
@@ -65,27 +66,27 @@ export class TlsGate {
     tcp.on('error', () => {})
     const { remoteAddress } = tcp
     if (remoteAddress === undefined) {
-      // It is reset already.
+      // The socket was already reset.
       tcp.destroy()
       return
     }
-    const addresses = addressesOf(tcp)
-    // One deadline for the whole handshake, which bytes that drip do not prolong (SEC-07).
+    const addresses = socketKey(tcp)
+    // One deadline for the whole handshake, which trickling bytes cannot extend (SEC-07).
     const deadline = setTimerAfterIo(this.#options.clock, TLS_HANDSHAKE_TIMEOUT_MS, () => {
       this.#warn('timeout', remoteAddress, `no handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms.`)
       tcp.destroy()
     })
-    this.#waiting.set(addresses, { tcp, deadline })
+    this.#pending.set(addresses, { tcp, deadline })
     tcp.once('close', () => {
       deadline.cancel()
-      if (this.#waiting.get(addresses)?.tcp === tcp) this.#waiting.delete(addresses)
+      if (this.#pending.get(addresses)?.tcp === tcp) this.#pending.delete(addresses)
     })
     tcp.once('readable', () => this.#begin(tcp))
   }
 
-  /** Ends the handshakes under way. */
+  /** Aborts the handshakes in progress. */
   close(): void {
-    for (const { tcp } of this.#waiting.values()) tcp.destroy()
+    for (const { tcp } of this.#pending.values()) tcp.destroy()
   }
 
   #begin(tcp: Socket): void {
@@ -96,8 +97,8 @@ export class TlsGate {
     }
     tcp.unshift(first)
     if (first[0] !== HANDSHAKE_RECORD) {
-      // A stream can flow again only a tick after its last listener for 'readable' has gone.
-      nextTick(() => this.#pass(tcp, null))
+      // A stream can resume flowing only one tick after its last 'readable' listener is removed.
+      nextTick(() => this.#accepted(tcp, null))
       return
     }
     const credentials = this.#options.tls.credentials()
@@ -105,54 +106,54 @@ export class TlsGate {
       this.#credentials = credentials
       this.#useCredentials()
     }
-    // The TLSSocket inherits this. A caller that leaves within the handshake would otherwise keep its place until the deadline.
+    // The TLSSocket inherits this. Otherwise a client that disconnects mid-handshake would keep its slot until the deadline.
     tcp.allowHalfOpen = false
     this.#server.emit('connection', tcp)
   }
 
   #useCredentials(): void {
-    const options = contextOptionsOf(this.#credentials)
+    const options = secureContextOptions(this.#credentials)
     this.#server.setSecureContext(options)
     if (options.allowPartialTrustChain !== true) return
-    // A tls.Server of Node 20 to 24 drops this option, so it is set on the context that the server has just made. Without these
-    // inner fields, clients of an intermediate CA would be refused, and none would be let in by mistake.
+    // The tls.Server of Node 20 to 24 drops this option, so set it on the server's new context. If these internal fields
+    // disappear, this fails closed: clients of an intermediate CA are rejected.
     const { _sharedCreds } = this.#server as { _sharedCreds?: SecureContext }
     const context = _sharedCreds?.context as { setAllowPartialTrustChain?(): void } | undefined
     context?.setAllowPartialTrustChain?.()
   }
 
   #secured(socket: TLSSocket): void {
-    // Node reports an error of TLS after the handshake, such as a damaged record, but leaves the socket open.
+    // Node reports TLS errors after the handshake, such as a corrupt record, but leaves the socket open.
     socket.on('error', () => socket.destroy())
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) {
-      if (this.#options.tls.clientAuth === 'required') this.#refuse(socket, NO_CLIENT_CERTIFICATE)
-      else this.#pass(socket, { subject: null, expiresAtMs: null })
+      if (this.#options.tls.clientAuth === 'required') this.#reject(socket, NO_CLIENT_CERTIFICATE)
+      else this.#accepted(socket, { subject: null, expiresAtMs: null })
     } else if (socket.authorized) {
-      this.#pass(socket, {
+      this.#accepted(socket, {
         subject: certificateName(certificate),
         expiresAtMs: Date.parse(certificate.validTo),
       })
     } else {
-      this.#refuse(socket, clientCertificateProblem(String(socket.authorizationError)))
+      this.#reject(socket, clientCertificateProblem(String(socket.authorizationError)))
     }
   }
 
-  #pass(socket: Socket, tls: TlsInfo | null): void {
-    const addresses = addressesOf(socket)
-    const waiting = this.#waiting.get(addresses)
-    if (waiting === undefined || waiting.tcp.destroyed) {
+  #accepted(socket: Socket, tls: TlsInfo | null): void {
+    const addresses = socketKey(socket)
+    const pending = this.#pending.get(addresses)
+    if (pending === undefined || pending.tcp.destroyed) {
       socket.destroy()
       return
     }
-    this.#waiting.delete(addresses)
-    waiting.deadline.cancel()
-    this.#options.onAccepted({ socket, tcp: waiting.tcp, tls })
+    this.#pending.delete(addresses)
+    pending.deadline.cancel()
+    this.#options.onAccepted({ socket, tcp: pending.tcp, tls })
   }
 
-  #refuse(socket: TLSSocket, problem: string): void {
+  #reject(socket: TLSSocket, problem: string): void {
     this.#warn('certificate', socket.remoteAddress, problem)
-    // It reads on, since closing with unread bytes resets the connection before the answer arrives. The deadline still runs.
+    // Keep reading: closing with unread bytes would reset the connection before the response arrives. The deadline still applies.
     socket.end(this.#options.refusalText?.(problem) ?? '').resume()
   }
 
@@ -161,7 +162,7 @@ export class TlsGate {
     const code: unknown = socket.authorizationError
     const problem =
       typeof code === 'string' ? clientCertificateProblem(code) : acceptProblem(error.code ?? '')
-    // A closed TLSSocket has lost its address. Only the log relies on this inner field of Node.
+    // A closed TLSSocket no longer has its address. This internal field of Node is used only for logging.
     const { remoteAddress } = (socket as { _parent?: Socket })._parent ?? socket
     if (problem !== null) this.#warn('handshake', remoteAddress, problem)
     socket.destroy()
@@ -172,6 +173,6 @@ export class TlsGate {
   }
 }
 
-function addressesOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+function socketKey({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`
 }

@@ -1,19 +1,18 @@
-// Turns the codes of OpenSSL into a cause and a remedy, for both ends of a handshake.
+// Translates OpenSSL error codes into messages with a cause and a remedy, for clients and servers.
 
-const UNKNOWN_AUTHORITY =
-  /^(UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF)|SELF_SIGNED_CERT_IN|CERT_SIGNATURE_FAILURE)/
+const UNKNOWN_CA = /^(UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF)|SELF_SIGNED_CERT_IN|CERT_SIGNATURE_FAILURE)/
 
 export const NO_CLIENT_CERTIFICATE =
   'the node requires a client certificate; give one with its key (tls.cert, --tls-cert, or the key store of a Kafka client).'
 
 /** Whether trusting another CA could make the certificate valid. */
 export function isUntrustedCertificate(code: string): boolean {
-  return UNKNOWN_AUTHORITY.test(code) || code === 'DEPTH_ZERO_SELF_SIGNED_CERT'
+  return UNKNOWN_CA.test(code) || code === 'DEPTH_ZERO_SELF_SIGNED_CERT'
 }
 
-/** @param trust where the end that checks names its authorities */
+/** @param trust the config or option that lists the verifying side's CAs */
 function certificateProblem(code: string, trust: string): string | null {
-  if (UNKNOWN_AUTHORITY.test(code))
+  if (UNKNOWN_CA.test(code))
     return `comes from an unknown authority; name that in ${trust}, or add the missing intermediates to the certificate.`
   switch (code) {
     case 'DEPTH_ZERO_SELF_SIGNED_CERT':
@@ -35,7 +34,7 @@ export function clientCertificateProblem(code: string): string {
   return `the client certificate ${problem ?? `is refused (${code}); issue a new one.`}`
 }
 
-/** Why a handshake failed on the accepting side; null if the caller only left. */
+/** Explains a handshake failure on the server; null if the client merely disconnected. */
 export function acceptProblem(code: string): string | null {
   if (!code.startsWith('ERR_SSL_')) return null
   if (code.includes('DID_NOT_RETURN_A_CERTIFICATE')) return NO_CLIENT_CERTIFICATE
@@ -51,7 +50,7 @@ export interface DialError extends NodeJS.ErrnoException {
 
 const NAMES_SHOWN_CHARACTERS = 300
 
-/** Why a handshake failed on the dialling side; null for errors that a second attempt may not meet. */
+/** Explains a handshake failure on the client; null for errors that may be transient. */
 export function dialProblem(error: DialError, isPeer: boolean): string | null {
   const { code = '', message } = error
   const problem = certificateProblem(code, isPeer ? 'ssl.ca.location' : 'tls.ca (--ca, VLTAVA_CA)')
@@ -61,7 +60,7 @@ export function dialProblem(error: DialError, isPeer: boolean): string | null {
     const option = isPeer ? '' : ' name one in tls.servername (--tls-servername),'
     return `its certificate is for ${names}, not for ${error.host}; dial a host that it names,${option} or issue it for this one.`
   }
-  // The code is EPROTO if a write was waiting, so only the message tells these apart.
+  // The code is EPROTO if a write was pending, so only the message distinguishes these errors.
   if (/wrong version number|packet length too long/.test(message)) {
     return isPeer
       ? 'this port has no TLS; set security.inter.broker.protocol=PLAINTEXT until all nodes have a certificate.'

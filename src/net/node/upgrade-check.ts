@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls'
 import { isWildcardUrl, readServerAddress } from '../server-address.ts'
 import { type ListenOptions, SUBPROTOCOL } from '../transport.ts'
 
-/** Origins are short, but a header can be long. */
+/** Truncates an overlong Origin header in error messages. */
 const ORIGIN_SHOWN_CHARACTERS = 300
 
 export interface UpgradeRefusal {
@@ -14,8 +14,8 @@ export interface UpgradeRefusal {
 }
 
 /**
- * Why a request may not become a WebSocket; null if it may. ws itself checks method, version and key.
- * @param pages web origins whose pages may connect, in addition to pages of this server
+ * Validates a WebSocket upgrade request; returns null if it is allowed. ws itself checks method, version and key.
+ * @param pages the web origins that may connect, in addition to this server's own
  */
 export function refusalOf(
   request: IncomingMessage,
@@ -31,7 +31,7 @@ export function refusalOf(
   // Node checks this header itself, except in upgrade requests.
   if (host === undefined) return { status: 400, problem: 'the Host header is missing' }
   if (origin === undefined) return null
-  // Where only TLS is served, a plain page is forged. The browser would lend it the certificate of its user.
+  // On a TLS-only port, an http:// console page must be forged, and the browser would let it use the user's client certificate.
   const scheme = pages.tls?.allowsPlain === false ? 'https:' : 'http'
   const consoles = pages.consoleOrigins?.().filter((one) => one.startsWith(scheme)) ?? []
   const allowedOrigins = [...(pages.allowedOrigins ?? []), ...consoles]
@@ -51,9 +51,9 @@ export function pathOf(request: IncomingMessage): string {
 }
 
 /**
- * The URL at which a client dialled this server, by its Host header. The port can differ from that of the listener if it is published
- * under another number. Proxies that end TLS tell the scheme in a header. The URL affects only the answers to this client.
- * @returns null if the header has no address, or one that stands for all addresses
+ * The URL that a client connected to, from its Host header and, behind a TLS proxy, X-Forwarded-Proto. With port mapping, the
+ * port differs from the listener's. The URL affects only the responses to this client.
+ * @returns null if the header is invalid or a wildcard address
  */
 export function dialedUrlOf({ headers, socket }: IncomingMessage): string | null {
   const { host = '' } = headers
@@ -69,9 +69,8 @@ function offersSubprotocol(request: IncomingMessage): boolean {
 }
 
 /**
- * Browsers let any page open a WebSocket to any server and only send the origin of the page (SEC-05). Pages of this server are allowed
- * if their origin is an IP address or localhost. Other names must be in the list: an attacker can point a name of his own at this
- * server (DNS rebinding).
+ * Browsers let any page open a WebSocket to any server and only report the page's origin (SEC-05). Same-origin pages are allowed
+ * if the host is an IP address or localhost. Other host names must be listed, because of DNS rebinding.
  */
 function isAllowedOrigin(check: {
   readonly origin: string

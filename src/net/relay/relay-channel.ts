@@ -15,13 +15,13 @@ export interface RelayChannelOptions {
   readonly carrier: Connection
   readonly relayId: number
   readonly remoteAddress: string
-  /** Called once, as soon as the channel takes no more messages. */
+  /** Called once, as soon as the channel stops accepting messages. */
   readonly onEnded: () => void
 }
 
 /**
- * One end of a channel whose messages travel inside a connection between two nodes. The dialer of a connection speaks first, so no
- * message arrives before `start`. Close codes are not passed on: the other end always sees ABNORMAL.
+ * One end of a channel that is tunneled through a connection between two nodes. The dialer always sends first, so no message
+ * arrives before `start`. Close codes are not forwarded: the other end always sees ABNORMAL.
  */
 export class RelayChannel implements Channel {
   readonly remoteAddress: string
@@ -75,14 +75,13 @@ export class RelayChannel implements Channel {
     carrier.notify(closeRelay, { relayId })
   }
 
-  /** A message of the other end has arrived. */
   receive(message: Uint8Array): void {
     if (!this.isOpen) return
     if (message.length <= this.#messageMaxBytes) this.#handlers?.onMessage(message)
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${message.length} bytes`)
   }
 
-  /** The other end has closed the relay, or the carrier has closed. */
+  /** Called when the other end closes the relay, or the carrier connection closes. */
   ended(reason: CloseReason = ABNORMAL): void {
     if (!this.isOpen) return
     this.#closeReason = reason

@@ -1,6 +1,5 @@
-// The relays of one node: those that it has opened through other nodes, and those that it serves. A relaying node dials the target
-// like any caller and copies the messages unread. When either side ends, it ends the other, so the target notices the death of the
-// caller as quickly as on a direct link.
+// Tunnels between two nodes through a third. The relaying node connects to the target and forwards messages without decoding
+// them. When either side closes it closes the other, so the target detects a dead caller as quickly as on a direct connection.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -20,7 +19,7 @@ export interface RelaysOptions {
 
 export class Relays {
   readonly #options: RelaysOptions
-  /** By carrier and relay id. An entry goes when its carrier closes. */
+  /** Keyed by carrier connection and relay id. An entry is removed when its carrier closes. */
   readonly #channels = new Map<Connection, Map<number, RelayChannel>>()
   #nextRelayId = 0
 
@@ -42,7 +41,7 @@ export class Relays {
     })
   }
 
-  /** A transport whose channels lead to one node, through the node at the other end of the carrier. URLs only name the channels. */
+  /** A transport that reaches `nodeId` through the node at the other end of `carrier`. URLs serve only as labels. */
   transportTo(nodeId: NodeId, carrier: Connection): Transport {
     return {
       connect: async (url, { timeoutMs }) => {
@@ -67,7 +66,6 @@ export class Relays {
     }
   }
 
-  /** Ends all relays. */
   close(): void {
     for (const channels of this.#channels.values())
       for (const channel of [...channels.values()]) channel.abort()

@@ -1,4 +1,4 @@
-// This room has the transport of browsers and Bun, over their own WebSocket.
+// The transport for browsers and Bun, using their built-in WebSocket.
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -17,7 +17,7 @@ import {
   type Transport,
 } from '../transport.ts'
 
-/** The used part of a browser's WebSocket (https://websockets.spec.whatwg.org). */
+/** The subset of the browser WebSocket API in use (https://websockets.spec.whatwg.org). */
 export interface BrowserWebSocket {
   binaryType: string
   readonly bufferedAmount: number
@@ -42,7 +42,7 @@ const OPEN = 1
 /** A browser has no event for an empty send buffer, so a full one is polled at this interval. */
 const DRAIN_POLL_MS = 10
 
-/** Opens channels over the WebSocket of a browser, which has no HTTP status, no cause of a failure and no pings. */
+/** A browser WebSocket exposes no HTTP status, failure cause or pings. */
 export class WebTransport implements Transport {
   readonly #options: WebTransportOptions
 
@@ -58,7 +58,7 @@ export class WebTransport implements Transport {
       if (signal?.aborted === true) throw new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`)
       const ws = new WebSocket(url, SUBPROTOCOL)
       ws.binaryType = 'arraybuffer'
-      // A close event follows, so the error needs no handling. But outside of browsers an error without a listener is thrown.
+      // A close event follows every error, but outside browsers an error without a listener is thrown.
       ws.onerror = () => {}
       const settle = (): void => {
         timer.cancel()
@@ -98,7 +98,7 @@ class WebChannel implements Channel {
   #state: 'open' | 'closing' | 'closed' = 'open'
   #closeTimer: Timer | null = null
   #drainTimer: Timer | null = null
-  /** Set when the channel closed while early messages still waited. */
+  /** Set if the channel closed before the messages in `#early` were delivered. */
   #earlyClose: CloseReason | null = null
 
   constructor(options: {
@@ -110,7 +110,7 @@ class WebChannel implements Channel {
     this.#clock = options.clock
     this.remoteAddress = options.remoteAddress
     this.#ws.onmessage = (event) => this.#received(event.data)
-    this.#ws.onclose = ({ code, reason }) => this.#gone({ code, reason: closeReasonText(reason) })
+    this.#ws.onclose = ({ code, reason }) => this.#onClosed({ code, reason: closeReasonText(reason) })
   }
 
   get bufferedBytes(): number {
@@ -124,7 +124,7 @@ class WebChannel implements Channel {
       const early = this.#early
       this.#early = []
       for (const message of early) this.#deliver(message)
-      if (this.#earlyClose !== null) this.#gone(this.#earlyClose)
+      if (this.#earlyClose !== null) this.#onClosed(this.#earlyClose)
     })
   }
 
@@ -142,10 +142,10 @@ class WebChannel implements Channel {
     if (this.#state !== 'open') return
     this.#state = 'closing'
     this.#ws.close(code, closeReasonText(reason))
-    // Browsers wait for the other side as long as TCP does.
+    // Browsers wait for the close handshake until TCP times out.
     const { code: abnormal } = CLOSE_CODES.ABNORMAL
     this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () =>
-      this.#gone({ code: abnormal, reason: '' }),
+      this.#onClosed({ code: abnormal, reason: '' }),
     )
   }
 
@@ -154,7 +154,7 @@ class WebChannel implements Channel {
     this.#state = 'closing'
     this.#ws.onclose = null
     this.#ws.close()
-    this.#clock.afterPendingIo(() => this.#gone(reason))
+    this.#clock.afterPendingIo(() => this.#onClosed(reason))
   }
 
   #received(data: unknown): void {
@@ -164,7 +164,7 @@ class WebChannel implements Channel {
       return
     }
     const message = new Uint8Array(data)
-    // Messages must not overtake early ones.
+    // Preserve order with the messages that arrived before `start`.
     if (this.#handlers === null || this.#early.length > 0) this.#early.push(message)
     else this.#deliver(message)
   }
@@ -175,10 +175,10 @@ class WebChannel implements Channel {
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${message.length} bytes`)
   }
 
-  #gone(reason: CloseReason): void {
+  #onClosed(reason: CloseReason): void {
     if (this.#state === 'closed') return
     if (this.#handlers === null || this.#early.length > 0) {
-      // The early messages are delivered first.
+      // Deliver the buffered messages before reporting the close.
       this.#earlyClose = reason
       return
     }

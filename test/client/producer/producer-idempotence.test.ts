@@ -5,14 +5,14 @@ import type { ProducerOptions } from '../../../src/client/producer/producer-opti
 import { NO_PRODUCERS } from '../../../src/log/producer-state.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import type { Answer, Call } from '../../../src/net/router.ts'
+import type { Call, HandlerResult } from '../../../src/net/router.ts'
 import { produce } from '../../../src/protocol/produce.ts'
 import { sequenceOf } from '../../../src/record/batch-sequence.ts'
 import { batchOf } from '../../storage/fixtures.ts'
 import { never, producedError } from '../fake-cluster.ts'
 import { makeHarness, numbers, type Watched, watch } from '../harness.ts'
 
-type Produced = Answer<typeof produce>
+type Produced = HandlerResult<typeof produce>
 const refusal = (code: ErrorName): Produced => ({ body: { partitions: [producedError(code)] } })
 
 /** One partition on broker 1. By default each record fills a batch. */

@@ -2,7 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { type ClientTls, resolveTls } from '../../../src/client/common/tls-option.ts'
 import { formatPem } from '../../../src/net/node/pem-blocks.ts'
-import { contextOptionsOf, parseCredentials } from '../../../src/net/node/tls-credentials.ts'
+import { parseCredentials, secureContextOptions } from '../../../src/net/node/tls-credentials.ts'
 import type { TlsCredentials } from '../../../src/net/tls.ts'
 import { DAY_MS, testCertificate } from '../../support/certificates.ts'
 
@@ -91,6 +91,6 @@ describe('PEM as it is pasted', () => {
 })
 
 it('CAs with their root -> chains are still verified up to that root', () => {
-  const isPartial = (ca: string): unknown => contextOptionsOf({ ca }).allowPartialTrustChain
+  const isPartial = (ca: string): unknown => secureContextOptions({ ca }).allowPartialTrustChain
   expect([root.cert, CLEAN.ca, middle.cert].map(isPartial)).toEqual([false, false, true])
 })

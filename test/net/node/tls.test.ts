@@ -11,7 +11,7 @@ import { TcpListenerFactory } from '../../../src/net/node/frame-listener.ts'
 import type { ListenerSettings } from '../../../src/net/node/listening.ts'
 import { WsListenerFactory } from '../../../src/net/node/ws-listener.ts'
 import { WsTransport } from '../../../src/net/node/ws-transport.ts'
-import { type ListenerTls, type TlsCredentials, tlsFailureOf } from '../../../src/net/tls.ts'
+import { type ListenerTls, type TlsCredentials, tlsFailureCause } from '../../../src/net/tls.ts'
 import type { Listener } from '../../../src/net/transport.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
@@ -98,7 +98,7 @@ async function dial(credentials: TlsCredentials = { ca }, origin = `wss://${host
 async function expectRefusal(dialling: Promise<unknown>, message: RegExp): Promise<void> {
   const error = (await dialling.catch((thrown: unknown) => thrown)) as VltavaError
   expect(error).toMatchObject({ code: 'CONNECTION_FAILED', message: expect.stringMatching(message) })
-  expect(tlsFailureOf(error)).not.toBeNull()
+  expect(tlsFailureCause(error)).not.toBeNull()
   expect(accepted).toEqual([])
 }
 

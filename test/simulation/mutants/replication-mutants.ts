@@ -276,8 +276,8 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'SEC-07',
     edit: {
       file: 'src/net/stuck-watch.ts',
-      text: 'if (signsNow === signs) {',
-      replacement: 'if (signsNow < signs) {',
+      text: 'if (latest === activity) {',
+      replacement: 'if (latest < activity) {',
     },
     killer: { kind: 'simulation', expected: /BLACKOUT\b/ },
   },
