@@ -19,7 +19,7 @@ export const alterPartition = defineApi({
   caller: 'peer',
   servedBy: 'controller',
   oneWay: false,
-  doc: 'A leader proposes the ISR of partitions that it leads. Only the committed answer counts.',
+  doc: 'A leader proposes the ISR of partitions that it leads. The change takes effect only once it is committed.',
   request: struct({
     brokerEpoch: brokerEpochSchema,
     partitions: list(
@@ -28,24 +28,29 @@ export const alterPartition = defineApi({
         partition: partitionIndexSchema,
         leaderEpoch: leaderEpochSchema,
         partitionEpoch: partitionEpochSchema,
-        /** The proposed ISR, each member with the broker epoch in which the leader saw it fetch. */
+        /** The proposed ISR, each member with the broker epoch of its fetches. */
         isr: list(struct({ brokerId: nodeIdSchema, brokerEpoch: brokerEpochSchema }), REPLICAS_MAX),
-        /** The observation of the leader; the metadata log stores it as the cause. */
+        /** Why the leader proposes the change; recorded in the metadata log. */
         reason: text(300),
         observedAtMs: integer(0, Number.MAX_SAFE_INTEGER),
-        /** Whether every member has fsynced all committed records, and fsyncs each further record before it counts. */
+        /**
+         * Whether every member has fsynced all committed records, and new records count toward the high watermark only once
+         * fsynced.
+         */
         synced: boolean(),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
-    /** Grows with each request of a broker epoch; 0: not numbered. The controller refuses a request that a later one has overtaken. */
+    /**
+     * Increases with each request in a broker epoch; 0 if not numbered. The controller rejects requests that arrive out of order.
+     */
     sequence: withFallback(integer(0, Number.MAX_SAFE_INTEGER), 0),
   }),
   response: struct({
     partitions: list(
       struct({
         error: errorOrNoneSchema,
-        /** The committed leader. This and the following fields mean nothing if error is set. */
+        /** The committed leader. This and the following fields are meaningless if `error` is set. */
         leader: nullable(nodeIdSchema),
         leaderEpoch: leaderEpochSchema,
         partitionEpoch: partitionEpochSchema,

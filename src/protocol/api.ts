@@ -1,28 +1,27 @@
-// An API of the wire protocol is one value with its number, types, checks and documentation, and with who may call and who serves
-// it.
+// Defines an API of the native protocol: its key, schemas, documentation, allowed callers and serving role.
 import type { ErrorName } from '../model/error-codes.ts'
 import type { Schema } from '../schema/schema.ts'
 
 /**
- * The callers that an API allows. `anyone`: also before the hello was answered. `client`: every connection after the hello
- * and its login, peers included. `peer`: only a connection that proved the cluster secret (SEC-30, SEC-31).
+ * Who may call an API. `anyone`: even before the handshake. `client`: any connection after hello and authentication, including
+ * peers. `peer`: only nodes that proved the cluster secret (SEC-30, SEC-31).
  */
 type Caller = 'anyone' | 'client' | 'peer'
 
 export interface Api<Request, Response> {
   readonly key: number
   readonly name: string
-  /** The newest version this code speaks; a request carries the version it is written in. From 0. */
+  /** The highest supported version, from 0. Each request carries the version that it uses. */
   readonly version: number
   readonly caller: Caller
   /**
-   * Which role answers. `node` stands for every node. `controller through any broker`: a broker forwards the request to the
-   * active controller, and needs its field `timeoutMs` for that.
+   * The role that handles the API; `node` means any. With `controller through any broker`, a broker forwards the request to the
+   * active controller, which requires a `timeoutMs` field.
    */
   readonly servedBy: 'node' | 'broker' | 'controller' | 'controller through any broker' | 'client'
   /**
-   * The broker that forwards the request answers only when it has applied the `metadataOffset` of the response itself, so that
-   * the client's next request there finds the topic, or the voter who may be the next controller.
+   * The forwarding broker responds only after it has applied the response's `metadataOffset`, so that the client's next request
+   * to it sees the change.
    */
   readonly answersOnceApplied?: true
   /** A one-way message has no response and fails silently; its response schema is never used. */
@@ -30,7 +29,7 @@ export interface Api<Request, Response> {
   readonly doc: string
   readonly request: Schema<Request>
   readonly response: Schema<Response>
-  /** The meaning of the bytes behind the header, in each direction that has some. */
+  /** Describes the raw bytes that follow the header, for each direction that has any. */
   readonly payload?: { readonly request?: string; readonly response?: string }
   readonly errors: readonly ErrorName[]
 }

@@ -32,7 +32,7 @@ import {
 } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
-/** The connection has proved the broker id; a message cannot name another one (SEC-33). */
+/** The broker id comes from the authenticated connection, so a request cannot impersonate another broker (SEC-33). */
 export const registerBroker = defineApi({
   key: 54,
   name: 'register-broker',
@@ -40,19 +40,21 @@ export const registerBroker = defineApi({
   caller: 'peer',
   servedBy: 'controller',
   oneWay: false,
-  doc: 'Registers a new run of a broker once the run before it is fenced and silent. The broker starts fenced, with a new broker epoch.',
+  doc: 'Registers a new broker incarnation once the previous one is fenced and silent. The broker starts fenced, with a new broker epoch.',
   request: struct({
     incarnationId: incarnationIdSchema,
     directoryId: directoryIdSchema,
     /** The URL at which clients and other brokers reach it. */
     url: text(500),
-    /** The broker epoch of the last run, from the data directory; null for a new directory. */
+    /** The broker epoch of the previous incarnation, from the data directory; null for a new directory. */
     previousBrokerEpoch: nullable(brokerEpochSchema),
-    /** Whether the last run fsynced every log before it ended: its clean-shutdown marker exists and fits the epoch. */
+    /**
+     * Whether the previous incarnation fsynced every log before exiting: its clean-shutdown marker exists and matches the epoch.
+     */
     cleanShutdown: boolean(),
-    /** Its broker.rack, which it shares with the brokers that can fail together with it; null: none. */
+    /** The broker's broker.rack; null if it has none. */
     rack: rackSchema,
-    /** The newest metadata version that the broker reads. */
+    /** The highest metadata version that the broker supports. */
     metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
   }),
   response: struct({ brokerEpoch: brokerEpochSchema }),
@@ -72,59 +74,59 @@ export const brokerHeartbeat = defineApi({
   caller: 'peer',
   servedBy: 'controller',
   oneWay: false,
-  doc: 'Keeps the session of a broker alive, tells its state, and asks to be unfenced or to stop.',
+  doc: 'Keeps the session of a broker alive, reports its state, and requests unfencing or shutdown.',
   request: struct({
     brokerEpoch: brokerEpochSchema,
     /** The last metadata offset that this broker has applied. */
     metadataOffset: metadataOffsetSchema,
     /** The broker has applied its registration and opened its logs, and is ready to serve. */
     wantUnfenced: boolean(),
-    /** The broker wants to stop; the controller moves its leaderships first. */
+    /** The broker requests a controlled shutdown; the controller moves its partition leaderships first. */
     wantShutdown: boolean(),
-    /** Missing or damaged logs. They leave the ISR in the batch that unfences the broker. */
+    /** Missing or corrupt logs. They are removed from the ISR atomically with unfencing the broker. */
     offlineLogs: list(
       struct({ topicId: topicIdSchema, partition: partitionIndexSchema }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
     /**
-     * Logs with damaged records but without missing offsets. They leave the ISR, and stop leading, if the ISR has another member
-     * that serves. Each heartbeat lists them until they are repaired.
+     * Logs with corrupt records but no missing offsets. They leave the ISR and lose leadership if another ISR member is
+     * available. Every heartbeat lists them until they are repaired.
      */
     damagedLogs: list(
       struct({ topicId: topicIdSchema, partition: partitionIndexSchema }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
     /**
-     * Logs that lost their end at an unclean start: a torn tail and a damaged end look the same. They are elected only when no other
-     * eligible replica is available. Reported ones stay in the list.
+     * Logs whose tail was truncated in recovery after an unclean shutdown (a torn write is indistinguishable from corruption).
+     * They are elected only if no other eligible replica is available. Entries stay in the list after being reported.
      */
     droppedTails: list(
       struct({
         topicId: topicIdSchema,
         partition: partitionIndexSchema,
-        /** The leader epoch of the last batch that is left; -1 if none is. */
+        /** The leader epoch of the last remaining batch; -1 if there is none. */
         leaderEpoch: leaderEpochOrNoneSchema,
-        /** The exclusive end of the log now. */
+        /** The log end offset after the truncation. */
         endOffset: offsetSchema,
       }),
       DROPPED_TAILS_MAX,
     ),
-    /** As in register-broker. The controller of the registration may have been too old to store it. */
+    /** As in register-broker; repeated because an older controller may not have stored it. */
     metadataVersion: withFallback(metadataVersionSchema, 0),
-    /** Brokers that do not answer this one. Empty while it has no reason to ask them. */
+    /** Brokers that this broker cannot reach. Empty while it has no reason to probe them. */
     unreachable: withFallback(list(nodeIdSchema, NODES_MAX), []),
-    /** The disk of the broker is full: other replicas lead instead, if they can. */
+    /** The broker's disk is full: leadership moves to other replicas if possible. */
     diskFull: withFallback(boolean(), false),
-    /** host:port of its Kafka listener; null: none. */
+    /** host:port of the broker's Kafka listener; null if it has none. */
     kafkaAddress: kafkaAddressSchema,
-    /** The replicas that fit into the memory of the broker. The controller places no more on it. */
+    /** How many replicas fit into the broker's memory. The controller assigns it no more than that. */
     replicasMax: withUnwrittenFallback(integer(0, Number.MAX_SAFE_INTEGER), REPLICAS_PER_BROKER_MAX),
   }),
   response: struct({ fenced: boolean(), mayShutDown: boolean() }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],
 })
 
-/** Each entry of the answer is one committed batch of metadata records, so the version is the metadata version. */
+/** The response contains committed metadata record batches, so the API version is the metadata version. */
 export const fetchMetadata = defineApi({
   key: 56,
   name: 'fetch-metadata',
@@ -146,14 +148,14 @@ export const fetchMetadata = defineApi({
     committedOffset: metadataOffsetSchema,
     /** Entries from fromOffset on, without gaps; null for an empty leader-change entry. */
     entries: list(nullable(bytes(0, 4 * 1024 * 1024)), 100_000),
-    /** Set if the log starts above fromOffset: the snapshot to read first. The answer has no entries then. */
+    /** Set if the log starts after fromOffset: the snapshot to fetch first. `entries` is then empty. */
     snapshot: nullable(
       struct({
         /** The last metadata offset that the snapshot covers. */
         metadataOffset: metadataOffsetSchema,
         /** The Raft term of that entry. */
         term: integer(0, Number.MAX_SAFE_INTEGER),
-        /** Bytes of the whole snapshot. */
+        /** Total size of the snapshot. */
         sizeBytes: integer(1, METADATA_SNAPSHOT_MAX_BYTES),
       }),
     ),
@@ -174,13 +176,13 @@ export const fetchSnapshot = defineApi({
     metadataOffset: metadataOffsetSchema,
     /** The term of the snapshot, from fetch-metadata. */
     term: integer(0, Number.MAX_SAFE_INTEGER),
-    /** The position in the snapshot at which the part starts. */
+    /** The byte position in the snapshot to read from. */
     position: integer(0, METADATA_SNAPSHOT_MAX_BYTES),
-    /** The largest part to send. */
+    /** Maximum bytes to return. */
     maxBytes: integer(1, 1024 * 1024),
   }),
   response: struct({
-    /** The bytes from the position on; empty at the end. */
+    /** The bytes from `position` on; empty at the end of the snapshot. */
     part: bytes(0, 1024 * 1024),
   }),
   errors: ['NOT_CONTROLLER', 'SNAPSHOT_NOT_FOUND', 'POSITION_OUT_OF_RANGE'],

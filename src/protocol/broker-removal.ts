@@ -5,7 +5,7 @@ import { defineApi } from './api.ts'
 const timeoutMs = integer(0, 300_000)
 
 /** The metadata offset at which the change is committed. */
-const changed = struct({ metadataOffset: metadataOffsetSchema })
+const changeResponse = struct({ metadataOffset: metadataOffsetSchema })
 
 export const cordonBroker = defineApi({
   key: 84,
@@ -15,14 +15,14 @@ export const cordonBroker = defineApi({
   servedBy: 'controller through any broker',
   answersOnceApplied: true,
   oneWay: false,
-  doc: 'Cordons a broker: it gets no new replicas, and keeps its present ones. A broker passes the request on to the active controller.',
+  doc: 'Cordons a broker: it gets no new replicas, and keeps its current ones. Forwarded to the active controller.',
   request: struct({
     brokerId: nodeIdSchema,
-    /** false: the broker may get new replicas again. */
+    /** false uncordons the broker, so that it may be assigned new replicas again. */
     cordoned: boolean(),
     timeoutMs,
   }),
-  response: changed,
+  response: changeResponse,
   errors: ['BROKER_ID_NOT_REGISTERED', 'SERVER_BUSY', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
 })
 
@@ -36,9 +36,9 @@ export const unregisterBroker = defineApi({
   oneWay: false,
   doc:
     'Removes a stopped broker without replicas from the metadata. If it starts again, it registers as a new broker. If its process ' +
-    'still runs, it ends when it reaches the controller. A broker passes the request on to the active controller.',
+    'still runs, it exits when it reaches the controller. Forwarded to the active controller.',
   request: struct({ brokerId: nodeIdSchema, timeoutMs }),
-  response: changed,
+  response: changeResponse,
   errors: [
     'BROKER_ID_NOT_REGISTERED',
     'INVALID_REQUEST',

@@ -37,20 +37,20 @@ const partitionMetadataSchema = struct({
   partitionEpoch: partitionEpochSchema,
   replicas: nodeListSchema,
   isr: nodeListSchema,
-  /** Replicas outside of the ISR that hold every committed record. They are elected when no member of the ISR is alive. */
+  /** Eligible leader replicas: outside the ISR, but with every committed record. One is elected if no ISR member is alive. */
   elr: nodeListSchema,
-  /** Replicas that left the ISR or the ELR since the ISR became too small. They may lack committed records. */
+  /** Replicas that left the ISR or ELR while the ISR was below its minimum size. They may lack committed records. */
   lastKnownElr: nodeListSchema,
-  /** Members of the ELR that lost the end of their logs at an unclean start. They lead only if all members did. */
+  /** ELR members whose log tail was truncated after an unclean shutdown. They are elected only if that applies to all members. */
   cutOff: nodeListSchema,
-  /** Observers among the replicas: they copy records asynchronously and join no ISR. */
+  /** The replicas that are observers: they replicate asynchronously and never join the ISR. */
   observers: nodeListSchema,
 })
 
 const topicMetadataSchema = struct({
   error: errorOrNoneSchema,
   name: text(TOPIC_NAME_MAX_CHARACTERS),
-  /** null where error is set. */
+  /** null if `error` is set. */
   topicId: nullable(topicIdSchema),
   configs: list(struct({ name: text(200), value: text(1_000) }), 100),
   partitions: list(partitionMetadataSchema, PARTITIONS_PER_TOPIC_MAX),
@@ -70,7 +70,7 @@ export const clusterMetadata = defineApi({
   }),
   response: struct({
     clusterId: clusterIdSchema,
-    /** The metadata offset that the broker has applied; an answer with a lower one is older. */
+    /** The metadata offset that the broker has applied; a response with a lower one is older. */
     metadataOffset: metadataOffsetSchema,
     /** null while this broker has no contact with an active controller: its metadata is then stale. */
     controllerId: nullable(nodeIdSchema),
@@ -80,21 +80,21 @@ export const clusterMetadata = defineApi({
         url: text(500),
         fenced: boolean(),
         isController: boolean(),
-        /** Its broker.rack; null: none. */
+        /** The broker's broker.rack; null if it has none. */
         rack: rackSchema,
-        /** Whether it is cordoned: it gets no new replicas. */
+        /** A cordoned broker is assigned no new replicas. */
         cordoned: withUnwrittenFallback(boolean(), false),
       }),
       NODES_MAX,
     ),
     topics: list(topicMetadataSchema, 100_000),
-    /** Whether rules left topics out of the list of all. Only a caller who may describe the cluster learns it. */
+    /** Whether ACLs filtered topics out of the full list. Reported only to callers that may describe the cluster. */
     hidesTopics: withUnwrittenFallback(boolean(), false),
   }),
   errors: ['BROKER_FENCED'],
 })
 
-/** A broker sends it to every client, so that clients fail over without waiting for an error. */
+/** Brokers push this to every client, so that clients fail over without waiting for an error. */
 export const metadataChanged = defineApi({
   key: 4,
   name: 'metadata-changed',
@@ -102,7 +102,7 @@ export const metadataChanged = defineApi({
   caller: 'client',
   servedBy: 'client',
   oneWay: true,
-  doc: 'A hint of a broker: these partitions have a new leader, these topics have new settings. A client ignores a partition if it knows the same or a higher leader epoch.',
+  doc: 'Notifies clients of new partition leaders and changed topic configs. A client ignores a partition if it knows the same or a higher leader epoch.',
   request: struct({
     metadataOffset: metadataOffsetSchema,
     partitions: list(
@@ -114,7 +114,7 @@ export const metadataChanged = defineApi({
       }),
       PARTITIONS_PER_TOPIC_MAX,
     ),
-    /** Topics with changed settings; a client that uses one asks for its metadata. */
+    /** Topics whose configs changed; clients that use one should refresh its metadata. */
     configuredTopics: withFallback(list(topicIdSchema, TOPICS_PER_REQUEST_MAX), []),
   }),
   response: struct({}),

@@ -13,21 +13,21 @@ export const alterConfigs = defineApi({
   answersOnceApplied: true,
   oneWay: false,
   doc:
-    'Changes settings of a topic, or dynamic settings of brokers: all named ones, or none after an error. Other settings stay. A ' +
-    'broker passes the request on to the active controller.',
+    'Atomically changes topic configs or dynamic broker configs. Configs that are not listed stay unchanged. ' +
+    'Forwarded to the active controller.',
   request: struct({
-    /** The kind of the resource that has the settings. */
+    /** The resource type. */
     resource,
-    /** The name of the topic; the id of the broker, or empty for what counts for all brokers that have no value of their own. */
+    /** A topic name, a broker id, or empty for the cluster-wide broker defaults. */
     name: text(1_000),
-    /** A value of null resets the setting to its default. */
+    /** A null value resets the config to its default. */
     changes: list(struct({ name: text(200), value: nullable(text(1_000)) }), 100),
-    /** Checks the change without making it. */
+    /** Validates the change without applying it. */
     validateOnly: boolean(),
     timeoutMs: integer(0, 300_000),
   }),
   response: struct({
-    /** The change is committed at this offset; a broker that has applied it uses the settings. */
+    /** The metadata offset of the change; it takes effect on each broker that has applied this offset. */
     metadataOffset: metadataOffsetSchema,
   }),
   errors: [
@@ -47,32 +47,30 @@ export const describeConfigs = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc:
-    'Lists every setting of a topic, every setting of this broker, or the dynamic settings for all brokers, as this broker knows ' +
-    'them, defaults included.',
+  doc: 'Lists the configs of a topic or of this broker, or the cluster-wide dynamic configs, including defaults.',
   request: struct({
-    /** The kind of the resource that has the settings. */
+    /** The resource type. */
     resource,
-    /** The name of the topic; the id of the broker, or empty for what counts for all brokers that have no value of their own. */
+    /** A topic name, a broker id, or empty for the cluster-wide broker defaults. */
     name: text(1_000),
   }),
   response: struct({
     metadataOffset: metadataOffsetSchema,
     configs: list(
       struct({
-        /** The name of the setting. */
+        /** The config name. */
         name: text(200),
-        /** The present value. */
+        /** The current value. */
         value: text(1_000),
-        /** Whether no value is set, so that the default counts. */
+        /** Whether the config is unset, so that the default applies. */
         isDefault: boolean(),
-        /** The default of the setting. */
+        /** The default value. */
         defaultValue: text(1_000),
-        /** The allowed values, in words. */
+        /** A description of the allowed values. */
         allowed: text(1_000),
-        /** The meaning of the setting. */
+        /** The config's documentation. */
         doc: text(2_000),
-        /** Where the value comes from; `node`: the broker was started with it. */
+        /** Where the value comes from; `node` is the broker's static startup config. */
         source: oneOf(['default', 'topic', 'node', 'all-brokers', 'broker']),
         /** Whether a change takes effect without a restart. */
         dynamic: boolean(),

@@ -17,7 +17,7 @@ export const deleteRecords = defineApi({
   servedBy: 'broker',
   oneWay: false,
   doc:
-    'Deletes the records below an offset in partitions that this broker leads. The answer comes once every in-sync replica has ' +
+    'Deletes the records below an offset in partitions that this broker leads. Responds once every in-sync replica has ' +
     'deleted them. After REQUEST_TIMED_OUT the leader has deleted them, and the other replicas will follow.',
   request: struct({
     partitions: list(

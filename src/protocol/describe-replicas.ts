@@ -18,7 +18,7 @@ export const describeReplicas = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells how far the replicas have copied the partitions that this broker leads.',
+  doc: 'Reports the replication progress of the partitions that this broker leads.',
   request: struct({
     partitions: list(
       struct({
@@ -39,17 +39,19 @@ export const describeReplicas = defineApi({
         replicas: list(
           struct({
             brokerId: nodeIdSchema,
-            /** Whether it is in the committed ISR. */
+            /** Whether the replica is in the committed ISR. */
             isInSync: boolean(),
-            /** Its log end offset at its last fetch; null before its first fetch in this leader epoch. */
+            /** The replica's log end offset at its last fetch; null before its first fetch in this leader epoch. */
             logEndOffset: nullable(offsetSchema),
-            /** The end of its fsynced records, as far as the leader knows; null like logEndOffset. */
+            /** The end of the replica's fsynced records, as known to the leader; null if logEndOffset is. */
             flushedOffset: nullable(offsetSchema),
-            /** Records of the leader that it lacks; null like logEndOffset. */
+            /** Records that the replica is behind the leader; null if logEndOffset is. */
             lagRecords: nullable(offsetSchema),
-            /** Bytes of the batches that it lacks, at most an index interval and a batch too many; null like logEndOffset. */
+            /**
+             * Bytes that the replica is behind, overestimated by at most an index interval plus a batch; null if logEndOffset is.
+             */
             lagBytes: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
-            /** Milliseconds since it was caught up; 0 while it is; null if it never was in this leader epoch. */
+            /** Time since the replica was last caught up; 0 if it is now, null if it never was in this leader epoch. */
             lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
           }),
           REPLICAS_MAX,

@@ -17,7 +17,7 @@ export const electLeaders = defineApi({
   servedBy: 'controller through any broker',
   answersOnceApplied: true,
   oneWay: false,
-  doc: 'Chooses the leader of partitions of a topic. A broker passes the request on to the active controller.',
+  doc: 'Chooses the leader of partitions of a topic. Forwarded to the active controller.',
   request: struct({
     topic: text(1_000),
     /** null: all partitions of the topic. */
@@ -27,7 +27,7 @@ export const electLeaders = defineApi({
      * partition without a leader, a replica that may lack acknowledged records; the missing records are lost.
      */
     election: oneOf(['preferred', 'replica', 'unclean']),
-    /** The replica to elect. null with `preferred`, and with `unclean` to take the first replica that is alive. */
+    /** The replica to elect. null for `preferred`; for `unclean`, null selects the first live replica. */
     replica: nullable(nodeIdSchema),
     timeoutMs: integer(0, 300_000),
   }),
@@ -36,7 +36,7 @@ export const electLeaders = defineApi({
     partitions: list(
       struct({
         partition: partitionIndexSchema,
-        /** Why the leader did not change; none if the wanted replica leads. */
+        /** Why the election failed; null if the requested replica is the leader. */
         error: errorOrNoneSchema,
         leader: nullable(nodeIdSchema),
         leaderEpoch: leaderEpochSchema,

@@ -2,7 +2,7 @@ import { ERRORS, type ErrorName, errorNameOf } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type Infer, integer, nullable, struct, text } from '../schema/schema.ts'
 
-/** Longer details of errors are cut off on the wire. */
+/** Longer error messages are truncated on the wire. */
 export const DETAIL_MAX_CHARACTERS = 4_096
 
 /** The error of one partition or topic inside a response that carries several. */
@@ -23,7 +23,6 @@ export function wireError(code: ErrorName, detail?: string): WireError {
   return { code: ERRORS[code].code, detail: (detail ?? ERRORS[code].message).slice(0, DETAIL_MAX_CHARACTERS) }
 }
 
-/** Writes an optional error. */
 export function wireErrorOrNone(
   error: { readonly code: ErrorName; readonly detail: string } | null,
 ): WireError | null {

@@ -1,13 +1,13 @@
-// The reader's side of a fetch session: the statement (position and limits) that the broker has for each partition, and the
-// statements to send next. If the broker has no room for the session, each request names all partitions.
+// The fetcher's side of a fetch session. It tracks each partition's fetch state (offset and limits) as last sent to the broker,
+// and which states to send next. If the broker has no capacity for the session, every request lists all partitions.
 //
-// The broker answers the requests of a session in order. So a statement holds for the answer to its request and for all later ones,
-// until one of them ends it (`endsStatement`).
+// The broker responds to a session's requests in order, so a fetch state applies to its own request's response and all later
+// ones, until a response invalidates it (`needsNewFetchOffset`).
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 
 export interface FetchSessionReaderOptions<S> {
-  /** Numbers the sessions of a connection, from 1. */
+  /** Identifies the session within its connection, from 1. */
   readonly id: number
   readonly isSame: (a: S, b: S) => boolean
   /** Default FETCH_SESSION_PARTITIONS_MAX. */
@@ -16,41 +16,46 @@ export interface FetchSessionReaderOptions<S> {
   readonly requestPartitionsMax?: number
 }
 
-/** One request. It must be sent before the next one is made. */
+interface KeyedState<S> {
+  readonly key: PartitionKey
+  readonly statement: S
+}
+
+/** A fetch request, which must be sent before the next one is built. */
 export interface SessionRequest<S> {
   readonly number: number
   readonly session: { readonly id: number; readonly epoch: number } | null
-  readonly stated: readonly { readonly key: PartitionKey; readonly statement: S }[]
+  readonly stated: readonly KeyedState<S>[]
   readonly forgotten: readonly TopicPartition[]
 }
 
-/** The parts of an answer that concern the session. */
+/** The session-related parts of a fetch response. */
 export interface SessionAnswer {
   readonly sessionId: number | null
   readonly about: readonly TopicPartition[]
-  /** Of each partition in the answer: whether it ends the statement (`endsStatement`). */
+  /** The result of `needsNewFetchOffset` for each partition in the response. */
   readonly ends: readonly boolean[]
 }
 
-/** The statement that a partition of an answer belongs to; null if the reader has changed it since, which voids the answer. */
-export type Answered<S> = { readonly key: PartitionKey; readonly statement: S } | null
+/** The fetch state that a partition response belongs to; null if the state has changed since, so the response must be ignored. */
+export type Answered<S> = KeyedState<S> | null
 
 export class FetchSessionReader<S> {
   readonly #id: number
   readonly #isSame: (a: S, b: S) => boolean
   readonly #sessionPartitionsMax: number
   readonly #requestPartitionsMax: number
-  readonly #wanted = new Set<PartitionKey>()
-  readonly #stated = new Map<PartitionKey, { readonly statement: S; readonly number: number }>()
-  /** Partitions to state as soon as possible, the longest waiting first. */
+  readonly #partitions = new Set<PartitionKey>()
+  readonly #sent = new Map<PartitionKey, { readonly fetchState: S; readonly number: number }>()
+  /** Partitions whose fetch state must be sent as soon as possible, oldest first. */
   readonly #due = new Set<PartitionKey>()
-  /** Partitions to check when the next request is made. */
+  /** Partitions whose fetch state may have changed; checked when the next request is built. */
   readonly #touched = new Set<PartitionKey>()
   readonly #forgotten = new Set<PartitionKey>()
-  /** Partitions that the broker remembers, also after their statements ended. */
-  readonly #remembered = new Set<PartitionKey>()
+  /** Partitions in the broker's session cache, even if their fetch state has been invalidated. */
+  readonly #cachedByBroker = new Set<PartitionKey>()
   #number = 0
-  /** The request that began the session; answers to earlier requests belong to another session. */
+  /** The number of the session's first request; responses to earlier requests belong to a previous session. */
   #firstNumber = 0
   #epoch = 0
   #isOpen = false
@@ -67,165 +72,162 @@ export class FetchSessionReader<S> {
     return this.#isOpen
   }
 
-  /** Whether the broker has a statement about any partition. */
+  /** Whether the broker has a valid fetch state for any partition. */
   get isWatching(): boolean {
-    return this.#stated.size > 0
+    return this.#sent.size > 0
   }
 
-  /** Partitions to state as soon as possible. */
+  /** Partitions whose fetch state must be sent as soon as possible. */
   get due(): Iterable<PartitionKey> {
     return this.#due
   }
 
-  /** Whether a statement about the partition was sent that no answer has ended. */
+  /** Whether the partition's fetch state was sent and no response has invalidated it. */
   isStated(key: PartitionKey): boolean {
-    return this.#stated.has(key)
+    return this.#sent.has(key)
   }
 
   add(key: PartitionKey): void {
-    this.#wanted.add(key)
+    this.#partitions.add(key)
     this.#due.add(key)
   }
 
   remove(key: PartitionKey): void {
-    this.#wanted.delete(key)
+    this.#partitions.delete(key)
     this.#due.delete(key)
     this.#touched.delete(key)
-    this.#stated.delete(key)
-    if (this.#remembered.has(key)) this.#forgotten.add(key)
+    this.#sent.delete(key)
+    if (this.#cachedByBroker.has(key)) this.#forgotten.add(key)
   }
 
-  /** The partition can be stated now, or must be stated again. */
+  /** Schedules the partition's fetch state to be sent as soon as possible. */
   markDue(key: PartitionKey): void {
-    if (this.#wanted.has(key)) this.#due.add(key)
+    if (this.#partitions.has(key)) this.#due.add(key)
   }
 
-  /** The statement may have changed, but can wait for the next request. */
+  /** Notes that the fetch state may have changed, without triggering a request. */
   markTouched(key: PartitionKey): void {
-    if (this.#wanted.has(key)) this.#touched.add(key)
+    if (this.#partitions.has(key)) this.#touched.add(key)
   }
 
   /**
-   * Removes due partitions whose present statement the broker has.
+   * Drops due partitions whose current fetch state the broker already has.
    * @param current as for `nextRequest`
-   * @returns whether one is left to state, so that a request is needed now
+   * @returns whether a request is still needed now
    */
   pruneDue(current: (key: PartitionKey) => S | null): boolean {
     for (const key of this.#due) {
-      const statement = current(key)
-      if (statement === null) continue
-      if (!this.#isKnown(key, statement)) return true
+      const fetchState = current(key)
+      if (fetchState === null) continue
+      if (!this.#isKnown(key, fetchState)) return true
       this.#due.delete(key)
     }
     return false
   }
 
-  /**
-   * Makes the next request.
-   * @param current the present statement about a partition; null while it cannot be read, which keeps it due
-   */
+  /** @param current returns a partition's fetch state, or null while it is not fetchable, which keeps it due */
   nextRequest(current: (key: PartitionKey) => S | null): SessionRequest<S> {
-    const isTooLarge = this.#wanted.size > this.#sessionPartitionsMax
+    const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#epoch > 0) this.reset()
     const number = ++this.#number
-    const stated = this.#state(this.#due, { number, current, max: this.#requestPartitionsMax })
-    // While the first request of the session is in flight, others go without a session.
+    const updates = this.#collectUpdates(this.#due, { number, current, max: this.#requestPartitionsMax })
+    // While the session's first request is in flight, further requests are sessionless.
     if (isTooLarge || (this.#epoch > 0 && !this.#isOpen))
-      return { number, session: null, stated, forgotten: [] }
+      return { number, session: null, stated: updates, forgotten: [] }
     if (this.#epoch === 0) {
       this.#firstNumber = number
       this.#forgotten.clear()
-      this.#remembered.clear()
+      this.#cachedByBroker.clear()
     }
-    const max = this.#requestPartitionsMax - stated.length
+    const max = this.#requestPartitionsMax - updates.length
     // In the first request of a session all partitions are due.
-    if (this.#isOpen) stated.push(...this.#state(this.#touched, { number, current, max }))
+    if (this.#isOpen) updates.push(...this.#collectUpdates(this.#touched, { number, current, max }))
     const forgotten = [...this.#forgotten].slice(0, this.#requestPartitionsMax)
     for (const key of forgotten) {
       this.#forgotten.delete(key)
-      this.#remembered.delete(key)
+      this.#cachedByBroker.delete(key)
     }
-    for (const { key } of stated) this.#remembered.add(key)
+    for (const { key } of updates) this.#cachedByBroker.add(key)
     const session = { id: this.#id, epoch: this.#epoch++ }
-    return { number, session, stated, forgotten: forgotten.map(partitionOfKey) }
+    return { number, session, stated: updates, forgotten: forgotten.map(partitionOfKey) }
   }
 
   /**
-   * Takes an answer.
-   * @returns what each partition of it answers, in its order; null where the answer does not fit the request: then the
-   *   session is over, and nothing of the answer may be used.
+   * @returns the fetch state for each partition of the response, in order; null if the response does not match the request, in
+   * which case the session is reset and the whole response must be discarded
    */
-  takeAnswer(request: SessionRequest<S>, answer: SessionAnswer): readonly Answered<S>[] | null {
-    if (answer.sessionId === null) return this.#answeredPlainly(request, answer)
-    const isFitting = answer.sessionId === request.session?.id && answer.about.length === answer.ends.length
-    if (!isFitting) {
+  takeAnswer(request: SessionRequest<S>, response: SessionAnswer): readonly Answered<S>[] | null {
+    if (response.sessionId === null) return this.#handleSessionless(request, response)
+    const isMatching =
+      response.sessionId === request.session?.id && response.about.length === response.ends.length
+    if (!isMatching) {
       this.requestFailed(request)
       return null
     }
-    if (request.number < this.#firstNumber || this.#epoch === 0) return answer.about.map(() => null)
+    if (request.number < this.#firstNumber || this.#epoch === 0) return response.about.map(() => null)
     this.#isOpen = true
-    return answer.about.map(({ topicId, partition }, i) => {
+    return response.about.map(({ topicId, partition }, i) => {
       const key = partitionKey(topicId, partition)
-      const found = this.#stated.get(key)
-      // The broker wrote this answer before it read the newer statement.
+      const found = this.#sent.get(key)
+      // The broker built this response before it received the newer fetch state.
       if (found === undefined || found.number > request.number) return null
-      if (answer.ends[i]) {
-        this.#stated.delete(key)
+      if (response.ends[i]) {
+        this.#sent.delete(key)
         this.#due.add(key)
       } else this.#touched.add(key)
-      return { key, statement: found.statement }
+      return { key, statement: found.fetchState }
     })
   }
 
-  /** The request failed. The broker may have read it or not, so the session begins anew. */
+  /** The broker may or may not have processed a failed request, so the session is reset. */
   requestFailed(request: SessionRequest<S>): void {
     if (request.session !== null && request.number >= this.#firstNumber && this.#epoch > 0) this.reset()
-    else for (const { key } of request.stated) this.#takeBack(key, request.number)
+    else for (const { key } of request.stated) this.#requeue(key, request.number)
   }
 
-  /** Ends the session, as when its connection closed. The next one states every partition again. */
+  /** Ends the session, for example when its connection closes. The next session sends every partition again. */
   reset(): void {
-    for (const key of this.#stated.keys()) this.#due.add(key)
-    this.#stated.clear()
+    for (const key of this.#sent.keys()) this.#due.add(key)
+    this.#sent.clear()
     this.#touched.clear()
     this.#forgotten.clear()
-    this.#remembered.clear()
+    this.#cachedByBroker.clear()
     this.#epoch = 0
     this.#firstNumber = this.#number + 1
     this.#isOpen = false
   }
 
-  #state(
+  #collectUpdates(
     keys: Set<PartitionKey>,
     options: {
       readonly number: number
       readonly current: (key: PartitionKey) => S | null
       readonly max: number
     },
-  ): SessionRequest<S>['stated'][number][] {
-    const stated: SessionRequest<S>['stated'][number][] = []
+  ): KeyedState<S>[] {
+    const updates: KeyedState<S>[] = []
     for (const key of keys) {
-      if (stated.length === options.max) break
-      const statement = options.current(key)
-      if (statement === null) continue
+      if (updates.length === options.max) break
+      const fetchState = options.current(key)
+      if (fetchState === null) continue
       keys.delete(key)
-      if (this.#isKnown(key, statement)) continue
-      this.#stated.set(key, { statement, number: options.number })
+      if (this.#isKnown(key, fetchState)) continue
+      this.#sent.set(key, { fetchState, number: options.number })
       this.#forgotten.delete(key)
-      stated.push({ key, statement })
+      updates.push({ key, statement: fetchState })
     }
-    return stated
+    return updates
   }
 
-  #isKnown(key: PartitionKey, statement: S): boolean {
-    const found = this.#stated.get(key)
-    return found !== undefined && this.#isSame(found.statement, statement)
+  #isKnown(key: PartitionKey, fetchState: S): boolean {
+    const found = this.#sent.get(key)
+    return found !== undefined && this.#isSame(found.fetchState, fetchState)
   }
 
-  /** Takes an answer without a session. It has the order of the request, and the broker keeps no statement. */
-  #answeredPlainly(request: SessionRequest<S>, answer: SessionAnswer): readonly Answered<S>[] | null {
-    const isMidway = request.session !== null && request.session.epoch > 0 && this.#isOpen
-    if (isMidway || answer.ends.length !== request.stated.length) {
+  /** Handles a sessionless response: its partitions are in request order, and the broker retains no fetch state. */
+  #handleSessionless(request: SessionRequest<S>, response: SessionAnswer): readonly Answered<S>[] | null {
+    const isMidSession = request.session !== null && request.session.epoch > 0 && this.#isOpen
+    if (isMidSession || response.ends.length !== request.stated.length) {
       this.requestFailed(request)
       return null
     }
@@ -233,20 +235,20 @@ export class FetchSessionReader<S> {
       this.#epoch = 0
       this.#isOpen = false
     }
-    const answered = request.stated.map(({ key, statement }) =>
-      this.#stated.get(key)?.number === request.number ? { key, statement } : null,
+    const matched = request.stated.map(({ key, statement: fetchState }) =>
+      this.#sent.get(key)?.number === request.number ? { key, statement: fetchState } : null,
     )
-    // Partitions that got records come last, so that they do not starve the others.
+    // Requeue partitions that returned records last, so that they do not starve the others.
     request.stated.forEach(({ key }, i) => {
-      if (answer.ends[i] === false) this.#takeBack(key, request.number)
+      if (response.ends[i] === false) this.#requeue(key, request.number)
     })
-    for (const { key } of request.stated) this.#takeBack(key, request.number)
-    return answered
+    for (const { key } of request.stated) this.#requeue(key, request.number)
+    return matched
   }
 
-  #takeBack(key: PartitionKey, number: number): void {
-    if (this.#stated.get(key)?.number !== number) return
-    this.#stated.delete(key)
+  #requeue(key: PartitionKey, number: number): void {
+    if (this.#sent.get(key)?.number !== number) return
+    this.#sent.delete(key)
     this.#due.add(key)
   }
 }

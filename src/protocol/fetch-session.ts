@@ -1,5 +1,5 @@
-// Fetch sessions (KIP-227). The reader names a partition once, and again only when its position changed. The broker answers only
-// about partitions with news. A session ends with its connection, which keeps the order, so both ends agree on its state.
+// Incremental fetch sessions (KIP-227). The fetcher lists a partition again only when its position changes, and the broker
+// responds only for partitions with changes. A session is bound to one ordered connection, so both ends agree on its state.
 import { partitionIndexSchema, topicIdSchema } from '../model/id-schemas.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 import { integer, list, nullable, struct, withFallback } from '../schema/schema.ts'
@@ -13,13 +13,13 @@ const partitionsSchema = list(
 
 /** Fields of every fetch request. Clients written for 0.1.0 may leave them out. */
 export const sessionRequestFields = {
-  /** null: a fetch without a session, for the partitions of this request only. */
+  /** null for a sessionless fetch of only the listed partitions. */
   session: withFallback(
     nullable(
       struct({
-        /** The reader chooses it, one for each of its sessions on this connection. */
+        /** Chosen by the fetcher; unique among its sessions on this connection. */
         id: sessionIdSchema,
-        /** 0 begins the session anew with the partitions of this request; each further request adds 1. */
+        /** 0 starts a new session with the listed partitions; each subsequent request increments it. */
         epoch: integer(0, Number.MAX_SAFE_INTEGER),
       }),
     ),
@@ -31,20 +31,20 @@ export const sessionRequestFields = {
 
 /** Fields of every fetch response. */
 export const sessionResponseFields = {
-  /** The session goes on. null: the request had no session, or the broker has no room for it; `about` is empty then. */
+  /** null if the request was sessionless or the broker has no capacity for the session; `about` is then empty. */
   sessionId: nullable(sessionIdSchema),
-  /** With a session: the partitions that `partitions` describes, in its order. All others have no news. */
+  /** With a session: identifies the elements of `partitions`, in order. All other partitions are unchanged. */
   about: partitionsSchema,
 } as const
 
 /**
- * Whether an answer makes the reader's last statement about a partition void: it got records, or an error, so it has to state its
- * position again. Both ends decide by this rule.
+ * Whether a partition response (records, an error or a divergence) invalidates the fetch offset that the session holds, so that
+ * the fetcher must send it again. Both ends apply this rule.
  */
-export function endsStatement(answer: {
+export function endsStatement(response: {
   readonly error: unknown
   readonly diverging: unknown
   readonly batchesBytes: number
 }): boolean {
-  return answer.error !== null || answer.diverging !== null || answer.batchesBytes > 0
+  return response.error !== null || response.diverging !== null || response.batchesBytes > 0
 }

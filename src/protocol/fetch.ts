@@ -26,7 +26,7 @@ import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
 
-/** A client reads from the leader or another replica, and only below the high watermark. */
+/** A consumer fetch, from the leader or another replica, up to the high watermark. */
 export const fetch = defineApi({
   key: 1,
   name: 'fetch',
@@ -43,13 +43,13 @@ export const fetch = defineApi({
       struct({
         topicId: topicIdSchema,
         partition: partitionIndexSchema,
-        /** -1 skips the check. */
+        /** The leader epoch known to the client; -1 skips the check. */
         currentLeaderEpoch: leaderEpochOrNoneSchema,
         fetchOffset: offsetSchema,
         maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),
         /** The leader epoch of the record before fetchOffset; -1 if unknown. */
         lastFetchedEpoch: withFallback(leaderEpochOrNoneSchema, -1),
-        /** Whether a follower or an observer may answer, up to the high watermark that it knows. */
+        /** Whether a follower or observer may serve the fetch, up to its own high watermark. */
         fromReplica: withUnwrittenFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,
@@ -66,8 +66,8 @@ export const fetch = defineApi({
         /** Bytes of the batches of this partition in the payload. The first batch may begin below fetchOffset. */
         batchesBytes: integer(0, FETCH_RESPONSE_MAX_BYTES),
         /**
-         * Set when this log lost records that the reader has read: the largest epoch of this log up to lastFetchedEpoch, and the end
-         * of that epoch. The answer then has no records.
+         * Set if records that the consumer has read were truncated from this log: the largest epoch up to lastFetchedEpoch, and
+         * its end offset. No records are returned then.
          */
         diverging: nullable(struct({ epoch: leaderEpochOrNoneSchema, endOffset: offsetSchema })),
       }),
@@ -92,8 +92,8 @@ export const fetch = defineApi({
   ],
 })
 
-const placeSchema = struct({
-  /** The offset behind a record. */
+const logPositionSchema = struct({
+  /** The offset after a record. */
   offset: offsetSchema,
   /** The leader epoch of that record; -1 if unknown. */
   leaderEpoch: leaderEpochOrNoneSchema,
@@ -110,43 +110,43 @@ export const read = defineApi({
   request: struct({
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
-    /** -1 skips the check. */
+    /** The leader epoch known to the client; -1 skips the check. */
     currentLeaderEpoch: leaderEpochOrNoneSchema,
-    /** The places that the replica must have committed before it answers. */
-    after: list(placeSchema, TOKEN_EPOCHS_MAX),
-    /** Milliseconds that the request waits for them. It never waits for other records. */
+    /** Log positions that the replica must have committed before it responds. */
+    after: list(logPositionSchema, TOKEN_EPOCHS_MAX),
+    /** Maximum wait for the positions in `after`. The request never waits for other records. */
     maxWaitMs: integer(0, 300_000),
-    /** Where the records begin. */
+    /** Where to start reading. */
     from: union({
       /** At the log start. */
       beginning: struct({}),
       /** At an offset. */
-      place: placeSchema,
-      /** Near the end. */
+      place: logPositionSchema,
+      /** Relative to the end of the log. */
       last: struct({
-        /** Offsets before the high watermark. */
+        /** Number of offsets before the high watermark. */
         count: offsetSchema,
       }),
-      /** At the first record of a time or later. */
+      /** At the first record with this timestamp or a later one. */
       timestamp: struct({
         /** Milliseconds since 1970. */
         timestampMs: integer(0, Number.MAX_SAFE_INTEGER),
       }),
     }),
-    /** The answer ends with the batch that completes this many records. 0: no records. */
+    /** The response ends with the batch that reaches this record count; 0 returns no records. */
     limit: integer(0, READ_RECORDS_MAX),
-    /** Bytes of the batches; a larger first batch comes alone. */
+    /** Maximum bytes of batches. A larger first batch is still returned, on its own. */
     maxBytes: integer(1, BATCH_ABSOLUTE_MAX_BYTES),
   }),
   response: struct({
-    /** One for each place of `after`. If one is lost, or was never written, the answer has no records. */
+    /** The status of each position in `after`. If any is `lost` or `unwritten`, no records are returned. */
     verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), TOKEN_EPOCHS_MAX),
-    /** The high watermark of the replica. A read after it shows nothing older than this one. */
-    committed: placeSchema,
-    /** The offset that `from` means. The first batch may begin below it. */
+    /** The replica's high watermark. Pass it in `after` for monotonic reads. */
+    committed: logPositionSchema,
+    /** The offset that `from` resolved to. The first batch may begin below it. */
     firstOffset: offsetSchema,
-    /** Set when the log lost the record before `from`: where it still agrees. The answer then has no records. */
-    divergence: nullable(placeSchema),
+    /** Set if the record before `from` was truncated: the last position at which the logs agree. No records are returned then. */
+    divergence: nullable(logPositionSchema),
   }),
   payload: { response: 'the record batches' },
   errors: [

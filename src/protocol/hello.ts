@@ -16,11 +16,11 @@ export const NONCE_BYTES = 32
 const PROOF_BYTES = 32
 export const CLIENT_ID_DEFAULT = 'vltava-client'
 
-/** A node that wants to speak as a peer claims this identity. */
+/** The identity that a node claims when it connects as a peer. */
 const peerClaimSchema = struct({
   nodeId: nodeIdSchema,
   incarnationId: incarnationIdSchema,
-  /** The node that the caller dialled. The proof covers it, so that an answer cannot be relayed to another node. */
+  /** The node that the caller intends to reach. The proof covers it, so a response cannot be relayed to another node. */
   expectedNodeId: nodeIdSchema,
   nonce: bytes(NONCE_BYTES, NONCE_BYTES),
 })
@@ -33,16 +33,16 @@ export const hello = defineApi({
   caller: 'anyone',
   servedBy: 'node',
   oneWay: false,
-  doc: 'Opens a connection: exchanges versions, cluster and node ids. A node that wants to speak as a peer adds its claim.',
+  doc: 'Opens a connection: exchanges versions, cluster and node ids. A peer also sends its claimed identity.',
   request: struct({
     /** Software and version of the caller, for logs. */
     software: text(100),
-    /** null: the caller does not know its cluster, as a client or a node of a cluster that is not formed yet. */
+    /** null if the caller does not know its cluster id: a client, or a node before the cluster is formed. */
     clusterId: nullable(clusterIdSchema),
     peer: nullable(peerClaimSchema),
-    /** Whether log-in comes next. The node then serves nothing else until the login is complete. */
+    /** Whether a log-in request follows. The node then serves nothing else until authentication completes. */
     logsIn: withUnwrittenFallback(boolean(), false),
-    /** The name of the application, for quotas. The client chooses it freely. */
+    /** The application name for quotas, chosen freely by the client. */
     clientId: withUnwrittenFallback(text(GROUP_NAME_MAX_CHARACTERS), CLIENT_ID_DEFAULT),
   }),
   response: struct({
@@ -52,7 +52,7 @@ export const hello = defineApi({
     incarnationId: incarnationIdSchema,
     isBroker: boolean(),
     isController: boolean(),
-    /** Nonce and proof of the server; null unless the caller made a claim. */
+    /** The server's nonce and proof of the cluster secret; null unless `peer` was set. */
     proof: nullable(struct({ nonce: bytes(NONCE_BYTES, NONCE_BYTES), mac: bytes(PROOF_BYTES, PROOF_BYTES) })),
     apiVersions: list(struct({ key: integer(0, 1_000), version: integer(0, 1_000) }), 200),
   }),
@@ -65,7 +65,7 @@ export const hello = defineApi({
   ],
 })
 
-/** The second step of the connection of a peer. Its identity is fixed from then on. */
+/** The second step of a peer's handshake, which fixes the connection's identity. */
 export const authenticate = defineApi({
   key: 36,
   name: 'authenticate',

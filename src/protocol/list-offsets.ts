@@ -24,7 +24,7 @@ export const listOffsets = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Finds offsets in partitions that this broker leads, and tells the bounds of their logs.',
+  doc: 'Finds offsets in partitions that this broker leads, and returns the bounds of their logs.',
   request: struct({
     partitions: list(
       struct({
@@ -41,7 +41,7 @@ export const listOffsets = defineApi({
     partitions: list(
       struct({
         error: errorOrNoneSchema,
-        /** null: no committed record has this time or a later one. */
+        /** null if no committed record has this timestamp or a later one. */
         offset: nullable(offsetSchema),
         leaderEpoch: leaderEpochSchema,
         logStartOffset: offsetSchema,

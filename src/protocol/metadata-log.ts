@@ -3,7 +3,7 @@ import { METADATA_VERSION } from '../model/metadata-forms.ts'
 import { bytes, integer, list, nullable, struct } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
-/** The version is the metadata version: a caller gets the records in a form that it can read. */
+/** The API version is the metadata version, so callers receive records in a format that they can read. */
 export const readMetadataLog = defineApi({
   key: 37,
   name: 'read-metadata-log',
@@ -11,16 +11,16 @@ export const readMetadataLog = defineApi({
   caller: 'client',
   servedBy: 'controller through any broker',
   oneWay: false,
-  doc: 'Reads the committed metadata log, which tells the cause of every change. A broker passes the request on to the active controller.',
+  doc: 'Reads the committed metadata log, which records the cause of every change. Forwarded to the active controller.',
   request: struct({
     /** The first metadata offset to read; an offset below the log start means the log start. */
     fromOffset: metadataOffsetSchema,
-    /** The most bytes of entries in the answer. The first entry always comes. */
+    /** Maximum bytes of entries to return. The first entry is always returned. */
     maxBytes: integer(1, 1024 * 1024),
     timeoutMs: integer(0, 300_000),
   }),
   response: struct({
-    /** The first offset that can be read; a snapshot stands for the entries before it. */
+    /** The first readable offset; earlier entries were replaced by a snapshot. */
     startOffset: metadataOffsetSchema,
     /** The last committed offset. */
     endOffset: metadataOffsetSchema,

@@ -21,22 +21,24 @@ export const produce = defineApi({
   oneWay: false,
   doc: 'Appends record batches to partitions that this broker leads. The payload holds the batches of each partition.',
   request: struct({
-    /** When to answer. 0: never. 1: once the leader has written the batches. -1 (all): once the high watermark covers them. */
+    /** When to respond. 0: never. 1: once the leader has written the batches. -1 (all): once the high watermark covers them. */
     acks: integer<-1 | 0 | 1>(-1, 1),
-    /** Milliseconds that the broker waits at most for the in-sync replicas (acks -1). */
+    /** Maximum wait for the in-sync replicas (acks -1). */
     timeoutMs: integer(0, 3_600_000),
     partitions: list(
       struct({
         topicId: topicIdSchema,
         partition: partitionIndexSchema,
         /**
-         * The leader epoch that the client knows; -1 skips the check. A broker that does not know this epoch yet waits up to half a
-         * second for metadata before it refuses.
+         * The leader epoch known to the client; -1 skips the check. A broker that does not know this epoch yet waits up to 500 ms
+         * for metadata before rejecting the request.
          */
         currentLeaderEpoch: leaderEpochOrNoneSchema,
         /** Bytes of the batches of this partition in the payload. */
         batchesBytes: integer(0, 2 * BATCH_ABSOLUTE_MAX_BYTES),
-        /** An earlier batch of this producer is in flight. A leader that does not know the producer then refuses this one. */
+        /**
+         * An earlier batch of this producer is in flight, so a leader that has no state for the producer must reject this one.
+         */
         pipelined: withUnwrittenFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,
@@ -47,18 +49,18 @@ export const produce = defineApi({
     partitions: list(
       struct({
         error: errorOrNoneSchema,
-        /** The offset of the first record, for a duplicate that of the original; 0 where error is set. */
+        /** The offset of the first record (of the original, for a duplicate); 0 if `error` is set. */
         baseOffset: offsetSchema,
         /** The leader epoch that the leader wrote into the batches. */
         leaderEpoch: leaderEpochSchema,
         logStartOffset: offsetSchema,
-        /** The replicas that the leader knows to hold the batches, itself first. */
+        /** The replicas known to have the batches, the leader first. */
         replicas: withFallback(
           list(
             struct({
-              /** The broker. */
+              /** The broker id. */
               id: nodeIdSchema,
-              /** Whether it has fsynced them. */
+              /** Whether the replica has fsynced the batches. */
               flushed: boolean(),
             }),
             REPLICAS_MAX,
@@ -66,8 +68,8 @@ export const produce = defineApi({
           [],
         ),
         /**
-         * With INVALID_PRODUCER_EPOCH: the partition has evicted this producer and cannot tell whether the batch is a retry. The
-         * code makes every client take a new producer id, and send the batch again only if no earlier attempt can have stored it.
+         * With INVALID_PRODUCER_EPOCH: the partition has evicted this producer's state and cannot detect a duplicate. That error
+         * makes every client get a new producer id, and resend the batch only if no earlier attempt can have stored it.
          */
         producerEvicted: withUnwrittenFallback(boolean(), false),
       }),
@@ -102,12 +104,12 @@ export const initProducerId = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Gives out a producer id that no other producer of the cluster gets. A broker that knows this API deduplicates batches.',
+  doc: 'Allocates a producer id that is unique in the cluster. A broker that supports this API deduplicates batches.',
   request: struct({}),
   response: struct({
-    /** For the header of record batches. The producer chooses its epochs, from 0. */
+    /** The id for record batch headers. The producer chooses its own epochs, from 0. */
     producerId: integer(0, Number.MAX_SAFE_INTEGER),
-    /** producer.id.expiration.ms: a partition forgets the producer this long after its last batch. */
+    /** producer.id.expiration.ms: a partition drops the producer's state this long after its last batch. */
     expirationMs: integer(1, Number.MAX_SAFE_INTEGER),
   }),
   errors: ['BROKER_FENCED', 'REQUEST_TIMED_OUT', 'UNSUPPORTED_VERSION'],

@@ -1,4 +1,4 @@
-// The APIs by which operators manage the controller quorum. A broker passes requests on to the active controller.
+// Admin APIs for the controller quorum. Brokers forward them to the active controller.
 import { directoryIdSchema, metadataOffsetSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { NODES_MAX, QUORUM_MEMBERS_MAX, VOTERS_MAX } from '../model/limits.ts'
 import { metadataVersionSchema } from '../model/metadata-forms.ts'
@@ -19,9 +19,9 @@ export const describeQuorum = defineApi({
   doc: 'Lists the voters and learners of the controller quorum, and how much of the metadata log each has stored.',
   request: struct({ timeoutMs }),
   response: struct({
-    /** The active controller; a majority confirmed it after the request arrived. */
+    /** The active controller; a majority confirmed its leadership after the request arrived. */
     leaderId: nodeIdSchema,
-    /** Its Raft term. */
+    /** The active controller's Raft term. */
     term,
     /** The last committed metadata offset. */
     committedOffset: metadataOffsetSchema,
@@ -32,22 +32,22 @@ export const describeQuorum = defineApi({
         directoryId: directoryIdSchema,
         /** The URL that the node announced; null if only the configured address is known. */
         url,
-        /** Whether the node votes with this directory. */
+        /** Whether this node and directory are a voter. */
         isVoter: boolean(),
-        /** The last metadata offset that it has stored, as far as the leader knows. */
+        /** The last metadata offset that the member has stored, as known to the leader. */
         endOffset: metadataOffsetSchema,
-        /** Milliseconds since its last answer; 0 for the leader, null for a voter that never answered with this directory. */
+        /** Time since the member's last response; 0 for the leader, null for a voter that never responded with this directory. */
         silentMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
-        /** Whether it is caught up: only such a node can become a voter. */
+        /** Whether the member is caught up, which is required to become a voter. */
         isCaughtUp: boolean(),
       }),
       QUORUM_MEMBERS_MAX,
     ),
-    /** The metadata version that a node must read to take part; 0.1.0 reads version 0. */
+    /** The metadata version that a node must support to join; release 0.1.0 supports version 0. */
     metadataVersion: withFallback(metadataVersionSchema, 0),
     /**
-     * Brokers and controllers that run an older release: the active controller writes no newer metadata until they are upgraded. null:
-     * not known, because a broker of 0.1.0 passed the answer on.
+     * Nodes on an older release, which block the upgrade of the metadata version. null if unknown, because a 0.1.0 broker
+     * forwarded the response.
      */
     heldBackBy: withFallback(nullable(list(nodeIdSchema, NODES_MAX + QUORUM_MEMBERS_MAX)), null),
   }),
@@ -56,14 +56,14 @@ export const describeQuorum = defineApi({
 
 const change = {
   nodeId: nodeIdSchema,
-  /** The data directory that gets or loses the vote. null: the present one of the node to add, the voting one to remove. */
+  /** The voter's data directory. null means the node's current directory when adding, and its voting directory when removing. */
   directoryId: nullable(directoryIdSchema),
   timeoutMs,
 } as const
 
-const changed = struct({
+const changeResponse = struct({
   metadataOffset: metadataOffsetSchema,
-  /** The present voters. */
+  /** The voters after the change. */
   voters: list(struct({ nodeId: nodeIdSchema, directoryId: directoryIdSchema, url }), VOTERS_MAX),
 })
 
@@ -77,7 +77,7 @@ export const addVoter = defineApi({
   oneWay: false,
   doc: 'Makes a learner of the controller quorum a voter. The voters change one at a time.',
   request: struct(change),
-  response: changed,
+  response: changeResponse,
   errors: [
     'DUPLICATE_VOTER',
     'VOTER_NOT_READY',
@@ -98,7 +98,7 @@ export const removeVoter = defineApi({
   oneWay: false,
   doc: 'Makes a voter of the controller quorum a learner, which it stays for as long as it runs.',
   request: struct(change),
-  response: changed,
+  response: changeResponse,
   errors: [
     'VOTER_NOT_FOUND',
     'QUORUM_AT_RISK',
@@ -116,14 +116,14 @@ export const transferController = defineApi({
   caller: 'client',
   servedBy: 'controller through any broker',
   oneWay: false,
-  doc: 'Makes another voter the active controller. If that fails, the present one goes on.',
+  doc: 'Makes another voter the active controller. If that fails, the current one stays active.',
   request: struct({
     /** The next active controller. */
     nodeId: nodeIdSchema,
     timeoutMs,
   }),
   response: struct({
-    /** The active controller now. */
+    /** The active controller after the transfer. */
     controllerId: nodeIdSchema,
     term,
   }),

@@ -4,13 +4,13 @@ import { METADATA_VERSION } from '../model/metadata-forms.ts'
 import { integer, list, nullable, struct, text, wire, withFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
-/** The id and the first voters of a cluster, each bound to a data directory (RAFT-23). It never changes. */
+/** The cluster id and the initial voters, each bound to a data directory (RAFT-23). It never changes. */
 export const formationSchema = struct({
   clusterId: clusterIdSchema,
   voters: list(struct({ nodeId: nodeIdSchema, directoryId: directoryIdSchema }), VOTERS_MAX),
 })
 
-/** A node with an empty directory asks it. An empty directory never votes. */
+/** Sent by a controller with an empty data directory, which may not vote yet. */
 export const quorumProbe = defineApi({
   key: 57,
   name: 'quorum-probe',
@@ -18,10 +18,10 @@ export const quorumProbe = defineApi({
   caller: 'peer',
   servedBy: 'controller',
   oneWay: false,
-  doc: 'Tells whether a controller belongs to a cluster already. A cluster forms only when all listed voters are empty.',
+  doc: 'Reports whether a controller already belongs to a cluster. A cluster forms only when all listed voters are empty.',
   request: struct({
     directoryId: directoryIdSchema,
-    /** The voters in the settings of the asking node; nodes with different lists must not form a cluster. */
+    /** The voters in the caller's config; nodes with different lists must not form a cluster. */
     voters: list(nodeIdSchema, VOTERS_MAX),
   }),
   response: struct({
@@ -33,7 +33,7 @@ export const quorumProbe = defineApi({
 })
 
 /**
- * Carries a message of raft/messages.ts, which has its own schema. Raft messages hold the metadata log, so the version is the
+ * Wraps a message of raft/messages.ts, which has its own schema. Raft messages carry metadata records, so the API version is the
  * metadata version.
  */
 export const raftMessage = defineApi({
@@ -43,19 +43,19 @@ export const raftMessage = defineApi({
   caller: 'peer',
   servedBy: 'controller',
   oneWay: true,
-  doc: 'Carries one Raft message. The sender must be the node that the connection proved.',
+  doc: 'Carries one Raft message. The sender must be the authenticated peer of the connection.',
   request: struct({
     message: wire(),
-    /** The data directory of the sender: its votes and acknowledgements count for a voter with this directory only. */
+    /** The sender's data directory. Its votes and acknowledgements count only for a voter with this directory. */
     directoryId: directoryIdSchema,
-    /** The URL of the sender in messages by which it introduces itself; else null. */
+    /** The sender's URL in messages by which it announces itself; otherwise null. */
     url: nullable(text(500)),
   }),
   response: struct({}),
   errors: [],
 })
 
-/** The latest time that a Date can have. */
+/** The maximum value of a Date. */
 const DATE_MAX_MS = 8_640_000_000_000_000
 
 export const findController = defineApi({
@@ -65,12 +65,15 @@ export const findController = defineApi({
   caller: 'peer',
   servedBy: 'controller',
   oneWay: false,
-  doc: 'Tells which node leads the controller quorum, as far as this node knows, and the time.',
+  doc: 'Returns the leader of the controller quorum as known to this node, and the wall clock.',
   request: struct({}),
   response: struct({
     controllerId: nullable(nodeIdSchema),
     term: integer(0, Number.MAX_SAFE_INTEGER),
-    /** The clock of this node, milliseconds since 1970. Brokers delete records by age only while their clock agrees with a majority. */
+    /**
+     * This node's wall clock in epoch milliseconds. Brokers apply time-based retention only while their clock agrees with a
+     * majority.
+     */
     wallMs: withFallback(nullable(integer(0, DATE_MAX_MS)), null),
   }),
   errors: [],

@@ -13,9 +13,7 @@ export const alterPartitionReassignments = defineApi({
   servedBy: 'controller through any broker',
   answersOnceApplied: true,
   oneWay: false,
-  doc:
-    'Starts or cancels reassignments of replicas. Each partition succeeds or fails by itself. A broker passes the request on to the ' +
-    'active controller.',
+  doc: 'Starts or cancels reassignments of replicas. Each partition succeeds or fails independently. Forwarded to the active controller.',
   request: struct({
     partitions: list(
       struct({
@@ -60,11 +58,11 @@ export const listPartitionReassignments = defineApi({
   caller: 'client',
   servedBy: 'controller through any broker',
   oneWay: false,
-  doc: 'Lists the partitions with a reassignment. A broker passes the request on to the active controller.',
+  doc: 'Lists the partitions with a reassignment. Forwarded to the active controller.',
   request: struct({ timeoutMs: integer(0, 300_000) }),
   response: struct({
     metadataOffset: metadataOffsetSchema,
-    /** The number of reassignments; the list may be cut off. */
+    /** The total number of reassignments; the list may be truncated. */
     total: integer(0, Number.MAX_SAFE_INTEGER),
     partitions: list(
       struct({
@@ -75,7 +73,7 @@ export const listPartitionReassignments = defineApi({
         isr: nodeListSchema,
         /** The replicas before the reassignment; cancelling restores them. */
         original: nodeListSchema,
-        /** The replicas after it. The reassignment is complete when all of them except the observers are in the ISR. */
+        /** The target replicas. The reassignment completes when all of them except observers are in the ISR. */
         target: nodeListSchema,
         /** The replicas that are observers. */
         observers: nodeListSchema,

@@ -1,5 +1,5 @@
-// A node that cannot reach another one directly opens a relay through a third. The relay carries an ordinary connection, with its
-// own hello and proofs, so the two ends authenticate each other as they do on a direct link.
+// A node that cannot reach another one directly tunnels through a third. The relay carries an ordinary connection with its own
+// handshake, so the two ends authenticate each other as on a direct connection.
 import { nodeIdSchema } from '../model/id-schemas.ts'
 import { integer, struct } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
@@ -13,11 +13,11 @@ export const openRelay = defineApi({
   caller: 'peer',
   servedBy: 'node',
   oneWay: false,
-  doc: 'Opens a channel to a node to which this node has a link, and passes its messages on. It ends with the connection of the caller.',
+  doc: 'Opens a tunnel to a node that this node is connected to. It closes with the connection of the caller.',
   request: struct({
     /** Chosen by the caller; unique on its connection. */
     relayId: relayIdSchema,
-    /** The node to reach. The caller names no address. */
+    /** The node to reach. The caller cannot supply an address. */
     nodeId: nodeIdSchema,
   }),
   response: struct({}),

@@ -12,9 +12,9 @@ import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
 
-const partitionOf = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
+const partitionFields = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
 
-/** A follower reads from its leader. The connection tells which node reads, never the message (SEC-30). */
+/** A follower fetch. The follower's id comes from the authenticated connection, never from the request (SEC-30). */
 export const replicaFetch = defineApi({
   key: 50,
   name: 'replica-fetch',
@@ -29,7 +29,7 @@ export const replicaFetch = defineApi({
     maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),
     partitions: list(
       struct({
-        ...partitionOf,
+        ...partitionFields,
         currentLeaderEpoch: leaderEpochSchema,
         /** The follower's log end offset. */
         fetchOffset: offsetSchema,
@@ -38,15 +38,15 @@ export const replicaFetch = defineApi({
         /** The leader epoch of the follower's last record; -1 while its log is empty. */
         lastFetchedEpoch: leaderEpochOrNoneSchema,
         maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),
-        /** The follower's log start offset. Below the leader's, the fetch does not park. */
+        /** The follower's log start offset. If it is below the leader's, the leader responds without waiting. */
         logStartOffset: offsetSchema,
-        /** A part of the follower's log is damaged: the follower must not join the ISR before the repair. */
+        /** The follower's log is partly corrupt, so it must not join the ISR until it is repaired. */
         damaged: boolean(),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
     ...sessionRequestFields,
-    /** The disk of the follower is full: it joins no ISR, and leaves an ISR that can go on without it. */
+    /** The follower's disk is full: it cannot join an ISR, and leaves any ISR that can continue without it. */
     diskFull: withFallback(boolean(), false),
   }),
   response: struct({
@@ -54,7 +54,9 @@ export const replicaFetch = defineApi({
     partitions: list(
       struct({
         error: errorOrNoneSchema,
-        /** The logs differ: the follower truncates to the end of this epoch (REP-05). The answer has no records then. */
+        /**
+         * Set if the logs diverge: the follower must truncate to the end of this epoch (REP-05). No records are returned then.
+         */
         diverging: nullable(struct({ epoch: leaderEpochOrNoneSchema, endOffset: offsetSchema })),
         highWatermark: offsetSchema,
         logStartOffset: offsetSchema,
@@ -84,7 +86,9 @@ export const replicaFetch = defineApi({
 
 const noResponse = struct({})
 
-/** A follower reports an fsync while its fetch is parked. Without partitions: it is alive and cannot fetch at the moment. */
+/**
+ * A follower reports an fsync while its fetch is parked. With no partitions, it signals that it is alive but cannot fetch now.
+ */
 export const flushedNote = defineApi({
   key: 51,
   name: 'flushed-note',
@@ -92,11 +96,11 @@ export const flushedNote = defineApi({
   caller: 'peer',
   servedBy: 'broker',
   oneWay: true,
-  doc: 'Tells the leader that this follower has fsynced its log up to the offset.',
+  doc: 'Notifies the leader that this follower has fsynced its log up to the offset.',
   request: struct({
     brokerEpoch: brokerEpochSchema,
     partitions: list(
-      struct({ ...partitionOf, leaderEpoch: leaderEpochSchema, flushedOffset: offsetSchema }),
+      struct({ ...partitionFields, leaderEpoch: leaderEpochSchema, flushedOffset: offsetSchema }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
     /** As in replica-fetch. */
@@ -106,7 +110,7 @@ export const flushedNote = defineApi({
   errors: [],
 })
 
-/** A leader sends it to followers with a parked fetch, on the connection of that fetch. */
+/** Sent by a leader to followers with a parked fetch, on the connection of that fetch. */
 export const highWatermarkNote = defineApi({
   key: 52,
   name: 'high-watermark-note',
@@ -114,10 +118,10 @@ export const highWatermarkNote = defineApi({
   caller: 'peer',
   servedBy: 'broker',
   oneWay: true,
-  doc: 'Tells followers the new high watermark at once, so that idle followers do not lag one fetch behind.',
+  doc: 'Sends followers the new high watermark at once, so that idle followers do not lag one fetch behind.',
   request: struct({
     partitions: list(
-      struct({ ...partitionOf, leaderEpoch: leaderEpochSchema, highWatermark: offsetSchema }),
+      struct({ ...partitionFields, leaderEpoch: leaderEpochSchema, highWatermark: offsetSchema }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
   }),

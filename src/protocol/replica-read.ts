@@ -4,7 +4,7 @@ import { integer, struct } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
-/** Every replica serves it, not only the leader: offset and leader epoch identify one batch. */
+/** Any replica can serve this, not only the leader, because offset and leader epoch identify a batch. */
 export const replicaRead = defineApi({
   key: 70,
   name: 'replica-read',
@@ -12,15 +12,15 @@ export const replicaRead = defineApi({
   caller: 'peer',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Reads record batches for the repair of a damaged log. It does not count as a fetch of a follower.',
+  doc: 'Reads record batches for the repair of a corrupt log. It does not count as a fetch of a follower.',
   request: struct({
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
-    /** The first batch of the answer contains it. */
+    /** The first batch returned contains this offset. */
     offset: offsetSchema,
-    /** Exclusive. Batches that reach beyond it are left out, except the first. */
+    /** Exclusive. Batches that extend beyond it are omitted, except the first. */
     endOffset: offsetSchema,
-    /** The answer has one batch even if that is larger. */
+    /** The first batch is returned even if it is larger. */
     maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),
   }),
   response: struct({

@@ -11,8 +11,8 @@ export const changeReplicaRole = defineApi({
   answersOnceApplied: true,
   oneWay: false,
   doc:
-    'Makes a replica of a partition a voter or an observer; nothing changes if it has that role already. A broker passes the ' +
-    'request on to the active controller.',
+    'Makes a replica of a partition a voter or an observer; nothing changes if it has that role already. ' +
+    'Forwarded to the active controller.',
   request: struct({
     /** The name of the topic. */
     topic: text(1_000),

@@ -16,7 +16,7 @@ export const createTopic = defineApi({
   servedBy: 'controller through any broker',
   answersOnceApplied: true,
   oneWay: false,
-  doc: 'Creates a topic. A broker passes the request on to the active controller.',
+  doc: 'Creates a topic. Forwarded to the active controller.',
   request: struct({
     name: nameFromUser,
     partitions: int32,
@@ -31,7 +31,7 @@ export const createTopic = defineApi({
     topicId: topicIdSchema,
     partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
     replicationFactor: integer(1, REPLICAS_MAX),
-    /** The change is committed at this offset; a broker that has applied it knows the topic. */
+    /** The metadata offset of the change; a broker that has applied it knows the topic. */
     metadataOffset: metadataOffsetSchema,
   }),
   errors: [
@@ -54,17 +54,17 @@ export const createPartitions = defineApi({
   servedBy: 'controller through any broker',
   answersOnceApplied: true,
   oneWay: false,
-  doc: 'Gives a topic more partitions. A broker passes the request on to the active controller.',
+  doc: 'Adds partitions to a topic. Forwarded to the active controller.',
   request: struct({
     /** The name of the topic. */
     topic: nameFromUser,
-    /** The total number. A topic that has this number already does not change. */
+    /** The new total number of partitions. If the topic already has that many, nothing changes. */
     partitions: int32,
     timeoutMs: integer(0, 300_000),
   }),
   response: struct({
     partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
-    /** The change is committed at this offset; a broker that has applied it knows the partitions. */
+    /** The metadata offset of the change; a broker that has applied it knows the new partitions. */
     metadataOffset: metadataOffsetSchema,
   }),
   errors: [
@@ -86,7 +86,7 @@ export const deleteTopic = defineApi({
   servedBy: 'controller through any broker',
   answersOnceApplied: true,
   oneWay: false,
-  doc: 'Deletes a topic and its data on every replica. A broker passes the request on to the active controller.',
+  doc: 'Deletes a topic and its data on every replica. Forwarded to the active controller.',
   request: struct({ name: nameFromUser, timeoutMs: integer(0, 300_000) }),
   response: struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),
   errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_TOPIC', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
@@ -94,7 +94,7 @@ export const deleteTopic = defineApi({
 
 const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOPIC_MAX))
 
-// Fields appended to the APIs above would not do: an older controller would ignore `validateOnly` and make the change.
+// A separate API rather than new fields in those above: an older controller would ignore `validateOnly` and apply the change.
 export const changeTopic = defineApi({
   key: 48,
   name: 'change-topic',
@@ -117,11 +117,11 @@ export const changeTopic = defineApi({
         /** The replicas of each partition; null: the controller places them. */
         assignments: replicaLists,
       }),
-      /** As create-partitions, but the topic must get at least one. */
+      /** As create-partitions, but at least one partition must be added. */
       grow: struct({
         /** The name of the topic. */
         topic: nameFromUser,
-        /** The total number. */
+        /** The new total number of partitions. */
         partitions: int32,
         /** The replicas of each new partition; null: the controller places them. */
         assignments: replicaLists,
@@ -129,7 +129,7 @@ export const changeTopic = defineApi({
       /** As delete-topic, by id. */
       delete: struct({ topicId: topicIdSchema }),
     }),
-    /** Checks the change without making it. */
+    /** Validates the change without applying it. */
     validateOnly: boolean(),
     timeoutMs: integer(0, 300_000),
   }),

@@ -43,15 +43,15 @@ export const listGroups = defineApi({
   doc: 'Lists the groups of one partition of `__consumer_offsets`, at its leader. Without that topic a cluster has no groups.',
   request: struct({ partition: partitionIndexSchema }),
   response: struct({
-    /** In no order. */
+    /** Unordered. */
     groups: list(
       struct({
         groupId: groupIdSchema,
-        /** `reconciling`: a partition is on its way to another member. */
+        /** `reconciling`: a partition is moving to another member. */
         state: oneOf(GROUP_STATES),
         /** The number of members. */
         members: integer(0, MEMBERS_PER_GROUP_MAX),
-        /** `classic`: its members use Kafka's classic protocol, or did so last. */
+        /** `classic` if its current or most recent members use Kafka's classic protocol. */
         kind: oneOf(GROUP_KINDS),
       }),
       GROUPS_PER_PARTITION_MAX,
@@ -67,45 +67,45 @@ export const describeGroup = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells the members and the positions of a group.',
+  doc: 'Returns the members and committed offsets of a group.',
   request: struct({ groupId: groupIdSchema }),
   response: struct({
-    /** `reconciling`: a partition is on its way to another member. */
+    /** `reconciling`: a partition is moving to another member. */
     state: oneOf(GROUP_STATES),
-    /** Counts the changes of members, subscriptions and subscribed topics. */
+    /** Incremented when members, subscriptions or subscribed topics change. */
     groupEpoch: memberEpochSchema,
     /** The assignor in use. A classic group names the protocol that its members chose, if any. */
     assignor: text(GROUP_NAME_MAX_CHARACTERS),
-    /** The clock of the coordinator, to compare the other times with. */
+    /** The coordinator's current time, for comparison with the other timestamps. */
     nowMs: wallTimeSchema,
-    /** In no order. */
+    /** Unordered. */
     members: list(
       struct({
         memberId: memberIdSchema,
-        /** The group epoch of the last change of its partitions; 0 for a static member that has left. */
+        /** The group epoch at the member's last assignment change; 0 for a static member that has left. */
         memberEpoch: memberEpochSchema,
         instanceId: nullable(memberIdSchema),
         clientId: text(GROUP_NAME_MAX_CHARACTERS),
-        /** The address from which it joined. */
+        /** The address from which the member joined. */
         host: text(500),
-        /** The rack of the member; null: none. */
+        /** The member's rack; null if it has none. */
         rack: nullable(text(RACK_MAX_CHARACTERS)),
-        /** The subscription. */
+        /** The subscribed topics. */
         topics: topicNamesSchema,
-        /** False while the coordinator waits for the member to come back. */
+        /** False while the coordinator waits for the member to reconnect. */
         isConnected: boolean(),
-        /** The time at which it last got a partition, or at which this coordinator took over. */
+        /** When the member was last assigned a partition, or when this coordinator took over. */
         assignedAtMs: wallTimeSchema,
-        /** The partitions that it may commit, also while it gives them up. */
+        /** The partitions for which the member may commit, including those being revoked. */
         assignment: assignmentSchema,
       }),
       MEMBERS_PER_GROUP_MAX,
     ),
-    /** All stored positions. */
+    /** All committed offsets of the group. */
     positions: storedPositionsSchema,
-    /** `classic`: its members use Kafka's classic protocol, or did so last. */
+    /** `classic` if its current or most recent members use Kafka's classic protocol. */
     kind: oneOf(GROUP_KINDS),
-    /** The partitions in which the coordinator has seen a lag for long enough to know its trend. */
+    /** The lag trend of each partition that the coordinator has observed for long enough. */
     lagTrends: withFallback(
       list(
         struct({
@@ -131,7 +131,7 @@ export const deleteGroup = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Deletes a group without members, and its positions.',
+  doc: 'Deletes a group without members, and its committed offsets.',
   request: struct({ groupId: groupIdSchema }),
   response: struct({}),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'NON_EMPTY_GROUP'],
@@ -144,7 +144,7 @@ export const createOffsetsTopic = defineApi({
   caller: 'peer',
   servedBy: 'controller',
   oneWay: false,
-  doc: 'Makes `__consumer_offsets` unless it exists. All nodes must know groups.',
+  doc: 'Creates `__consumer_offsets` unless it exists. All nodes must support groups.',
   request: struct({
     /** The number of partitions. */
     partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),

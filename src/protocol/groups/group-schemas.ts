@@ -1,4 +1,4 @@
-// The fields that the APIs of groups share.
+// Schemas shared by the consumer group APIs.
 import { GROUP_NAME_PATTERN } from '../../model/group-names.ts'
 import {
   INT32_MAX,
@@ -46,15 +46,15 @@ export const storedPositionsSchema = list(
     partition: partitionIndexSchema,
     /** The next offset to process. */
     offset: offsetSchema,
-    /** The leader epoch of the record before the offset; -1: unknown. */
+    /** The leader epoch of the record before the offset; -1 if unknown. */
     leaderEpoch: leaderEpochOrNoneSchema,
-    /** The time of the last commit, by the clock of the coordinator. */
+    /** The time of the last commit, by the coordinator's clock. */
     committedAtMs: wallTimeSchema,
   }),
   PARTITIONS_PER_GROUP_MAX,
 )
 
-/** Every request to a coordinator can fail with these. After all but the first, find the coordinator and ask again. */
+/** Errors of every coordinator request. All but the first are retriable after rediscovering the coordinator. */
 export const COORDINATOR_ERRORS = [
   'INVALID_GROUP_ID',
   'NOT_COORDINATOR',

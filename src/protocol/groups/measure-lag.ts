@@ -10,33 +10,36 @@ export const measureLag = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells how far positions are behind the high watermark, in offsets and in time.',
+  doc: 'Measures how far offsets are behind the high watermark, in offsets and in time.',
   request: struct({
-    /** Whether the broker asks the leaders of the partitions that it does not lead. */
+    /** Whether the broker queries the leaders of the partitions that it does not lead. */
     relay: boolean(),
-    /** A partition may stand here several times. */
+    /** A partition may be listed more than once. */
     positions: list(
       struct({
         topicId: topicIdSchema,
         partition: partitionIndexSchema,
-        /** The next offset to process. Below the log start, the lag counts from there. */
+        /** The next offset to process. If it is below the log start offset, lag is measured from there. */
         offset: offsetSchema,
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
-    /** Whether the caller needs only offsets. The leader then reads no records, and `lagMs` may be null. */
+    /** Whether to skip the time lag. The leader then reads no records, and `lagMs` may be null. */
     skipsAges: withUnwrittenFallback(boolean(), false),
   }),
   response: struct({
-    /** In the order of the request. null: no leader that is sure of its high watermark answered in time. */
+    /** In the order of the request. null if no leader with a confirmed high watermark responded in time. */
     lags: list(
       nullable(
         struct({
           logStartOffset: offsetSchema,
           highWatermark: offsetSchema,
-          /** Offsets up to the high watermark. */
+          /** The number of offsets up to the high watermark. */
           lag: offsetSchema,
-          /** The age of the first waiting record by its timestamp; 0 if none waits. null: not read in time, or without a time in the past. */
+          /**
+           * The age of the first unprocessed record; 0 without lag. null if it was not read in time, or has no timestamp in the
+           * past.
+           */
           lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
         }),
       ),

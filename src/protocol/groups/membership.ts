@@ -1,4 +1,4 @@
-// This room has the APIs of consumer groups. This file has the ones with which a member joins, stays and leaves.
+// The APIs with which a consumer joins a group, heartbeats and leaves.
 import { ASSIGNORS } from '../../model/group-names.ts'
 import {
   INT32_MAX,
@@ -27,15 +27,18 @@ export const findCoordinator = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Names the coordinator of a group: the leader of its partition of `__consumer_offsets`. Any broker answers.',
+  doc: 'Finds the coordinator of a group: the leader of its partition of `__consumer_offsets`. Any broker can respond.',
   request: struct({
     groupId: groupIdSchema,
-    /** Whether to make the internal topic if it is missing. Otherwise the answer is GROUP_ID_NOT_FOUND then. */
+    /** Whether to create `__consumer_offsets` if it is missing, instead of failing with GROUP_ID_NOT_FOUND. */
     create: boolean(),
   }),
   response: struct({
     brokerId: nodeIdSchema,
-    /** The internal topic. A `metadata-changed` for this partition with a higher leader epoch names the next coordinator. */
+    /**
+     * The id of `__consumer_offsets`. A `metadata-changed` with a higher leader epoch for this partition announces a new
+     * coordinator.
+     */
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
     leaderEpoch: leaderEpochSchema,
@@ -58,33 +61,38 @@ export const groupHeartbeat = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Joins a group, ties the member to this connection, and tells it its partitions. A member has one heartbeat in flight, and may repeat one that failed.',
+  doc: 'Joins a group, binds the member to this connection, and returns its assignment. A member has one heartbeat in flight, and may retry one that failed.',
   request: struct({
     groupId: groupIdSchema,
     memberId: memberIdSchema,
-    /** The epoch of the last answer. 0 joins; after FENCED_MEMBER_EPOCH or UNKNOWN_MEMBER_ID a member drops all partitions and joins again. */
+    /**
+     * The epoch from the last response, or 0 to join. After FENCED_MEMBER_EPOCH or UNKNOWN_MEMBER_ID, drop all partitions and
+     * rejoin.
+     */
     memberEpoch: memberEpochSchema,
     instanceId: nullable(memberIdSchema),
     clientId: text(GROUP_NAME_MAX_CHARACTERS),
-    /** The rack of the member; null: none. */
+    /** The member's rack; null if it has none. */
     rack: nullable(text(RACK_MAX_CHARACTERS)),
-    /** The subscription. A topic need not exist yet. */
+    /** The subscribed topics, which need not exist yet. */
     topics: topicNamesSchema,
-    /** null: no wish. The most wished assignor serves the group; `uniform` wins a tie. */
+    /** The preferred assignor, or null. The group uses the one that most members prefer; `uniform` wins a tie. */
     assignor: nullable(oneOf(ASSIGNORS)),
-    /** Milliseconds that the member may take to give up a partition. After them it is removed. */
+    /** How long the member may take to revoke a partition before it is removed from the group. */
     rebalanceTimeoutMs: integer(1, INT32_MAX),
-    /** The partitions of the last answer, and earlier ones that the member has not given up yet. Empty at a join. */
+    /** The assignment from the last response, plus partitions that the member has not yet revoked. Empty when joining. */
     owned: partitionSetSchema,
   }),
   response: struct({
-    /** From 1. It stays while the member has partitions to give up. */
+    /** From 1. It does not advance while the member has partitions to revoke. */
     memberEpoch: memberEpochSchema,
     /** Milliseconds until the next heartbeat, unless something changes. */
     heartbeatIntervalMs: integer(1, INT32_MAX),
     /** Milliseconds without a heartbeat after which the member is removed. */
     sessionTimeoutMs: integer(1, INT32_MAX),
-    /** All partitions that the member may read. It stops the others, commits them, and sends a heartbeat without them at once. */
+    /**
+     * All partitions that the member may consume. It must stop and commit any others, then send a heartbeat without them at once.
+     */
     assignment: assignmentSchema,
     /** Subscribed topics that do not exist. */
     missingTopics: topicNamesSchema,
@@ -102,7 +110,7 @@ export const groupHeartbeat = defineApi({
   ],
 })
 
-/** It carries no assignment, so it cannot overtake or contradict the answer to a heartbeat. */
+/** Carries no assignment, so it cannot race with or contradict a heartbeat response. */
 export const groupChanged = defineApi({
   key: 14,
   name: 'group-changed',
@@ -110,7 +118,7 @@ export const groupChanged = defineApi({
   caller: 'client',
   servedBy: 'client',
   oneWay: true,
-  doc: 'The coordinator has news for a member, or has resigned. The member sends a heartbeat at once, or right after the one in flight.',
+  doc: 'The coordinator has an update for a member, or has resigned. The member sends a heartbeat at once, or right after the one in flight.',
   request: struct({ groupId: groupIdSchema, memberId: memberIdSchema }),
   response: struct({}),
   errors: [],
@@ -127,7 +135,7 @@ export const leaveGroup = defineApi({
   request: struct({
     groupId: groupIdSchema,
     memberId: memberIdSchema,
-    /** For a static member: its partitions wait one session for a member with the same instance id. */
+    /** For a static member: keeps its partitions for one session timeout, for a member with the same instance id. */
     willReturn: boolean(),
   }),
   response: struct({}),

@@ -24,20 +24,20 @@ export const commitPositions = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Stores positions of a group, and answers when all in-sync replicas have them.',
+  doc: 'Commits offsets of a group, and responds when all in-sync replicas have them.',
   request: struct({
     groupId: groupIdSchema,
-    /** null: an administrator commits. That makes a missing group, and fails with NON_EMPTY_GROUP while it has members. */
+    /** null for an admin commit, which creates the group if needed and fails with NON_EMPTY_GROUP while it has members. */
     member: nullable(
       struct({
         memberId: memberIdSchema,
-        /** Any epoch since the member got the partition, so a commit may cross a heartbeat. */
+        /** Any epoch since the member was assigned the partition, so a commit may race with a heartbeat. */
         memberEpoch: memberEpochSchema,
       }),
     ),
     /**
-     * The starts of all partitions of subscribed topics, owned or not. A topic takes all of them, and only if it has no position yet.
-     * So a partition without a position, in a topic with some, was added later.
+     * Commits the initial offsets of all partitions of the subscribed topics, assigned or not. Applied per topic, and only if it
+     * has no committed offsets yet. So if only some partitions of a topic lack an offset, they were added later.
      */
     initial: boolean(),
     /** One element for each partition. */
@@ -47,16 +47,19 @@ export const commitPositions = defineApi({
         partition: partitionIndexSchema,
         /** The next offset to process. */
         offset: offsetSchema,
-        /** The leader epoch of the record before the offset; -1: unknown. */
+        /** The leader epoch of the record before the offset; -1 if unknown. */
         leaderEpoch: leaderEpochOrNoneSchema,
-        /** Whether the position may go back, as after a seek. Otherwise a lower offset is a late request: it succeeds and changes nothing. */
+        /**
+         * Whether the offset may decrease, as after a seek. Otherwise a lower offset is treated as a stale request and succeeds
+         * as a no-op.
+         */
         rewind: boolean(),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
   }),
   response: struct({
-    /** In the order of the request. STALE_MEMBER_EPOCH: the partition was given away. OFFSET_OUT_OF_RANGE: beyond the log end. */
+    /** In the order of the request. STALE_MEMBER_EPOCH: the partition was reassigned. OFFSET_OUT_OF_RANGE: beyond the log end. */
     positions: list(struct({ error: errorOrNoneSchema }), PARTITIONS_PER_REQUEST_MAX),
   }),
   errors: [
@@ -79,14 +82,14 @@ export const fetchPositions = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells the stored positions of a group, with every commit that the coordinator accepted before.',
+  doc: 'Returns the committed offsets of a group, including every commit accepted before this request.',
   request: struct({
     groupId: groupIdSchema,
-    /** null: all. */
+    /** null for all topics. */
     topics: nullable(partitionSetSchema),
   }),
   response: struct({
-    /** Only partitions that have a position. An unknown group and a deleted topic have none. */
+    /** Only partitions with a committed offset. Unknown groups and deleted topics have none. */
     positions: storedPositionsSchema,
   }),
   errors: COORDINATOR_ERRORS,

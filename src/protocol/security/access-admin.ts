@@ -1,5 +1,4 @@
-// This room has the APIs of logins, permissions and their administration.
-// The APIs that list and change users, rules and quotas.
+// Admin APIs for users, ACLs and quotas.
 import { ACL_OPERATIONS, ACL_PATTERNS, ACL_PERMISSIONS, ACL_RESOURCES, aclSchema } from '../../model/acls.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
 import {
@@ -22,28 +21,28 @@ import { defineApi } from '../api.ts'
 
 const timeoutMs = integer(0, 300_000)
 
-/** A key of the image. The longest is that of a quota whose two names need an escape for each character. */
+/** A pagination cursor: a key in the metadata image. The longest is a quota key with two fully escaped names. */
 const cursor = nullable(text(5 * PRINCIPAL_MAX_CHARACTERS))
 
-const changed = struct({
+const changeResponse = struct({
   /** The metadata offset at which the change is committed. */
   metadataOffset: metadataOffsetSchema,
 })
 
 const aclFilter = struct({
-  /** Compared as text, like all fields; null finds any value. */
+  /** Matched literally, like all fields; null matches any value. */
   principal: nullable(text(PRINCIPAL_MAX_CHARACTERS)),
   /** An IP address, or `*`. */
   host: nullable(text(IP_ADDRESS_MAX_CHARACTERS)),
-  /** `all` finds only the rules for `all`. */
+  /** `all` matches only ACLs for the operation `all`. */
   operation: nullable(oneOf(ACL_OPERATIONS)),
-  /** Whether the rule allows or denies. */
+  /** Whether the ACL allows or denies. */
   permission: nullable(oneOf(ACL_PERMISSIONS)),
-  /** The kind of resource. */
+  /** The resource type. */
   resource: nullable(oneOf(ACL_RESOURCES)),
-  /** The name or prefix in the rule. */
+  /** The resource name or prefix in the ACL. */
   name: nullable(text(TOPIC_NAME_MAX_CHARACTERS)),
-  /** `match` finds all rules that bind the resource of this name: by the name, by a prefix, or by `*`. */
+  /** `match` selects all ACLs that apply to the named resource: literal, prefixed or `*`. */
   pattern: nullable(oneOf(['match', ...ACL_PATTERNS])),
 })
 
@@ -62,7 +61,7 @@ export const describeUsers = defineApi({
   ...FORWARDED,
   doc: 'Lists a page of the users by name, without salts and keys.',
   request: struct({
-    /** `next` of the page before; null for the first. */
+    /** `next` of the previous page; null for the first page. */
     after: cursor,
     timeoutMs,
   }),
@@ -75,9 +74,9 @@ export const describeUsers = defineApi({
         /** One for each mechanism with which the user can log in. */
         credentials: list(
           struct({
-            /** The hash of the keys. */
+            /** The SCRAM mechanism. */
             mechanism: scramMechanismSchema,
-            /** The rounds of PBKDF2. */
+            /** The PBKDF2 iteration count. */
             iterations: integer(0, SCRAM_ITERATIONS_MAX),
           }),
           SCRAM_MECHANISMS.length,
@@ -96,19 +95,22 @@ export const alterUser = defineApi({
   name: 'alter-user',
   ...FORWARDED,
   answersOnceApplied: true,
-  doc: 'Creates, changes or deletes a user. The client derives the keys, so no password travels.',
+  doc: 'Creates, changes or deletes a user. The client derives the keys, so the password is never sent.',
   request: struct({
     /** The user, without `User:`. */
     name: userNameSchema,
-    /** `create` needs a new name. `replace` needs a known one, and drops its credentials. `merge` takes both, and keeps them. */
+    /**
+     * `create`: the user must not exist. `replace`: the user must exist, and loses its old credentials. `merge`: upserts, and
+     * keeps them.
+     */
     mode: oneOf(['create', 'replace', 'merge']),
-    /** The new credentials. A user who is left without any is deleted. */
+    /** The new credentials. A user with no remaining credentials is deleted. */
     credentials: credentialsSchema,
     /** For `merge`: credentials to drop, which must exist. */
     removed: list(scramMechanismSchema, SCRAM_MECHANISMS.length),
     timeoutMs,
   }),
-  response: changed,
+  response: changeResponse,
   errors: [
     'RESOURCE_NOT_FOUND',
     'DUPLICATE_RESOURCE',
@@ -122,16 +124,16 @@ export const describeAcls = defineApi({
   key: 107,
   name: 'describe-acls',
   ...FORWARDED,
-  doc: 'Lists a page of the rules, sorted by resource.',
+  doc: 'Lists a page of the ACLs, sorted by resource.',
   request: struct({
-    /** The rules to list. */
+    /** Selects the ACLs to list. */
     filter: aclFilter,
-    /** `next` of the page before; null for the first. */
+    /** `next` of the previous page; null for the first page. */
     after: cursor,
     timeoutMs,
   }),
   response: struct({
-    /** The rules of this page. */
+    /** The ACLs of this page. */
     entries: list(aclSchema, ACCESS_PAGE_MAX),
     /** null on the last page. */
     next: cursor,
@@ -144,13 +146,13 @@ export const createAcls = defineApi({
   name: 'create-acls',
   ...FORWARDED,
   answersOnceApplied: true,
-  doc: 'Adds all of the rules, or none.',
+  doc: 'Creates ACLs atomically.',
   request: struct({
-    /** A rule that exists already is no error. */
+    /** An ACL that already exists is not an error. */
     acls: list(aclSchema, ACLS_PER_CHANGE_MAX),
     timeoutMs,
   }),
-  response: changed,
+  response: changeResponse,
   errors: ['POLICY_VIOLATION', ...CHANGE_ERRORS],
 })
 
@@ -159,16 +161,16 @@ export const deleteAcls = defineApi({
   name: 'delete-acls',
   ...FORWARDED,
   answersOnceApplied: true,
-  doc: 'Removes all rules that one of the filters finds, or none.',
+  doc: 'Atomically deletes all ACLs that match any of the filters.',
   request: struct({
-    /** A filter that finds nothing is no error. */
+    /** A filter that matches nothing is not an error. */
     filters: list(aclFilter, ACLS_PER_CHANGE_MAX),
     timeoutMs,
   }),
   response: struct({
     /** The metadata offset at which the change is committed. */
     metadataOffset: metadataOffsetSchema,
-    /** A list for each filter. A rule stands with the first filter that finds it. */
+    /** The deleted ACLs, one list per filter. An ACL is listed under the first filter that matches it. */
     removed: list(list(aclSchema, ACLS_PER_CHANGE_MAX), ACLS_PER_CHANGE_MAX),
   }),
   errors: ['POLICY_VIOLATION', ...CHANGE_ERRORS],
@@ -180,9 +182,9 @@ export const describeQuotas = defineApi({
   ...FORWARDED,
   doc: 'Lists a page of the stored quotas.',
   request: struct({
-    /** Finds the entities that have these parts, whatever their others. */
+    /** Matches entities that have these components, regardless of their others. */
     filter: quotaEntitySchema,
-    /** `next` of the page before; null for the first. */
+    /** `next` of the previous page; null for the first page. */
     after: cursor,
     timeoutMs,
   }),
@@ -190,9 +192,9 @@ export const describeQuotas = defineApi({
     /** The quotas of this page. */
     entries: list(
       struct({
-        /** The clients that the quotas bind. */
+        /** The clients that the quotas apply to. */
         entity: quotaEntitySchema,
-        /** Each holds for each broker alone. */
+        /** Each quota applies per broker. */
         values: quotaValuesSchema,
       }),
       ACCESS_PAGE_MAX,
@@ -210,16 +212,16 @@ export const alterQuotas = defineApi({
   answersOnceApplied: true,
   doc: 'Sets and removes quotas of one entity. Its other quotas stay.',
   request: struct({
-    /** The clients that the quotas bind. */
+    /** The clients that the quotas apply to. */
     entity: quotaEntitySchema,
     /** The quotas to set. */
     values: quotaValuesSchema,
     /** The quotas to remove. */
     removed: list(oneOf(QUOTA_NAMES), QUOTA_NAMES.length),
-    /** Only checks the change. */
+    /** Validates the change without applying it. */
     validateOnly: boolean(),
     timeoutMs,
   }),
-  response: changed,
+  response: changeResponse,
   errors: ['POLICY_VIOLATION', ...CHANGE_ERRORS],
 })

@@ -7,7 +7,7 @@ import {
 import { boolean, integer, list, nullable, oneOf, struct, text } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 
-/** A token, and the words of its mechanism around it. */
+/** Large enough for a token plus its SASL framing. */
 const messageSchema = text(LOGIN_TOKEN_MAX_CHARACTERS + 768)
 
 export const logIn = defineApi({
@@ -17,17 +17,17 @@ export const logIn = defineApi({
   caller: 'client',
   servedBy: 'node',
   oneWay: false,
-  doc: 'One step of the SASL exchange that the hello announced, or of its renewal. An error closes the connection.',
+  doc: 'One step of the SASL exchange that the hello announced, or of a re-authentication. An error closes the connection.',
   request: struct({
     /** SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or PLAIN; the same in each step. */
     mechanism: text(20),
-    /** The next message of the client, as the RFC of the mechanism has it. */
+    /** The client's next SASL message, as defined by the mechanism's RFC. */
     message: messageSchema,
   }),
   response: struct({
-    /** The next message of the server; empty if the mechanism has none. */
+    /** The server's next SASL message; empty if the mechanism has none. */
     message: messageSchema,
-    /** After the last step: milliseconds until the node closes the connection, unless the login is renewed. null: no end. */
+    /** After the last step: time until the node closes the connection unless the client re-authenticates. null for no expiry. */
     lifetimeMs: nullable(integer(1, Number.MAX_SAFE_INTEGER)),
   }),
   errors: ['SASL_AUTHENTICATION_FAILED', 'LOGIN_UNAVAILABLE', 'SERVER_BUSY'],
@@ -40,23 +40,23 @@ export const createToken = defineApi({
   caller: 'client',
   servedBy: 'node',
   oneWay: false,
-  doc: 'Signs a token that logs in as the caller, with only those of its rights that lie within the scopes.',
+  doc: 'Signs a token that authenticates as the caller, with its permissions limited to the scopes.',
   request: struct({
-    /** At least one. */
+    /** What the token may access; at least one scope. */
     scopes: list(
       struct({
-        /** The kind of thing that the scope opens. */
+        /** The resource type. */
         resource: oneOf(['topic', 'group']),
-        /** Its name. */
+        /** The resource name. */
         name: text(GROUP_NAME_MAX_CHARACTERS),
-        /** Whether all names count that begin so. */
+        /** Whether `name` is a prefix. */
         isPrefix: boolean(),
-        /** A group has only read. */
+        /** The permitted access; groups support only `read`. */
         access: oneOf(['read', 'write']),
       }),
       TOKEN_SCOPES_MAX,
     ),
-    /** The token ends earlier if the login of the caller does. */
+    /** Capped by the expiry of the caller's own authentication. */
     lifetimeMs: integer(1_000, TOKEN_LIFETIME_MAX_MS),
   }),
   response: struct({

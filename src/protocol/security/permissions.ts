@@ -17,7 +17,7 @@ export const describePermissions = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells the caller its principal and its allowed operations. The named topics and groups need not exist.',
+  doc: 'Returns the principal and allowed operations of the caller. The named topics and groups need not exist.',
   request: struct({
     /** Names of topics. */
     topics: list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX),
@@ -25,21 +25,23 @@ export const describePermissions = defineApi({
     groups: list(text(GROUP_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX),
   }),
   response: struct({
-    /** `User:ANONYMOUS` without a login. */
+    /** `User:ANONYMOUS` for an unauthenticated caller. */
     principal: text(PRINCIPAL_MAX_CHARACTERS),
-    /** Whether rules or the scopes of a token bind the caller. */
+    /** Whether ACLs or token scopes restrict the caller. */
     isEnforced: boolean(),
-    /** The setting `authorizer` of this node. */
+    /** Whether the `authorizer` config is enabled on this node. */
     isAuthorizerOn: boolean(),
-    /** The operations on the cluster. `all` is spelled out. */
+    /** The allowed operations on the cluster, with `all` expanded. */
     cluster: operationsSchema,
-    /** Whether it may create a topic of some name. */
+    /** Whether the caller may create at least some topics. */
     mayCreateTopics: boolean(),
-    /** In the order of the request. */
+    /** The allowed operations on each topic, in the order of the request. */
     topics: list(operationsSchema, PERMISSION_NAMES_MAX),
-    /** In the order of the request. */
+    /** The allowed operations on each group, in the order of the request. */
     groups: list(operationsSchema, PERMISSION_NAMES_MAX),
-    /** The topics of the request that it may delete only through `delete` on the cluster, which does not cover their records. */
+    /**
+     * Requested topics that the caller may delete only through `delete` on the cluster, which does not allow deleting records.
+     */
     deletableThroughCluster: withFallback(list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX), []),
   }),
   errors: ['BROKER_FENCED'],

@@ -1,5 +1,4 @@
-// This room has the summaries for the console. Each replaces a request for every partition or group, so that an open page costs a
-// broker little.
+// Summary APIs for the console. Each replaces a request per partition or group, so that an open page puts little load on brokers.
 import { GROUP_KINDS, GROUP_STATES } from '../../model/group-names.ts'
 import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import { METERED_POSITIONS_MAX, SURVEY_ROWS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
@@ -19,10 +18,10 @@ import { groupIdSchema } from '../groups/group-schemas.ts'
 const amount = integer(0, Number.MAX_SAFE_INTEGER)
 const topicName = text(TOPIC_NAME_MAX_CHARACTERS)
 
-/** From the best to the worst. Here `at minimum` means that a replica is missing, and no other may fail. */
+/** From best to worst. `at minimum` means that a replica is out of sync and the ISR cannot lose another. */
 export const CONDITIONS = ['healthy', 'under-replicated', 'at minimum', 'below minimum', 'offline'] as const
 
-/** Clients of 0.2.0 refuse a response with any other verdict, so `falling behind` has a field of its own. */
+/** 0.2.0 clients reject a response with any other verdict, so `falling behind` has a field of its own. */
 const WIRE_VERDICTS = ['ok', 'catching up', 'stalled', 'stopped'] as const
 
 export const surveyBroker = defineApi({
@@ -32,34 +31,34 @@ export const surveyBroker = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells the resources and the traffic of this broker.',
+  doc: 'Reports the resource usage and traffic of this broker.',
   request: struct({}),
   response: struct({
-    /** Name and version. */
+    /** Software name and version. */
     software: text(200),
-    /** The size of its disk; null if unknown. */
+    /** Total disk space; null if unknown. */
     diskBytes: nullable(amount),
-    /** The free part of its disk; null if unknown. */
+    /** Free disk space; null if unknown. */
     diskFreeBytes: nullable(amount),
-    /** The resident memory of its process; null if unknown. */
+    /** Resident memory of the process; null if unknown. */
     memoryBytes: nullable(amount),
-    /** Whether its disk has passed the mark for a warning. */
+    /** Whether disk usage has passed the warning threshold. */
     isRoomScarce: boolean(),
-    /** Whether it refuses records for lack of room. */
+    /** Whether the broker rejects records because its disk is full. */
     isDiskFull: boolean(),
-    /** Its logs that are damaged or missing. */
+    /** Number of corrupt or missing logs. */
     offlineLogs: amount,
-    /** The partitions that it leads. */
+    /** Number of partitions that the broker leads. */
     leaders: amount,
-    /** Its monotonic clock, to make rates of the counters. They fall at a restart, and when a topic is deleted. */
+    /** The broker's monotonic clock, for computing rates. The counters decrease after a restart or a topic deletion. */
     clockMs: amount,
-    /** Records of producers. */
+    /** Records received from producers. */
     recordsIn: amount,
-    /** Records in the batches that consumers got. */
+    /** Records in the batches sent to consumers. */
     recordsOut: amount,
-    /** Bytes of producers. */
+    /** Bytes received from producers. */
     bytesIn: amount,
-    /** Bytes that consumers got. */
+    /** Bytes sent to consumers. */
     bytesOut: amount,
   }),
   errors: [],
@@ -72,14 +71,14 @@ export const surveyTopics = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells the health of all topics, by the metadata of this broker.',
+  doc: 'Reports the health of all topics, from the metadata of this broker.',
   request: struct({
-    /** The `metadataOffset` of the last answer; null without one. */
+    /** The `metadataOffset` of the previous response; null for the first request. */
     knownOffset: nullable(metadataOffsetSchema),
   }),
   response: struct({
     metadataOffset: metadataOffsetSchema,
-    /** In no order; null if nothing has changed. */
+    /** Unordered; null if nothing has changed since `knownOffset`. */
     topics: nullable(
       list(
         struct({
@@ -87,15 +86,15 @@ export const surveyTopics = defineApi({
           topicId: topicIdSchema,
           /** The number of partitions. */
           partitions: amount,
-          /** The voters of the first partition. */
+          /** The number of non-observer replicas of the first partition. */
           replicationFactor: amount,
           /** Partitions without a leader. */
           offline: amount,
-          /** Led partitions whose in-sync set lacks a replica. */
+          /** Online partitions with a replica outside the ISR. */
           underReplicated: amount,
-          /** Led partitions that cannot lose another in-sync replica. */
+          /** Online partitions that cannot lose another in-sync replica. */
           atMinimum: amount,
-          /** Led partitions that refuse acks=all. */
+          /** Online partitions that reject acks=all. */
           belowMinimum: amount,
           /** The condition of the worst partition. */
           condition: oneOf(CONDITIONS),
@@ -116,22 +115,22 @@ export const surveyLogs = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells the sizes of the logs that this broker leads.',
+  doc: 'Reports the sizes of the logs that this broker leads.',
   request: struct({
-    /** Asks for a row for each partition of this topic; null: for a row for each topic. */
+    /** A topic name for one row per partition of that topic; null for one row per topic. */
     topic: nullable(topicName),
   }),
   response: struct({
-    /** In no order. A log that cannot be measured now is left out. */
+    /** Unordered. Logs that cannot be measured at the moment are omitted. */
     logs: list(
       struct({
         /** The name of the topic. */
         topic: topicName,
-        /** null in the row of a topic. */
+        /** null in a per-topic row. */
         partition: nullable(partitionIndexSchema),
-        /** The number of logs that the row sums. */
+        /** The number of partitions summed in this row. */
         partitions: amount,
-        /** Offsets from the log start to the high watermark. After a compaction they hold fewer records. */
+        /** Offsets from the log start to the high watermark. A compacted log has fewer records than that. */
         offsets: amount,
         /** Bytes from the log start on. */
         bytes: amount,
@@ -149,10 +148,10 @@ export const surveyLags = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Tells the lag of the groups that this broker coordinates.',
+  doc: 'Reports the lag of the groups that this broker coordinates.',
   request: struct({}),
   response: struct({
-    /** In no order. */
+    /** Unordered. */
     groups: list(
       struct({
         groupId: groupIdSchema,
@@ -164,14 +163,14 @@ export const surveyLags = defineApi({
         members: amount,
         /** As `vltava group describe` reports it, but see `isFallingBehind`. */
         verdict: oneOf(WIRE_VERDICTS),
-        /** The topics that it reads; without members, those with committed offsets. */
+        /** The subscribed topics; for a group without members, those with committed offsets. */
         topics: list(
           struct({
             /** The name of the topic. */
             topic: topicName,
-            /** Offsets that wait; null if a part is unknown. */
+            /** The lag in offsets; null if unknown for any partition. */
             lag: nullable(amount),
-            /** The age of the oldest waiting record; null if unknown. */
+            /** The age of the oldest unprocessed record; null if unknown. */
             lagMs: nullable(amount),
           }),
           METERED_POSITIONS_MAX,
@@ -181,9 +180,9 @@ export const surveyLags = defineApi({
       }),
       METERED_POSITIONS_MAX,
     ),
-    /** The positions that were measured, which tells the cost of the answer. */
+    /** The number of committed offsets measured, which indicates the cost of the request. */
     positions: amount,
-    /** Whether groups are left out because they have too many positions. */
+    /** Whether groups were omitted because there are too many committed offsets. */
     isTruncated: boolean(),
   }),
   errors: [],

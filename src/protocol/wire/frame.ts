@@ -1,11 +1,11 @@
-// This room turns messages into bytes and back, and lists all APIs. One message of the wire:
+// The framing of a native protocol message:
 //
 //   u32 LE header length | header (msgpack) | payload (raw record batches, may be empty)
 //   header = [kind, apiKey, apiVersion, correlationId, errorCode, body, throttleMs?]
 //
-// kind 0 request, 1 response, 2 one-way. The schema of the API defines the body; an error response has a text instead. Each side
-// numbers its own requests. A response repeats the number of its request, and a one-way message has 0. The integers have at most
-// 32 bits. A reader ignores header fields that it does not know.
+// kind is 0 for a request, 1 for a response, 2 for one-way. The API's schema defines the body; an error response has a string
+// instead. Each side numbers its own requests; a response echoes the correlation id, and a one-way message has 0. Integers have
+// at most 32 bits. Readers ignore unknown trailing header fields.
 import { viewOf } from '../../base/bytes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HEADER_MAX_BYTES, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
@@ -34,7 +34,7 @@ export interface OutgoingFrame extends FrameFields {
 }
 
 export interface Frame extends FrameFields {
-  /** The msgpack bytes of the body. They passed the structure scan, and no schema has checked them yet. */
+  /** The msgpack bytes of the body: checked by `scanStructure`, but not yet validated against a schema. */
   readonly body: Uint8Array
   readonly payload: Uint8Array
 }
@@ -45,7 +45,7 @@ const FIXARRAY_OF_6 = 0x96
 const FIXARRAY_OF_15 = 0x9f
 
 /**
- * The parts of one message: length and header in the first part, then the payload parts, uncopied.
+ * Returns the parts of a message: length and header, followed by the uncopied payload parts.
  * @throws VltavaError MESSAGE_TOO_LARGE when the header or the whole message exceeds its limit
  */
 export function encodeFrame(
@@ -55,20 +55,20 @@ export function encodeFrame(
   const { kind, apiKey, apiVersion, correlationId, errorCode, body, throttleMs = 0 } = frame
   const header = [kind, apiKey, apiVersion, correlationId, errorCode, body]
   if (throttleMs > 0) header.push(throttleMs)
-  const head = pack(header, LENGTH_BYTES)
-  const headerBytes = head.length - LENGTH_BYTES
+  const prefix = pack(header, LENGTH_BYTES)
+  const headerBytes = prefix.length - LENGTH_BYTES
   if (headerBytes > HEADER_MAX_BYTES) {
     throw new VltavaError(
       'MESSAGE_TOO_LARGE',
       `The message has a header of ${headerBytes} bytes; at most ${HEADER_MAX_BYTES} are allowed. Ask for less at a time.`,
     )
   }
-  head[0] = headerBytes
-  head[1] = headerBytes >>> 8
-  head[2] = headerBytes >>> 16
-  head[3] = headerBytes >>> 24
-  if (payload.length === 0) return [head]
-  let messageBytes = head.length
+  prefix[0] = headerBytes
+  prefix[1] = headerBytes >>> 8
+  prefix[2] = headerBytes >>> 16
+  prefix[3] = headerBytes >>> 24
+  if (payload.length === 0) return [prefix]
+  let messageBytes = prefix.length
   for (const part of payload) messageBytes += part.length
   if (messageBytes > MESSAGE_MAX_BYTES) {
     throw new VltavaError(
@@ -76,7 +76,7 @@ export function encodeFrame(
       `The message has ${messageBytes} bytes; at most ${MESSAGE_MAX_BYTES} are allowed. Send less at a time.`,
     )
   }
-  return [head, ...payload]
+  return [prefix, ...payload]
 }
 
 /**
@@ -89,7 +89,7 @@ export function decodeFrame(message: Uint8Array, headerMaxBytes: number): Frame 
     throw violation(`a message of ${message.length} bytes is too short for a header length`)
   }
   const headerBytes = (message[0]! | (message[1]! << 8) | (message[2]! << 16) | (message[3]! << 24)) >>> 0
-  // This check comes first: a received length must never exceed the received bytes.
+  // Never trust a declared length that exceeds the received bytes.
   if (headerBytes > message.length - LENGTH_BYTES) {
     throw violation(`a header of ${headerBytes} bytes is announced in a message of ${message.length}`)
   }
@@ -98,11 +98,11 @@ export function decodeFrame(message: Uint8Array, headerMaxBytes: number): Frame 
   }
   const header = message.subarray(LENGTH_BYTES, LENGTH_BYTES + headerBytes)
   scanStructure(header)
-  return frameOf(header, message.subarray(LENGTH_BYTES + headerBytes))
+  return parseHeader(header, message.subarray(LENGTH_BYTES + headerBytes))
 }
 
 /** Reads the leading integers without msgpackr: they decide whether the body is decoded at all. */
-function frameOf(header: Uint8Array, payload: Uint8Array): Frame {
+function parseHeader(header: Uint8Array, payload: Uint8Array): Frame {
   const marker = header[0]!
   if (marker < FIXARRAY_OF_6 || marker > FIXARRAY_OF_15) {
     throw violation('a header is an array of 6 fields, or a few more')

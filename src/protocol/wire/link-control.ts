@@ -1,20 +1,20 @@
-// Messages about the connection itself. They share a reserved key, and the connection handles them without the router, so no ACL or
-// quota delays them. Releases up to 0.2.0 answer a ping with UNSUPPORTED_VERSION, which serves as a pong, and ignore progress reports.
+// Connection-level control messages. They share a reserved API key and bypass the router, so no ACL or quota delays them.
+// Releases up to 0.2.0 respond to a ping with UNSUPPORTED_VERSION, which serves as a pong, and ignore progress reports.
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import { boolean, integer, struct } from '../../schema/schema.ts'
 
-/** No API may take this key. */
+/** Reserved: no API may use this key. */
 export const LINK_CONTROL_KEY = 1_000
 
-/** A request. Its response is a progress report. */
+/** A ping request. Its response is a progress report. */
 export const pingSchema = struct({
-  /** Whether the sender wants large messages in chunks, because its platform hides a message until all of it has arrived. */
+  /** Whether the sender wants large messages in chunks, because its platform cannot observe partly received messages. */
   wantsChunks: boolean(),
 })
 
-/** The response to a ping. With correlation id 0 it is sent unrequested, while a message is arriving slowly. */
+/** The response to a ping. Also sent unsolicited, with correlation id 0, while a message is arriving slowly. */
 export const progressReportSchema = struct({
-  /** The bytes of all messages received on this connection, including the part of an unfinished one. */
+  /** Total message bytes received on this connection, including a partly received message. */
   receivedBytes: integer(0, Number.MAX_SAFE_INTEGER),
 })
 

@@ -1,13 +1,13 @@
-// Checks received bytes before msgpackr decodes them, in one linear pass without allocations. Five bytes can announce an array of
-// 2^24 elements, 40 bytes of nested arrays killed a process with a heap of 512 MB, and msgpackr creates objects for extension types
-// (records, structured clones, regular expressions). So the scan compares every count with the received bytes. It refuses maps, whose
-// keys would become property names, all extension types, and the unused marker 0xc1 (SEC-10 to SEC-13).
+// Validates untrusted msgpack in one allocation-free pass before msgpackr decodes it. Five bytes can declare an array of 2^24
+// elements, and 40 bytes of nested arrays exhausted a 512 MB heap, so every count is checked against the received bytes. Also
+// rejects maps (their keys would become property names), extension types (msgpackr creates objects for them) and the unused
+// marker 0xc1 (SEC-10 to SEC-13).
 import { VltavaError } from '../../model/errors.ts'
 import { HEADER_DEPTH_MAX, HEADER_ELEMENTS_MAX } from '../../model/limits.ts'
 
 /**
- * Checks that exactly one msgpack value fills the bytes. It may consist of nil, booleans, numbers, text, bytes and arrays, nested
- * at most HEADER_DEPTH_MAX deep, with at most HEADER_ELEMENTS_MAX values in total.
+ * Checks that the bytes are exactly one msgpack value made of nil, booleans, numbers, strings, binaries and arrays, nested at
+ * most HEADER_DEPTH_MAX deep, with at most HEADER_ELEMENTS_MAX values in total.
  * @throws VltavaError PROTOCOL_VIOLATION with the position of the problem
  */
 export function scanStructure(bytes: Uint8Array): void {
@@ -15,11 +15,7 @@ export function scanStructure(bytes: Uint8Array): void {
   if (end < bytes.length) throw violation(end, `${bytes.length - end} bytes follow the value`)
 }
 
-/**
- * Checks the value that begins at the position in the same way.
- * @returns its exclusive end
- * @throws VltavaError PROTOCOL_VIOLATION
- */
+/** Like `scanStructure`, for the value at `start`. @returns its exclusive end. @throws VltavaError PROTOCOL_VIOLATION */
 export function scanValue(bytes: Uint8Array, start: number): number {
   const end = bytes.length
   /** For each enclosing array: the number of its remaining values. */
@@ -38,11 +34,11 @@ export function scanValue(bytes: Uint8Array, start: number): number {
     if (position >= end) throw violation(end, 'the value ends early')
     const marker = bytes[position]!
     if (marker <= 0x7f || marker >= 0xe0) {
-      // A shortcut for small integers, which are most of a header.
+      // Fast path for small integers, which make up most of a header.
       position++
     } else if ((marker & 0xf0) === 0x90 || marker === 0xdc || marker === 0xdd) {
       const count = lengthAt(bytes, position)
-      position += headBytes(marker)
+      position += prefixBytes(marker)
       elements += count
       checkArray({ count, elements, depth: outer.length + 1, position, end })
       outer.push(pending)
@@ -70,16 +66,16 @@ function checkArray(array: {
   if (depth > HEADER_DEPTH_MAX) throw violation(position, `arrays nested deeper than ${HEADER_DEPTH_MAX}`)
 }
 
-/** The exclusive end of a value that is no array; may be beyond the end of the bytes. */
+/** The exclusive end of a non-array value; may lie beyond the end of `bytes`. */
 function endOfScalar(bytes: Uint8Array, position: number): number {
   const marker = bytes[position]!
-  if (isTextOrBytes(marker)) return position + headBytes(marker) + lengthAt(bytes, position)
+  if (isStringOrBinary(marker)) return position + prefixBytes(marker) + lengthAt(bytes, position)
   const size = SCALAR_BYTES[marker]
   if (size !== undefined) return position + size
-  throw violation(position, `marker 0x${marker.toString(16)} (${refusedKind(marker)}) is not allowed`)
+  throw violation(position, `marker 0x${marker.toString(16)} (${describeMarker(marker)}) is not allowed`)
 }
 
-function isTextOrBytes(marker: number): boolean {
+function isStringOrBinary(marker: number): boolean {
   return (marker & 0xe0) === 0xa0 || (marker >= 0xd9 && marker <= 0xdb) || (marker >= 0xc4 && marker <= 0xc6)
 }
 
@@ -100,13 +96,13 @@ const SCALAR_BYTES: Readonly<Record<number, number>> = {
   211: 9, // int 64
 }
 
-function refusedKind(marker: number): string {
+function describeMarker(marker: number): string {
   if (marker === 0xc1) return 'never used'
   return (marker & 0xf0) === 0x80 || marker === 0xde || marker === 0xdf ? 'map' : 'extension type'
 }
 
-/** The size of marker and length of an array, text or bytes. */
-function headBytes(marker: number): number {
+/** The size of the marker and length prefix of an array, string or binary. */
+function prefixBytes(marker: number): number {
   switch (marker) {
     case 0xc4:
     case 0xd9:
@@ -124,12 +120,12 @@ function headBytes(marker: number): number {
   }
 }
 
-/** The announced length of an array, text or bytes. */
+/** The declared length of an array, string or binary. */
 function lengthAt(bytes: Uint8Array, position: number): number {
   const marker = bytes[position]!
-  const head = headBytes(marker)
-  if (position + head > bytes.length) throw violation(position, 'the value ends early')
-  switch (head) {
+  const prefix = prefixBytes(marker)
+  if (position + prefix > bytes.length) throw violation(position, 'the value ends early')
+  switch (prefix) {
     case 1:
       return (marker & 0xe0) === 0xa0 ? marker & 0x1f : marker & 0x0f
     case 2:
