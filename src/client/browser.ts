@@ -1,4 +1,4 @@
-// The entry for browsers. No file that it reaches needs Node.
+// The browser entry point. Nothing that it imports depends on Node.
 import { type BrowserWebSocketConstructor, WebTransport } from '../net/web/web-transport.ts'
 import { createWebClock } from '../platform/web/web-clock.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
@@ -105,16 +105,13 @@ export type { ReadResult } from './session/point-reads.ts'
 export type { ReadOptions } from './session/read-options.ts'
 export type { Session, SessionOptions } from './session/session.ts'
 
-// The browser's own constructor, declared here because the types of the package are Node's.
+// The browser's global, declared here because the package is compiled with Node's types.
 declare const WebSocket: BrowserWebSocketConstructor
 
 /**
- * A client of the cluster that the bootstrap servers belong to. It connects when it is first used. The brokers must
- * allow the origin of the page.
- * @param options `bootstrap`: addresses as `host:port`, `ws://host:port` or `wss://host:port`, as a list or separated
- *   by commas; a few brokers are enough, the others are found. A page that came over https can use `wss` only. See
- *   CreateClientOptions for the rest.
- * @throws VltavaError INVALID_ARGUMENT that names the option or the addresses, and what is allowed.
+ * Creates a client, which connects on first use. A few `bootstrap` brokers are enough; the others are discovered.
+ * Brokers must allow the page's origin (`allowed.origins`), and an https page can use only `wss://`.
+ * @throws VltavaError INVALID_ARGUMENT for an invalid option or address
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createWebClock()

@@ -1,4 +1,4 @@
-// The client of the public API, independent of the platform. node.ts and browser.ts bind it to one.
+// The platform-independent client. node.ts and browser.ts supply the platform.
 
 import { VERSION } from '../base/version.ts'
 import { onlyTls, secureUrlOf } from '../net/tls-transport.ts'
@@ -24,28 +24,28 @@ import { PointReads, type ReadResult } from './session/point-reads.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
 
-/** The name of this client in the logs of the brokers. */
+/** The software name and version that the client reports to brokers. */
 export const CLIENT_SOFTWARE = `vltava-client/${VERSION}`
 
 export interface ClientParts {
   readonly bootstrap: string | readonly string[]
   readonly environment: ClientEnvironment
   readonly settings: ResolvedClientSettings
-  /** Whether every connection has TLS. Default: with a login, if every bootstrap address has. */
+  /** Whether to force TLS on every connection. Default: true if `auth` is set and every bootstrap address uses TLS. */
   readonly requiresTls?: boolean | undefined
 }
 
 const CLOSE_OPTIONS = {
-  /** Milliseconds the producers have to flush. 0 to 86,400,000. */
+  /** How long producers may take to flush. 0 to 86,400,000 ms. */
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
 } as const
 
 /**
- * A client of one cluster. Its producers, consumers and admin calls share one connection to each broker. It connects
- * when it is first used. Made by `createClient()`.
+ * A client for one cluster, created by `createClient()`. It connects on first use, and its producers, consumers and admin calls
+ * share one connection per broker.
  */
 export class Client {
-  /** Topics, offsets, and the cluster itself. */
+  /** Manages topics, groups, access and the cluster. */
   readonly admin: Admin
   readonly #context: ClientContext
   readonly #producers = new Set<Producer>()
@@ -53,18 +53,15 @@ export class Client {
   readonly #groupConsumers = new Set<GroupConsumer>()
   readonly #reads: PointReads
   #sessionProducer: Producer | null = null
-  /** False once the members of groups have closed. Their last handlers may still use the client. */
+  /** Stays true until group consumers have closed, because their last handlers may still use the client. */
   #isOpen = true
   #closing: Promise<void> | null = null
 
-  /**
-   * For the entries and for tests; users call `createClient()`.
-   * @throws VltavaError INVALID_ARGUMENT for the bootstrap addresses
-   */
+  /** Internal; use `createClient()`. @throws VltavaError INVALID_ARGUMENT for invalid bootstrap addresses */
   constructor(parts: ClientParts) {
     const { settings } = parts
     const givenUrls = parseBootstrap(parts.bootstrap)
-    // A program of 0.1.0 may start at a proxy with TLS and go on in plain. A login must never follow it there.
+    // Programs written for 0.1.0 may bootstrap through a TLS proxy and continue in plaintext. Never allow that with credentials.
     const requiresTls =
       parts.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === secureUrlOf(url)))
     const environment = requiresTls
@@ -103,8 +100,8 @@ export class Client {
   }
 
   /**
-   * A new producer. One is enough for most programs: it sends to any number of topics.
-   * @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed; UNSUPPORTED_COMPRESSION_TYPE, CLOSED
+   * Creates a producer. One is enough for most programs, since it can send to any number of topics.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option; UNSUPPORTED_COMPRESSION_TYPE, CLOSED
    */
   producer(options: ProducerOptions = {}): Producer {
     this.#checkOpen()
@@ -117,14 +114,13 @@ export class Client {
   }
 
   /**
-   * A new consumer of several topics. With `group` it shares their partitions with the other members, and stores its positions.
-   * @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed; INVALID_TOPIC,
-   *   INVALID_GROUP_ID, CLOSED
+   * Creates a consumer of several topics. With `group`, it shares their partitions with the other members and commits offsets.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC, INVALID_GROUP_ID, CLOSED
    */
   consumer(options: GroupConsumerOptions): GroupConsumer
   /**
-   * A new consumer of one topic. It reads by itself, without a group.
-   * @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed; INVALID_TOPIC, CLOSED
+   * Creates a standalone consumer of one topic, without a group.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC, CLOSED
    */
   consumer(options: ConsumerOptions): Consumer
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
@@ -132,17 +128,18 @@ export class Client {
   }
 
   /**
-   * Reads committed records of one partition with one request, from any replica. It waits for `after`, never for new records.
-   * @throws VltavaError REPLICA_BEHIND, which says how far the replica is; TOKEN_TRUNCATED, INVALID_TOKEN, OFFSET_OUT_OF_RANGE,
-   *   LOG_TRUNCATED, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT, CLOSED, or the last error after `timeoutMs`.
+   * Reads committed records of one partition in a single request, from any replica. It waits until the replica has caught up with
+   * `after`, but never for new records.
+   * @throws VltavaError REPLICA_BEHIND, with the replica's progress; TOKEN_TRUNCATED, INVALID_TOKEN, OFFSET_OUT_OF_RANGE,
+   * LOG_TRUNCATED, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT, CLOSED, or the last error after `timeoutMs`
    */
   read(options: ReadOptions): Promise<ReadResult> {
     return this.#reads.read(options, null)
   }
 
   /**
-   * A session for one user, whose reads see that user's writes and never go backwards.
-   * @param token from `session.token()`, to continue that session. Without one, as with a missing or empty cookie, it is new.
+   * Creates a session for one user, which guarantees read-your-writes and monotonic reads.
+   * @param token from `session.token()`, to continue that session. A missing or empty token starts a new one.
    * @throws VltavaError INVALID_TOKEN, INVALID_ARGUMENT, CLOSED
    */
   session(token?: string | null, options: SessionOptions = {}): Session {
@@ -175,10 +172,9 @@ export class Client {
   }
 
   /**
-   * Closes the consumers, the producers (each flushes first) and the connections. Calling it again waits for the
-   * first call.
-   * @param options timeoutMs: milliseconds the producers have to flush, 0 to 86,400,000, default 30,000.
-   * @throws VltavaError INVALID_ARGUMENT for the option; nothing is closed then.
+   * Closes the consumers, flushes and closes the producers, then closes the connections. Repeated calls wait for the first.
+   * @param options `timeoutMs`: how long producers may take to flush. 0 to 86,400,000 ms, default 30,000.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option, before anything is closed
    */
   async close(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     const { timeoutMs } = resolveOptions(CLOSE_OPTIONS, options, 'client.close')
@@ -201,9 +197,9 @@ export class Client {
     if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((one) => one.close()))
     this.#isOpen = false
     this.#reads.close()
-    const ends = [...this.#consumers].map((consumer) => consumer.close())
-    for (const producer of this.#producers) ends.push(producer.close({ timeoutMs }))
-    await Promise.all(ends)
+    const closing = [...this.#consumers].map((consumer) => consumer.close())
+    for (const producer of this.#producers) closing.push(producer.close({ timeoutMs }))
+    await Promise.all(closing)
     this.#context.metadata.close()
     this.#context.calls.close()
     await this.#context.connections.close()

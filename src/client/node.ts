@@ -1,4 +1,4 @@
-// The entry for Node.
+// The Node entry point.
 
 import { parseCredentials } from '../net/node/tls-credentials.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
@@ -18,10 +18,8 @@ export { VltavaError } from '../model/errors.ts'
 export type * from './browser.ts'
 
 /**
- * A client of the cluster that the bootstrap servers belong to. It connects when it is first used.
- * @param options `bootstrap`: addresses as `host:port`, `ws://host:port` or `wss://host:port`, as a list or separated
- *   by commas; a few brokers are enough, the others are found. See CreateClientOptions for the rest.
- * @throws VltavaError INVALID_ARGUMENT that names the option or the addresses, and what is allowed.
+ * Creates a client, which connects on first use. A few `bootstrap` brokers are enough; the others are discovered.
+ * @throws VltavaError INVALID_ARGUMENT for an invalid option or address
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createNodeClock()

@@ -1,4 +1,4 @@
-/** Calls back when a signal aborts. Each signal gets one listener for all consumers, because Node warns of more than ten. */
+/** Shares one listener per AbortSignal among all consumers, because Node warns when a signal has more than ten. */
 export class AbortWatch {
   readonly #watched = new Map<
     AbortSignal,
@@ -11,14 +11,14 @@ export class AbortWatch {
     callbacks.add(callback)
     return () => {
       callbacks.delete(callback)
-      if (callbacks.size === 0) this.#forget(signal)
+      if (callbacks.size === 0) this.#unwatch(signal)
     }
   }
 
   #watch(signal: AbortSignal): { readonly callbacks: Set<() => void> } {
     const callbacks = new Set<() => void>()
     const listener = (): void => {
-      this.#forget(signal)
+      this.#unwatch(signal)
       for (const callback of [...callbacks]) callback()
     }
     signal.addEventListener('abort', listener)
@@ -27,7 +27,7 @@ export class AbortWatch {
     return watched
   }
 
-  #forget(signal: AbortSignal): void {
+  #unwatch(signal: AbortSignal): void {
     const watched = this.#watched.get(signal)
     if (watched === undefined) return
     signal.removeEventListener('abort', watched.listener)

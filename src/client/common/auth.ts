@@ -1,4 +1,4 @@
-// The option `auth`, and the credential that a client makes of a password.
+// The `auth` option, and the derivation of SCRAM credentials from a password.
 import type { Hashing } from '../../base/hashing.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -8,28 +8,32 @@ import type { Option } from './options.ts'
 
 export interface PasswordAuth {
   readonly user: string
-  /** It never leaves the client. */
+  /** Used for SCRAM; never sent to the broker. */
   readonly password: string
   /** Default: SCRAM-SHA-256. */
   readonly mechanism?: ScramMechanism | undefined
 }
 
 export interface TokenAuth {
-  /** A token of the cluster, or a JWT. A function is called for each new connection, and again before its token expires. */
+  /**
+   * A token issued by the cluster, or a JWT. A function is called for each new connection, and again before the token expires.
+   */
   readonly token: string | (() => string | Promise<string>)
 }
 
 export type Auth = PasswordAuth | TokenAuth
 
-const isText = (value: unknown): boolean => typeof value === 'string' && value !== ''
+const isNonEmptyString = (value: unknown): boolean => typeof value === 'string' && value !== ''
 
 function isAuth(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
   if ('token' in value)
-    return Object.keys(value).length === 1 && (isText(value.token) || typeof value.token === 'function')
+    return (
+      Object.keys(value).length === 1 && (isNonEmptyString(value.token) || typeof value.token === 'function')
+    )
   const { user, password, mechanism, ...others } = value as PasswordAuth
   const isKnown = mechanism === undefined || Object.hasOwn(SCRAM_HASHES, mechanism)
-  return isText(user) && isText(password) && isKnown && Object.keys(others).length === 0
+  return isNonEmptyString(user) && isNonEmptyString(password) && isKnown && Object.keys(others).length === 0
 }
 
 export const AUTH_OPTION: Option<Auth | null> = {
@@ -49,12 +53,12 @@ export function requireHashing(hashing: Hashing | null): Hashing {
   )
 }
 
-/** The part of a password that a cluster stores. @throws VltavaError as `requireHashing` */
+/** Derives the salted credential that the cluster stores instead of the password. @throws VltavaError as `requireHashing` */
 export async function makeScramCredential(
   environment: { readonly hashing: Hashing | null; readonly random: Random },
-  given: { readonly mechanism: ScramMechanism; readonly password: string; readonly iterations?: number },
+  params: { readonly mechanism: ScramMechanism; readonly password: string; readonly iterations?: number },
 ): Promise<ScramCredential> {
-  const { mechanism, password, iterations = NEW_CREDENTIAL.iterations } = given
+  const { mechanism, password, iterations = NEW_CREDENTIAL.iterations } = params
   const hashing = requireHashing(environment.hashing)
   const salt = new Uint8Array(NEW_CREDENTIAL.saltBytes)
   environment.random.fill(salt)

@@ -1,4 +1,4 @@
-// Common to all rooms of the client: the options of `createClient` and the ports that the client works with.
+// The options of `createClient`, and the platform interfaces that the client depends on.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -21,39 +21,35 @@ import {
 } from './options.ts'
 import { type ResolvedTls, resolveTls, TLS_OPTION } from './tls-option.ts'
 
-/** Everything that the client needs from outside. The entries for Node and the browser bind it; tests bring their own. */
+/** The client's platform dependencies, supplied by the Node or browser entry point, or by tests. */
 export interface ClientEnvironment {
   readonly clock: Clock
-  /** Draws the jitter, the order of brokers, and partitions for records without a key. */
+  /** For backoff jitter, broker selection and partitioning records without a key. */
   readonly random: Random
   readonly log: Log
   readonly cpu: Cpu
-  /** null where the platform has none. */
+  /** null if the platform has no cryptographic hashing. */
   readonly hashing: Hashing | null
   readonly transport: Transport
 }
 
 const CLIENT_OPTIONS = {
-  /** Milliseconds to open a connection to one broker, including its hello. 100 to 60,000, default 5,000. */
+  /** Timeout for connecting to one broker, including the handshake. 100 to 60,000 ms, default 5,000. */
   connectTimeoutMs: integerOption({ min: 100, max: 60_000, fallback: 5_000 }),
   /**
-   * Milliseconds for which the bootstrap servers are tried before calls fail with BOOTSTRAP_UNREACHABLE, which takes
-   * `connectTimeoutMs` longer where the last one does not answer. It counts only until one has ever answered. 100 to
-   * 600,000, default 10,000.
+   * How long to retry the bootstrap servers before calls fail with BOOTSTRAP_UNREACHABLE; the last attempt can add
+   * `connectTimeoutMs`. Applies only until the first broker has responded. 100 to 600,000 ms, default 10,000.
    */
   bootstrapTimeoutMs: integerOption({ min: 100, max: 600_000, fallback: 10_000 }),
-  /** Milliseconds a broker has to answer a request for metadata or offsets. 100 to 300,000, default 30,000. */
+  /** Timeout for metadata and offset requests. 100 to 300,000 ms, default 30,000. */
   requestTimeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
-  /** Milliseconds before the first repeated attempt; the pause doubles from there. 1 to 60,000, default 50. */
+  /** Backoff before the first retry; it doubles with each further one. 1 to 60,000 ms, default 50. */
   retryBackoffMs: integerOption({ min: 1, max: 60_000, fallback: 50 }),
-  /** The longest pause between two attempts, in milliseconds. 1 to 60,000, default 1,000. */
+  /** Maximum backoff between retries. 1 to 60,000 ms, default 1,000. */
   retryBackoffMaxMs: integerOption({ min: 1, max: 60_000, fallback: 1_000 }),
-  /**
-   * Milliseconds after which metadata in use is asked for again even though nothing seems wrong. 1,000 to 86,400,000,
-   * default 300,000.
-   */
+  /** Metadata is refreshed at this age even if no error has occurred. 1,000 to 86,400,000 ms, default 300,000. */
   metadataMaxAgeMs: integerOption({ min: 1_000, max: 86_400_000, fallback: 300_000 }),
-  /** The name of the application in quotas and among the members of a group. Kafka's `client.id`. Default `vltava-client`. */
+  /** Identifies the application in quotas and group descriptions. Kafka's `client.id`. Default `vltava-client`. */
   clientId: customOption<string>({
     fallback: CLIENT_ID_DEFAULT,
     allowed: `1 to ${GROUP_NAME_MAX_CHARACTERS} printable ASCII characters`,
@@ -66,32 +62,32 @@ const CLIENT_OPTIONS = {
     allowed: RACK_PATTERN.meaning,
     check: (value) => value === null || (typeof value === 'string' && RACK_PATTERN.regex.test(value)),
   }),
-  /** The login: `{ user, password }` or `{ token }`. Default: none. */
+  /** Credentials for authentication: `{ user, password }` or `{ token }`. Default: none. */
   auth: AUTH_OPTION,
 } as const
 
-/** How a client talks to its cluster. Every option may be left out. */
+/** Connection and retry settings of a client. All are optional. */
 export type ClientSettings = Given<typeof CLIENT_OPTIONS>
 export type ResolvedClientSettings = Resolved<typeof CLIENT_OPTIONS>
 
-/** The option `log`, wherever the package has one. */
+/** The `log` option, shared by all entry points of the package. */
 export const LOG_OPTION = customOption<Logger | null | undefined>({
   fallback: undefined,
   allowed: 'a logger with debug, info, warn and error, such as pino() or console, or null',
   check: (value) => value === null || isLogger(value),
 })
 
-/** The options of `createClient` besides the addresses. */
+/** The options of `createClient` other than `bootstrap`. */
 const ENTRY_OPTIONS = {
   ...CLIENT_OPTIONS,
   /**
-   * With `true` or `{ ca, cert, key }`, every connection has TLS, even to an address that says `ws://`. With `false`, each address
-   * decides. Default: `true` with `auth` if all bootstrap addresses say `wss://`.
+   * `true` or `{ ca, cert, key }` forces TLS on every connection, even to a `ws://` address. With `false`, the scheme of each
+   * address decides. Default: `true` if `auth` is set and all bootstrap addresses use `wss://`.
    */
   tls: TLS_OPTION,
   /**
-   * Where the client reports what it does: a logger of pino, bunyan or winston, `console`, or a `Log`. `null` silences the client.
-   * Default: warnings, such as failed handlers, dead letters and stalls, go to `console.warn` (stderr) at a limited rate.
+   * A pino, bunyan or winston logger, `console`, or a `Log`. `null` disables logging. Default: warnings, such as failed handlers,
+   * dead letters and stalls, go to `console.warn` (stderr), rate-limited.
    */
   log: LOG_OPTION,
 } as const
@@ -100,7 +96,7 @@ const CREATE_CLIENT = { call: 'createClient', required: ['bootstrap'] } as const
 
 /** Only `bootstrap` is required. */
 export type CreateClientOptions = Given<typeof ENTRY_OPTIONS> & {
-  /** Addresses as `host:port`, `ws://host:port` or `wss://host:port`, as a list or separated by commas. */
+  /** Broker addresses (`host:port`, `ws://host:port` or `wss://host:port`), as an array or a comma-separated string. */
   readonly bootstrap: string | readonly string[]
 }
 
@@ -111,17 +107,14 @@ export interface EntryOptions {
   readonly settings: ResolvedClientSettings
 }
 
-/**
- * @param defaultLog the log of a client without the option `log`.
- * @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed.
- */
+/** @param defaultLog used if `log` is not set. @throws VltavaError INVALID_ARGUMENT for an invalid option */
 export function resolveEntryOptions(given: CreateClientOptions, defaultLog: Log = silentLog): EntryOptions {
   const { bootstrap, ...rest } = objectGiven(given, CREATE_CLIENT)
   const { log, tls, ...settings } = resolveOptions(ENTRY_OPTIONS, rest, CREATE_CLIENT)
   return { bootstrap, tls: resolveTls(tls), log: log === undefined ? defaultLog : toLog(log), settings }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed. */
+/** @throws VltavaError INVALID_ARGUMENT for an invalid option */
 export function resolveClientSettings(given: ClientSettings): ResolvedClientSettings {
   return resolveOptions(CLIENT_OPTIONS, given, 'client')
 }

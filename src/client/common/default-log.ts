@@ -1,4 +1,4 @@
-// The log of a client that was given no logger: warnings and errors as lines of text, at a limited rate.
+// The default logger: prints warnings and errors as rate-limited lines of text.
 import type { Clock } from '../../base/clock.ts'
 import { stackFrames } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
@@ -9,7 +9,7 @@ import { isError } from '../../base/type-checks.ts'
 const WINDOW_MS = 60_000
 const LINES_PER_WINDOW = 5
 
-/** The client recovers from these by itself, or else a call fails with the same error. */
+/** Not printed: the client either recovers from these by itself or fails a call with the same error. */
 const ROUTINE_EVENTS: ReadonlySet<string> = new Set(['metadata-refresh-failed', 'producer-sequence-broken'])
 
 interface EventWindow {
@@ -17,7 +17,7 @@ interface EventWindow {
   count: number
 }
 
-/** Each event has a rate of its own, so that a failing handler cannot hide a stall. Event names are a fixed set. */
+/** Each event name has its own rate limit, so that a failing handler cannot hide a stall. Event names are a fixed set. */
 export function createDefaultLog(clock: Clock, print: (line: string) => void): Log {
   const windows = new Map<string, EventWindow>()
   return logWriting((level, event, fields) => {

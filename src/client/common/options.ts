@@ -1,16 +1,16 @@
-// Checks of what a program gives to the client, and the errors for it. An option table holds the type, the default, the
-// check and the allowed values of each option of a call. Names are Kafka's in camelCase with the unit last.
+// Argument validation for the public API. An option table defines the type, default and allowed values of each option of a call.
+// Option names are Kafka's in camelCase, with the unit last.
 
 import { isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 export interface Option<T> {
-  /** Absent: the option is required. */
+  /** The default; absent for a required option. */
   readonly fallback?: { readonly value: T }
-  /** The allowed values, for the error, such as `an integer from 0 to 60000`. */
+  /** Describes the allowed values in error messages, such as `an integer from 0 to 60000`. */
   readonly allowed: string
   readonly check: (value: unknown) => boolean
-  /** The error does not show the value (SEC-36). */
+  /** Omits the value from error messages (SEC-36). */
   readonly isSecret?: true
 }
 
@@ -19,13 +19,13 @@ export type OptionTable = Readonly<Record<string, Option<any>>>
 
 type Value<O> = O extends Option<infer T> ? T : never
 
-/** The options as a caller gives them: everything is optional, and `undefined` counts as not given. */
+/** The options as passed by the caller: all are optional, and `undefined` selects the default. */
 export type Given<T extends OptionTable> = { readonly [K in keyof T]?: Value<T[K]> | undefined }
 
-/** Every option with its value. */
+/** The options with defaults applied. */
 export type Resolved<T extends OptionTable> = { readonly [K in keyof T]: Value<T[K]> }
 
-/** @param range both ends inclusive; the unit stands in the option's name. */
+/** @param range min and max are inclusive */
 export function integerOption(range: {
   readonly min: number
   readonly max: number
@@ -58,7 +58,7 @@ export function booleanOption(fallback: boolean): Option<boolean> {
   }
 }
 
-/** An option whose type a predicate tells, such as a callback or a port. */
+/** An option validated by a custom predicate, such as a callback. */
 export function customOption<T>(option: {
   readonly fallback: T
   readonly allowed: string
@@ -67,21 +67,18 @@ export function customOption<T>(option: {
   return { ...option, fallback: { value: option.fallback } }
 }
 
-/** Names a call in errors, with the options that must be given and stand in no table. */
+/** The call's name for error messages, optionally with the required options that are not in its option table. */
 export type CallName = string | { readonly call: string; readonly required: readonly string[] }
 
-function callOf(name: CallName): { readonly call: string; readonly required: readonly string[] } {
+function normalizeCallName(name: CallName): { readonly call: string; readonly required: readonly string[] } {
   return typeof name === 'string' ? { call: name, required: [] } : name
 }
 
-/**
- * The options of a call before they are taken apart: a program in plain JavaScript may give anything.
- * @throws VltavaError INVALID_ARGUMENT
- */
+/** Checks that the options are an object, since plain JavaScript can pass anything. @throws VltavaError INVALID_ARGUMENT */
 export function objectGiven<T extends object>(given: T, name: CallName): T {
   const value: unknown = given
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return given
-  const { call, required } = callOf(name)
+  const { call, required } = normalizeCallName(name)
   const example = required.length === 0 ? '' : ` with ${required.join(', ')}`
   throw new VltavaError('INVALID_ARGUMENT', `${call}: needs an object${example}, got ${showValue(value)}.`)
 }
@@ -89,28 +86,27 @@ export function objectGiven<T extends object>(given: T, name: CallName): T {
 export const isNatural = (value: unknown): value is number =>
   Number.isSafeInteger(value) && (value as number) >= 0
 
-/** Only checks that the name is text; the cluster checks the rest. @throws VltavaError INVALID_ARGUMENT */
+/** Only checks for a string; the broker validates the name. @throws VltavaError INVALID_ARGUMENT */
 export function topicGiven(topic: string, call: string): string {
   if (typeof topic === 'string') return topic
   throw new VltavaError('INVALID_ARGUMENT', `${call}: the topic must be text, got ${showValue(topic)}.`)
 }
 
-/** @param what names the call and the number. @throws VltavaError INVALID_ARGUMENT */
+/** @param what the call and argument name for the error message. @throws VltavaError INVALID_ARGUMENT */
 export function naturalGiven(value: number, what: string): number {
   if (isNatural(value)) return value
   throw new VltavaError('INVALID_ARGUMENT', `${what} must be a whole number from 0, got ${showValue(value)}.`)
 }
 
 /**
- * Fills in what was not given.
- * @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed.
+ * Validates options and applies defaults. @throws VltavaError INVALID_ARGUMENT with the option, its value and the allowed values
  */
 export function resolveOptions<T extends OptionTable>(
   table: T,
   given: Given<T>,
   name: CallName,
 ): Resolved<T> {
-  const { call, required } = callOf(name)
+  const { call, required } = normalizeCallName(name)
   for (const option of Object.keys(objectGiven(given, name))) {
     if (Object.hasOwn(table, option)) continue
     const known = [...required, ...Object.keys(table)].join(', ')
@@ -133,7 +129,7 @@ export function resolveOptions<T extends OptionTable>(
   return resolved as Resolved<T>
 }
 
-/** A value for an error message, cut where it is long. */
+/** Formats a value for an error message, truncating long ones. */
 export function showValue(value: unknown): string {
   let shown: string
   if (isUint8Array(value)) shown = `${value.length} bytes`
@@ -150,12 +146,11 @@ export function showValue(value: unknown): string {
   return shown.length > 80 ? `${shown.slice(0, 80)}...` : shown
 }
 
-/** A message to be continued after, without its full stop. */
 export function withoutStop(message: string): string {
   return message.endsWith('.') ? message.slice(0, -1) : message
 }
 
-/** The error of a call after `close`. @param closed what was closed, such as `producer`. */
+/** The error for a call after `close`. @param closed what was closed, such as `producer` */
 export function closedError(closed: string): VltavaError {
   return new VltavaError('CLOSED', `The ${closed} is closed.`)
 }

@@ -1,11 +1,11 @@
-// Records as JSON lines: `consume --json` prints them, and `produce --input json` reads them. The console does both.
+// The JSON lines format of records, used by `consume --json`, `produce --input json` and the console.
 import { VltavaError } from '../../model/errors.ts'
 import type { ConsumerRecord, ProducerHeader } from './records.ts'
 
-/** The parts that differ between Node and a browser. */
+/** Conversions that differ between Node and browsers. */
 export interface JsonCodecs {
   readonly toBase64: (bytes: Uint8Array) => string
-  /** null: the text is not Base64. */
+  /** Returns null for invalid Base64. */
   readonly fromBase64: (text: string) => Uint8Array | null
   readonly fromText: (text: string) => Uint8Array
   readonly parseTime: (text: string) => number | null
@@ -35,7 +35,7 @@ export interface EncodedBytes {
   readonly encoding: Encoding
 }
 
-/** Bytes as text when they are valid UTF-8, so that the text gives back the same bytes; else as Base64. */
+/** Encodes losslessly: as a string if the bytes are valid UTF-8, otherwise as Base64. */
 export function encodeBytes(bytes: Uint8Array | null, codecs: JsonCodecs): EncodedBytes {
   if (bytes === null) return { text: null, encoding: 'utf8' }
   try {
@@ -69,7 +69,7 @@ export function recordToJson(record: ConsumerRecord, codecs: JsonCodecs): JsonRe
   }
 }
 
-/** A record to send, from a line of JSON. Missing fields are undefined. */
+/** A record to produce, parsed from a JSON line. Missing fields are undefined. */
 export interface RecordFromJson {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
@@ -78,30 +78,30 @@ export interface RecordFromJson {
   readonly timestampMs: number | undefined
 }
 
-/** All fields that `consume --json` prints. `topic` and `offset` are ignored, because the copy gets its own. */
+/** All fields that `consume --json` prints. `topic` and `offset` are accepted but ignored on input. */
 const FIELDS = 'topic, partition, offset, timestamp, key, value, headers, keyEncoding and valueEncoding'
-const KNOWN: ReadonlySet<string> = new Set(FIELDS.split(/, | and /))
+const KNOWN_FIELDS: ReadonlySet<string> = new Set(FIELDS.split(/, | and /))
 
 /**
  * Parses a line as `consume --json` prints it. Only `value` is required.
  * @throws VltavaError INVALID_ARGUMENT that says what is wrong with the line.
  */
 export function recordFromJson(line: Uint8Array, codecs: JsonCodecs): RecordFromJson {
-  const fields = objectOf(line)
-  const unknown = Object.keys(fields).find((name) => !KNOWN.has(name))
+  const fields = parseObject(line)
+  const unknown = Object.keys(fields).find((name) => !KNOWN_FIELDS.has(name))
   if (unknown !== undefined)
     throw invalid(`there is no field ${JSON.stringify(unknown)}; there are ${FIELDS}`)
   if (fields['value'] === undefined) throw invalid('the field "value" is missing; null makes a tombstone')
   return {
-    key: bytesOf(fields['key'] ?? null, { name: 'key', encoding: fields['keyEncoding'] }, codecs),
-    value: bytesOf(fields['value'], { name: 'value', encoding: fields['valueEncoding'] }, codecs),
-    headers: headersOf(fields['headers'], codecs),
-    partition: partitionOf(fields['partition']),
-    timestampMs: timestampOf(fields['timestamp'], codecs),
+    key: parseBytes(fields['key'] ?? null, { name: 'key', encoding: fields['keyEncoding'] }, codecs),
+    value: parseBytes(fields['value'], { name: 'value', encoding: fields['valueEncoding'] }, codecs),
+    headers: parseHeaders(fields['headers'], codecs),
+    partition: parsePartition(fields['partition']),
+    timestampMs: parseTimestamp(fields['timestamp'], codecs),
   }
 }
 
-function objectOf(line: Uint8Array): Readonly<Record<string, unknown>> {
+function parseObject(line: Uint8Array): Readonly<Record<string, unknown>> {
   let json: unknown
   try {
     json = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(line))
@@ -113,29 +113,29 @@ function objectOf(line: Uint8Array): Readonly<Record<string, unknown>> {
   throw invalid('it is not a JSON object such as {"key":"a","value":"1"}')
 }
 
-function bytesOf(
-  given: unknown,
+function parseBytes(
+  json: unknown,
   field: { readonly name: string; readonly encoding: unknown },
   codecs: JsonCodecs,
 ): Uint8Array | null {
   const { name, encoding = 'utf8' } = field
   if (encoding !== 'utf8' && encoding !== 'base64')
     throw invalid(`the encoding of ${name} must be utf8 or base64, got ${JSON.stringify(encoding)}`)
-  if (given === null) return null
-  if (typeof given !== 'string')
+  if (json === null) return null
+  if (typeof json !== 'string')
     throw invalid(
-      `${name} must be text or null, got ${JSON.stringify(given).slice(0, 80)}; write JSON as text`,
+      `${name} must be text or null, got ${JSON.stringify(json).slice(0, 80)}; write JSON as text`,
     )
-  if (encoding === 'utf8') return codecs.fromText(given)
-  const bytes = codecs.fromBase64(given)
+  if (encoding === 'utf8') return codecs.fromText(json)
+  const bytes = codecs.fromBase64(json)
   if (bytes !== null) return bytes
   throw invalid(`${name} is not base64`)
 }
 
-function headersOf(given: unknown, codecs: JsonCodecs): readonly ProducerHeader[] | undefined {
-  if (given === undefined || given === null) return undefined
-  if (!Array.isArray(given)) throw invalid('headers must be a list such as [{"key":"trace","value":"1"}]')
-  return given.map((header: unknown) => {
+function parseHeaders(json: unknown, codecs: JsonCodecs): readonly ProducerHeader[] | undefined {
+  if (json === undefined || json === null) return undefined
+  if (!Array.isArray(json)) throw invalid('headers must be a list such as [{"key":"trace","value":"1"}]')
+  return json.map((header: unknown) => {
     const { key, value = null, valueEncoding, ...rest } = (header ?? {}) as Readonly<Record<string, unknown>>
     if (typeof key !== 'string') throw invalid('each header needs a "key" that is text')
     const [unknown] = Object.keys(rest)
@@ -145,24 +145,24 @@ function headersOf(given: unknown, codecs: JsonCodecs): readonly ProducerHeader[
       )
     return {
       key,
-      value: bytesOf(value, { name: `header ${JSON.stringify(key)}`, encoding: valueEncoding }, codecs),
+      value: parseBytes(value, { name: `header ${JSON.stringify(key)}`, encoding: valueEncoding }, codecs),
     }
   })
 }
 
-function partitionOf(given: unknown): number | undefined {
-  if (given === undefined || given === null) return undefined
-  if (Number.isSafeInteger(given) && (given as number) >= 0) return given as number
-  throw invalid(`partition must be an integer from 0, got ${JSON.stringify(given)}`)
+function parsePartition(json: unknown): number | undefined {
+  if (json === undefined || json === null) return undefined
+  if (Number.isSafeInteger(json) && (json as number) >= 0) return json as number
+  throw invalid(`partition must be an integer from 0, got ${JSON.stringify(json)}`)
 }
 
-function timestampOf(given: unknown, codecs: JsonCodecs): number | undefined {
-  if (given === undefined || given === null) return undefined
-  if (Number.isSafeInteger(given) && (given as number) >= -1) return given as number
-  // Data may hold absolute times only: a relative time would depend on the moment of reading.
-  const timeMs = typeof given === 'string' && /^\d{4}[-/]/.test(given) ? codecs.parseTime(given) : null
+function parseTimestamp(json: unknown, codecs: JsonCodecs): number | undefined {
+  if (json === undefined || json === null) return undefined
+  if (Number.isSafeInteger(json) && (json as number) >= -1) return json as number
+  // Accept only absolute times: a relative one would depend on when the file is read.
+  const timeMs = typeof json === 'string' && /^\d{4}[-/]/.test(json) ? codecs.parseTime(json) : null
   if (timeMs !== null) return timeMs
-  throw invalid(`timestamp must be milliseconds since 1970 or an ISO time, got ${JSON.stringify(given)}`)
+  throw invalid(`timestamp must be milliseconds since 1970 or an ISO time, got ${JSON.stringify(json)}`)
 }
 
 function invalid(detail: string): VltavaError {

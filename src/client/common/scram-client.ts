@@ -5,13 +5,13 @@ import type { ScramMechanism } from '../../model/users.ts'
 import { keysOfPassword, SCRAM_HASHES, type ScramKeys } from '../../net/scram-keys.ts'
 import type { PasswordAuth } from './auth.ts'
 
-/** The side of the client in SCRAM (RFC 5802, section 3). */
+/** The client side of SCRAM (RFC 5802, section 3). */
 export class ScramClient {
   readonly mechanism: ScramMechanism
   readonly #hashing: Hashing
   readonly #password: string
-  /** All brokers name the same salt, so one stretching serves all connections. */
-  #stretched: { readonly id: string; readonly keys: Promise<ScramKeys> } | null = null
+  /** All brokers send the same salt, so one PBKDF2 derivation serves all connections. */
+  #derived: { readonly id: string; readonly keys: Promise<ScramKeys> } | null = null
 
   constructor(hashing: Hashing, { password, mechanism = 'SCRAM-SHA-256' }: PasswordAuth) {
     this.mechanism = mechanism
@@ -19,7 +19,7 @@ export class ScramClient {
     this.#password = password
   }
 
-  /** @throws VltavaError of `send`; SASL_AUTHENTICATION_FAILED if the server does not prove that it knows the user */
+  /** @throws VltavaError errors of `send`; SASL_AUTHENTICATION_FAILED if the server's signature is wrong */
   async prove(first: ClientFirst, send: (message: string) => Promise<string>): Promise<void> {
     const hash = SCRAM_HASHES[this.mechanism]
     const challenge = await send(first.header + first.bare)
@@ -30,7 +30,7 @@ export class ScramClient {
     const signed = `${first.bare},${challenge},${withoutProof}`
     const proof = masked(clientKey, await this.#hashing.hmac(hash, storedKey, signed))
     const expected = `v=${toBase64(await this.#hashing.hmac(hash, serverKey, signed))}`
-    // The expected text is new in each login, so the time of this comparison reveals nothing.
+    // The expected signature differs for each login, so the comparison need not be constant-time.
     if ((await send(`${withoutProof},p=${toBase64(proof)}`)) !== expected) {
       throw loginRefused(
         'The server accepted the password without knowing it, so it is no broker of this cluster.',
@@ -40,10 +40,10 @@ export class ScramClient {
 
   #keys(stretching: Stretching): Promise<ScramKeys> {
     const id = `${stretching.iterations} ${toBase64(stretching.salt)}`
-    if (this.#stretched?.id !== id) {
-      const given = { ...stretching, password: this.#password }
-      this.#stretched = { id, keys: keysOfPassword(this.#hashing, SCRAM_HASHES[this.mechanism], given) }
+    if (this.#derived?.id !== id) {
+      const params = { ...stretching, password: this.#password }
+      this.#derived = { id, keys: keysOfPassword(this.#hashing, SCRAM_HASHES[this.mechanism], params) }
     }
-    return this.#stretched.keys
+    return this.#derived.keys
   }
 }

@@ -1,17 +1,17 @@
-// The option `tls` of `createClient`. Its errors never show a value, which could be a key.
+// The `tls` option of `createClient`. Error messages never include its values, which could be a private key.
 import { VltavaError } from '../../model/errors.ts'
 import type { TlsCredentials } from '../../net/tls.ts'
 import type { Option } from './options.ts'
 
-/** The options of Node's `tls.connect` that the client takes. For Node only. */
+/** The supported subset of Node's `tls.connect` options. Not available in browsers. */
 export interface ClientTls {
-  /** PEM: the CAs to trust, root or intermediate. Default: those of Node. */
+  /** The root or intermediate CAs to trust, in PEM. Default: Node's CAs. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
-  /** PEM: a client certificate and its intermediates. */
+  /** The client certificate and its intermediates, in PEM. */
   readonly cert?: string | Uint8Array | undefined
-  /** PEM: its private key, without a passphrase. */
+  /** The private key of `cert`, in PEM and without a passphrase. */
   readonly key?: string | Uint8Array | undefined
-  /** The name that the certificate of every broker must have, also sent as SNI. Default: the dialed host. */
+  /** The name to verify every broker's certificate against, also sent as SNI. Default: the host connected to. */
   readonly servername?: string | undefined
 }
 
@@ -25,7 +25,7 @@ export const TLS_OPTION: Option<boolean | ClientTls | undefined> = {
 }
 
 export interface ResolvedTls {
-  /** Whether every connection has TLS. undefined: the client decides. */
+  /** Whether every connection must use TLS. undefined selects the client's default. */
   readonly isRequired: boolean | undefined
   readonly credentials: TlsCredentials
 }
@@ -51,7 +51,7 @@ function checkedServername(value: unknown): string {
   )
 }
 
-/** Joins a list into one text. Each entry must hold PEM, or a path among them would be skipped like a comment. */
+/** Concatenates PEM entries. Each is checked, because a file path among them would be silently skipped like a comment. */
 function pemText(name: string, value: unknown): string {
   const isList = Array.isArray(value) && value.length > 0
   const texts = (isList ? value : [value]).map((entry: unknown, i) => {
@@ -64,7 +64,7 @@ function pemText(name: string, value: unknown): string {
   return texts.join('\n')
 }
 
-/** @throws VltavaError INVALID_ARGUMENT if the option has more than a browser can use */
+/** @throws VltavaError INVALID_ARGUMENT if the option has fields that a browser cannot use */
 export function expectNoCredentials({ credentials }: ResolvedTls): void {
   if (Object.keys(credentials).length === 0) return
   throw invalid(

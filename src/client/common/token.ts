@@ -1,5 +1,5 @@
-// The text of a token (docs/PROTOCOL.md). It fits cookies, headers and URLs as it is. Its checksum finds accidents, not
-// forgery: a token only makes a read wait, and grants nothing.
+// Encodes consistency tokens (docs/PROTOCOL.md), which need no escaping in cookies, headers or URLs. The checksum detects
+// accidental changes, not forgery: a token only makes a read wait and grants no access.
 import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -7,19 +7,19 @@ import { TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
 import { customOption, isNatural, type Option, objectGiven, showValue } from './options.ts'
 import type { ConsumerRecord } from './records.ts'
 
-/** The header in which a record carries the token of the records that it answers. */
+/** The record header that carries the `dependsOn` token. */
 export const DEPENDS_ON_HEADER = 'vltava-depends-on'
 
 export interface TokenTopic {
   readonly topicId: TopicId
-  /** Tells a topic that was deleted and created again from an unrelated one. */
+  /** A hash of the topic name, to distinguish a recreated topic from an unrelated one. */
   readonly nameTag: string
   readonly clusterTag: string
-  /** For messages. The text leaves it out, because browsers get to see tokens. */
+  /** For error messages only. It is not encoded, because tokens are visible to browsers. */
   readonly name: string | null
 }
 
-/** The place behind one record. */
+/** One entry of a token: the log position after a record. */
 export interface Mark extends EpochPosition {
   readonly topic: TokenTopic
   readonly partition: PartitionIndex
@@ -32,36 +32,36 @@ const TOKEN = /^(v1\.((?:[\w-]{33})*)\.([0-9a-z_-]*))\.([0-9a-z]{7})$/
 const TOPIC = /(.{22})(.{7})(.{4})/g
 const MARK = /^[0-9a-z]{1,11}(-[0-9a-z]{1,11}){3}$/
 
-const clusterTagOf = (clusterId: ClusterId): string => checksumOf(clusterId).slice(-4)
+const hashClusterId = (clusterId: ClusterId): string => encodedCrc(clusterId).slice(-4)
 
 export function tokenTopic(
   clusterId: ClusterId,
   topic: { readonly topicId: TopicId; readonly name: string },
 ): TokenTopic {
   const { topicId, name } = topic
-  return { topicId, name, nameTag: checksumOf(name), clusterTag: clusterTagOf(clusterId) }
+  return { topicId, name, nameTag: encodedCrc(name), clusterTag: hashClusterId(clusterId) }
 }
 
-/** The text keeps the order of the marks. It may be longer than TOKEN_MAX_CHARACTERS. */
+/** Preserves the order of the marks. The result may exceed TOKEN_MAX_CHARACTERS. */
 export function formatToken(marks: readonly Mark[]): string {
   const topics = new Map<string, number>()
-  const places = marks.map(({ topic, partition, leaderEpoch, offset }) => {
+  const entries = marks.map(({ topic, partition, leaderEpoch, offset }) => {
     const text = topic.topicId + topic.nameTag + topic.clusterTag
     if (!topics.has(text)) topics.set(text, topics.size)
     return [topics.get(text)!, partition, leaderEpoch + 1, offset].map((n) => n.toString(RADIX)).join('-')
   })
-  const body = `v${VERSION}.${[...topics.keys()].join('')}.${places.join('_')}`
-  return `${body}.${checksumOf(body)}`
+  const body = `v${VERSION}.${[...topics.keys()].join('')}.${entries.join('_')}`
+  return `${body}.${encodedCrc(body)}`
 }
 
-/** @throws VltavaError INVALID_ARGUMENT for anything but text, INVALID_TOKEN */
+/** @throws VltavaError INVALID_TOKEN; INVALID_ARGUMENT if it is not a string */
 export function parseToken(given: string): readonly Mark[] {
   if (typeof given !== 'string')
     throw new VltavaError(
       'INVALID_ARGUMENT',
       `A token is text, such as receipt.token; got ${showValue(given)}.`,
     )
-  // A cookie's value may stand in quotes (RFC 6265, 4.1.1), and a file ends with a line break.
+  // Cookie values may be quoted (RFC 6265, 4.1.1), and files end with a line break.
   const text = given.trim().replace(/^"(.*)"$/, '$1')
   const invalid = (why: string): VltavaError =>
     new VltavaError('INVALID_TOKEN', `${showValue(text.slice(0, 100))} ${why}`)
@@ -72,15 +72,15 @@ export function parseToken(given: string): readonly Mark[] {
     throw invalid(`is a token of version ${version}; this client knows version ${VERSION}. Upgrade it.`)
   if (text.length > TOKEN_MAX_CHARACTERS)
     throw invalid(`has ${text.length} characters; a token has ${TOKEN_MAX_CHARACTERS} at most.`)
-  const marks = marksOf(text)
+  const marks = parseMarks(text)
   if (marks === null)
     throw invalid('is a token that was cut or altered. Pass it on unchanged, or go on without it.')
   return marks
 }
 
-function marksOf(text: string): readonly Mark[] | null {
-  const [, body = '', topicsText = '', places = '', checksum] = TOKEN.exec(text) ?? []
-  if (checksum !== checksumOf(body)) return null
+function parseMarks(text: string): readonly Mark[] | null {
+  const [, body = '', topicsText = '', entries = '', checksum] = TOKEN.exec(text) ?? []
+  if (checksum !== encodedCrc(body)) return null
   const topics = [...topicsText.matchAll(TOPIC)].map(
     ([, topicId = '', nameTag = '', clusterTag = '']): TokenTopic => ({
       topicId,
@@ -90,9 +90,9 @@ function marksOf(text: string): readonly Mark[] | null {
     }),
   )
   const marks: Mark[] = []
-  for (const place of places === '' ? [] : places.split('_')) {
-    if (!MARK.test(place)) return null
-    const [index = 0, partition = 0, epoch = 0, offset = 0] = place
+  for (const entry of entries === '' ? [] : entries.split('_')) {
+    if (!MARK.test(entry)) return null
+    const [index = 0, partition = 0, epoch = 0, offset = 0] = entry
       .split('-')
       .map((n) => Number.parseInt(n, RADIX))
     const topic = topics[index]
@@ -104,10 +104,7 @@ function marksOf(text: string): readonly Mark[] | null {
   return marks
 }
 
-/**
- * @param topic that of the consumer which handed the record out.
- * @throws VltavaError INVALID_ARGUMENT
- */
+/** @param topic the topic of the consumer that returned the record. @throws VltavaError INVALID_ARGUMENT */
 export function recordToken(record: ConsumerRecord, topic: TokenTopic | null): string {
   const { topic: name, partition, offset, leaderEpoch } = objectGiven(record, 'tokenOf')
   if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNatural))
@@ -118,7 +115,6 @@ export function recordToken(record: ConsumerRecord, topic: TokenTopic | null): s
   )
 }
 
-/** An option that takes a token. */
 export function tokenOption(): Option<string | null> {
   return customOption<string | null>({
     fallback: null,
@@ -127,16 +123,16 @@ export function tokenOption(): Option<string | null> {
   })
 }
 
-/** @throws VltavaError INVALID_TOKEN */
+/** @throws VltavaError INVALID_TOKEN if a mark belongs to another cluster */
 export function requireCluster(marks: readonly Mark[], clusterId: ClusterId): void {
-  const own = clusterTagOf(clusterId)
+  const own = hashClusterId(clusterId)
   if (marks.every(({ topic }) => topic.clusterTag === own)) return
   const detail = `The token comes from another cluster than ${clusterId}. Check the bootstrap addresses, or go on without it.`
   throw new VltavaError('INVALID_TOKEN', detail)
 }
 
-/** @param text ASCII. */
-function checksumOf(text: string): string {
+/** @param text must be ASCII */
+function encodedCrc(text: string): string {
   const bytes = new Uint8Array(text.length)
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)
   return crc32c(bytes).toString(RADIX).padStart(7, '0')
