@@ -75,8 +75,8 @@ export class Client {
       settings,
       software: CLIENT_SOFTWARE,
       clusterId: () => view.clusterId,
-      onHint: (hint) => {
-        this.#context.metadata.applyHint(hint)
+      onMetadataChange: (hint) => {
+        this.#context.metadata.applyMetadataChange(hint)
         for (const member of this.#context.members.values()) member.applyHint(hint)
       },
       onGroupChanged: (memberId) => this.#context.members.get(memberId)?.heartbeatNow(),

@@ -10,8 +10,8 @@ import {
   type Given,
   integerOption,
   isNatural,
-  naturalGiven,
   objectGiven,
+  requireNatural,
   resolveOptions,
   showValue,
   topicGiven,
@@ -196,7 +196,7 @@ const DELETE_RECORDS = { call: 'deleteRecords', required: ['topic', 'partition',
 export function resolveDeleteRecords(given: DeleteRecordsOptions) {
   const { topic, partition, before, ...rest } = objectGiven(given, DELETE_RECORDS)
   topicGiven(topic, 'deleteRecords')
-  naturalGiven(partition, 'deleteRecords: the partition')
+  requireNatural(partition, 'deleteRecords: the partition')
   if (before !== 'end' && !isNatural(before)) {
     const detail = `deleteRecords: before must be an offset from 0, or "end", got ${showValue(before)}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
@@ -219,8 +219,8 @@ export function resolveReplicaRole(given: ReplicaRoleOptions, role: RoleRequest[
   const call = role === 'voter' ? 'promoteReplica' : 'demoteReplica'
   const { topic, partition, broker, ...rest } = objectGiven(given, call)
   topicGiven(topic, call)
-  naturalGiven(partition, `${call}: the partition`)
-  naturalGiven(broker, `${call}: the broker`)
+  requireNatural(partition, `${call}: the partition`)
+  requireNatural(broker, `${call}: the broker`)
   return { topic, partition, brokerId: broker, role, timeoutMs: resolveTimeoutMs(rest, call) }
 }
 

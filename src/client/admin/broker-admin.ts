@@ -5,7 +5,7 @@ import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts
 import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { naturalGiven, objectGiven, showValue } from '../common/options.ts'
+import { objectGiven, requireNatural, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import {
   type AlterBrokerConfigsOptions,
@@ -100,7 +100,7 @@ export class BrokerAdmin {
    */
   async drain(options: DrainOptions): Promise<Drained> {
     const { broker, movesMax = MOVES_DEFAULT, ...rest } = objectGiven(options, 'brokers.drain')
-    naturalGiven(broker, 'brokers.drain: the broker')
+    requireNatural(broker, 'brokers.drain: the broker')
     if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > MOVES_MAX) {
       const detail = `brokers.drain: movesMax must be a whole number from 0 to ${MOVES_MAX}, got ${showValue(movesMax)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
@@ -156,7 +156,7 @@ export class BrokerAdmin {
    */
   async unregister(options: BrokerOptions): Promise<void> {
     const { broker, ...rest } = objectGiven(options, 'brokers.unregister')
-    naturalGiven(broker, 'brokers.unregister: the broker')
+    requireNatural(broker, 'brokers.unregister: the broker')
     const { calls } = this.#context
     await changeOnce(calls, {
       api: unregisterBroker,
@@ -208,7 +208,7 @@ export class BrokerAdmin {
 
   async #cordon(call: string, options: BrokerOptions, cordoned: boolean): Promise<void> {
     const { broker, ...rest } = objectGiven(options, call)
-    naturalGiven(broker, `${call}: the broker`)
+    requireNatural(broker, `${call}: the broker`)
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(rest, call))
     await this.#setCordoned({ brokerId: broker, cordoned }, deadlineMs)
   }

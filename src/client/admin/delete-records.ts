@@ -21,7 +21,7 @@ export async function deleteRecordsOf(
 ): Promise<Offset> {
   // "end" is resolved once: a second attempt must not delete records that arrived meanwhile.
   const beforeOffset = before === 'end' ? await endOf(calls, { topic, partition, deadlineMs }) : before
-  return calls.askLeader({
+  return calls.sendToLeader({
     topic,
     partition,
     deadlineMs,

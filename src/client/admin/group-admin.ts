@@ -44,7 +44,7 @@ export class GroupAdmin {
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'groups.list'))
     const metadata = await freshestMetadata(this.#context, [OFFSETS_TOPIC], deadlineMs)
     const answers = (metadata.topics[0]?.partitions ?? []).map(({ partition }) =>
-      calls.askLeader({
+      calls.sendToLeader({
         topic: OFFSETS_TOPIC,
         partition,
         deadlineMs,

@@ -3,7 +3,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { naturalGiven, objectGiven, showValue } from '../common/options.ts'
+import { objectGiven, requireNatural, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { askController, changeOnce } from './controller-requests.ts'
 
@@ -106,7 +106,7 @@ export class QuorumAdmin {
   async transferController(options: TransferOptions): Promise<void> {
     const call = 'quorum.transferController'
     const { nodeId, ...rest } = objectGiven(options, call)
-    naturalGiven(nodeId, `${call}: the node`)
+    requireNatural(nodeId, `${call}: the node`)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, call))
     let failures = 0
@@ -133,7 +133,7 @@ export class QuorumAdmin {
   ): Promise<readonly NodeId[]> {
     const { api, call, doneBefore } = change
     const { nodeId, directoryId = null, ...rest } = objectGiven(options, call)
-    naturalGiven(nodeId, `${call}: the node`)
+    requireNatural(nodeId, `${call}: the node`)
     checkDirectoryId(directoryId, call)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, call))

@@ -4,7 +4,7 @@ import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
-import { naturalGiven, topicGiven } from '../common/options.ts'
+import { requireNatural, topicGiven } from '../common/options.ts'
 import type { GroupVerdict } from './group-description.ts'
 
 /** For each step. The next survey follows soon, so none waits long. */
@@ -49,7 +49,7 @@ export class SurveyAdmin {
   async topics(last: TopicsSurvey | null = null): Promise<TopicsSurvey> {
     const { calls } = this.#context
     const knownOffset =
-      last === null ? null : naturalGiven(last.metadataOffset, 'surveys.topics: last.metadataOffset')
+      last === null ? null : requireNatural(last.metadataOffset, 'surveys.topics: last.metadataOffset')
     return await calls.ask(async (connection, timeoutMs) => {
       if (!connection.knows(surveyTopics))
         throw new VltavaError('BROKER_FENCED', 'The broker runs an earlier release. Finish the upgrade.')

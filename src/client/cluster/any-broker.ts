@@ -1,4 +1,4 @@
-// Sends requests that any broker can answer: for metadata, and those that brokers forward to the controller.
+// Sends requests that any broker can handle: metadata requests, and those that brokers forward to the controller.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
@@ -11,28 +11,27 @@ import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { withoutStop } from '../common/options.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { BrokerAddress, Connections } from './connections.ts'
-import { isLoginRefused, retryAction } from './retry.ts'
+import { isAuthenticationError, retryAction } from './retry.ts'
 
 export interface AnyBrokerOptions {
   readonly clock: Clock
   readonly random: Random
   readonly connections: Connections
   readonly view: ClusterView
-  /** The addresses the user gave. */
   readonly bootstrapUrls: readonly string[]
 }
 
-export interface Ask<T> {
+export interface AnyBrokerRequest<T> {
   readonly request: (connection: Connection, timeoutMs: number) => Promise<T>
-  /** Milliseconds for one broker, so that one that hangs does not use up the time for all. */
+  /** Timeout per broker, so that one unresponsive broker does not use up the whole deadline. */
   readonly attemptTimeoutMs: number
-  /** When to give up, in monotonic milliseconds. */
+  /** The overall deadline, on the monotonic clock. */
   readonly deadlineMs: number
   /**
-   * Brokers that may have outdated metadata, such as a leader that was replaced without knowing it. They are asked after all
-   * other reachable ones. Open connections then have no priority, because they may lead to more such brokers.
+   * Brokers that may have stale metadata, such as a deposed leader; tried after all other reachable ones. If any are given, open
+   * connections lose their priority, because they may lead to more such brokers.
    */
-  readonly notFirst?: ReadonlySet<NodeId>
+  readonly tryLast?: ReadonlySet<NodeId>
 }
 
 export class AnyBroker {
@@ -43,36 +42,36 @@ export class AnyBroker {
   }
 
   /**
-   * Asks one broker after the other until one answers: first those with an open connection, then other known brokers, then
-   * the bootstrap servers, and last the addresses that failed a moment ago. An error that is not retriable is an answer too.
-   * @throws VltavaError the last broker's answer. If none was reached: BOOTSTRAP_UNREACHABLE, or CONNECTION_FAILED once the
-   *   cluster is known, with each address and its error.
+   * Tries brokers until one succeeds or returns a non-retriable error: first those with an open connection, then other known
+   * brokers, then the bootstrap servers, and last those in reconnect backoff.
+   * @throws VltavaError the last broker's error. If none was reached: BOOTSTRAP_UNREACHABLE, or CONNECTION_FAILED once the
+   * cluster is known, listing each address and its error.
    */
-  async ask<T>(ask: Ask<T>): Promise<T> {
+  async send<T>(args: AnyBrokerRequest<T>): Promise<T> {
     const { clock, connections, view } = this.#options
     const failures = new Map<string, string>()
     const tlsFailures: VltavaError[] = []
-    let answered: VltavaError | null = null
-    for (const address of this.#candidates(ask.notFirst ?? new Set())) {
-      const leftMs = ask.deadlineMs - clock.monotonicMs()
-      if (leftMs <= 0) break
+    let brokerError: VltavaError | null = null
+    for (const address of this.#candidates(args.tryLast ?? new Set())) {
+      const remainingMs = args.deadlineMs - clock.monotonicMs()
+      if (remainingMs <= 0) break
       let connection: Connection | null = null
       try {
         connection = await connections.dial(address)
-        const timeoutMs = Math.min(ask.attemptTimeoutMs, ask.deadlineMs - clock.monotonicMs())
-        return await ask.request(connection, Math.max(1, Math.ceil(timeoutMs)))
+        const timeoutMs = Math.min(args.attemptTimeoutMs, args.deadlineMs - clock.monotonicMs())
+        return await args.request(connection, Math.max(1, Math.ceil(timeoutMs)))
       } catch (thrown) {
         const error = toVltavaError(thrown)
-        // An error of the dial, such as another cluster at the address, says nothing about the other addresses.
-        const isAnswer = connection !== null || error.code === 'CLOSED' || isLoginRefused(error)
-        if (isAnswer && retryAction(error) === 'fail') throw error
-        if (isAnswer) answered = error
+        // A connection error, such as a wrong cluster at this address, says nothing about the other addresses.
+        const isFromBroker = connection !== null || error.code === 'CLOSED' || isAuthenticationError(error)
+        if (isFromBroker && retryAction(error) === 'fail') throw error
+        if (isFromBroker) brokerError = error
         failures.set(address.url, error.message)
         const tlsFailure = tlsFailureCause(error)
         if (tlsFailure !== null) tlsFailures.push(tlsFailure)
       }
     }
-    if (answered !== null) throw answered
+    if (brokerError !== null) throw brokerError
     const isBootstrap = view.clusterId === null
     if (isBootstrap && tlsFailures.length > 0 && tlsFailures.length === failures.size) {
       const reasons = [...failures.values()].join(' ')
@@ -86,15 +85,15 @@ export class AnyBroker {
     throw new VltavaError(isBootstrap ? 'BOOTSTRAP_UNREACHABLE' : 'CONNECTION_FAILED', message)
   }
 
-  /** The brokers to ask, in order. Each group is shuffled, so that the clients of a cluster do not all ask the same one. */
-  #candidates(notFirst: ReadonlySet<NodeId>): readonly BrokerAddress[] {
+  /** The brokers to try, in order. Each rank is shuffled to spread clients over the brokers. */
+  #candidates(tryLast: ReadonlySet<NodeId>): readonly BrokerAddress[] {
     const { connections, view, bootstrapUrls } = this.#options
     const known: readonly BrokerAddress[] = view.brokers().filter(({ fenced }) => !fenced)
     const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))
-    const last = new Set([...notFirst].map((brokerId) => view.broker(brokerId)?.url))
+    const last = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
     const rank = (address: BrokerAddress): number => {
       const isOpen = connections.openTo(address) !== null
-      if (!isOpen && connections.isResting(address)) return 3
+      if (!isOpen && connections.isBackingOff(address)) return 3
       if (last.has(address.url)) return 2
       return isOpen || last.size > 0 ? 0 : 1
     }
@@ -120,8 +119,8 @@ export class AnyBroker {
 }
 
 /**
- * A request for the metadata of these topics; null: of all. A broker that does not know yet what this client was told by
- * another one counts as failed, so that the next one is asked: the client never sees the cluster go back in time.
+ * Builds a metadata request for these topics (null: all). A response older than what this client has already seen counts as a
+ * failure, so that the next broker is tried and metadata never goes back in time.
  */
 export function metadataRequest(
   view: ClusterView,
@@ -129,9 +128,9 @@ export function metadataRequest(
 ): (connection: Connection, timeoutMs: number) => Promise<ResponseOf<typeof clusterMetadata>> {
   return async (connection, timeoutMs) => {
     const { body } = await connection.request(clusterMetadata, { topics }, { timeoutMs })
-    // The first answer may be too old as well. It still ends the bootstrap, and names other brokers to ask.
+    // Even a stale first response completes the bootstrap and lists other brokers to try.
     if (view.clusterId === null) view.applyCluster(body)
-    // Metadata offsets of another cluster are not comparable; `applyAnswer` refuses its answer.
+    // Metadata offsets of different clusters are not comparable; `applyResponse` rejects such a response.
     if (body.clusterId === view.clusterId) view.requireCurrent(body)
     return body
   }

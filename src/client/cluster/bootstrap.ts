@@ -1,17 +1,15 @@
-// The addresses a client starts from.
 import { listEntries } from '../../base/text-list.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { readServerAddress } from '../../net/server-address.ts'
 import { showValue } from '../common/options.ts'
 
-/** How many addresses one client may be given; a handful is enough to find the others. */
+/** A generous limit: a handful of addresses is enough to discover the cluster. */
 const BOOTSTRAP_ADDRESSES_MAX = 100
 
 /**
- * Reads `host:port` (which means `ws`), `ws://host:port` and `wss://host:port`, alone, as a list, or separated by
- * commas or blanks. Where the scheme is given, the port may be left out (80 and 443) and a path may follow.
- * @returns URLs without doubles, in the order given, with their port.
- * @throws VltavaError INVALID_ARGUMENT that names every entry which is not an address.
+ * Parses bootstrap addresses (see `parseServerAddress`), given as an array or separated by commas or spaces.
+ * @returns normalized URLs without duplicates, in the given order
+ * @throws VltavaError INVALID_ARGUMENT that lists every invalid entry
  */
 export function parseBootstrap(bootstrap: string | readonly string[]): readonly string[] {
   const given: unknown = bootstrap

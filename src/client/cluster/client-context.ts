@@ -8,7 +8,7 @@ import type { ClusterCalls } from './cluster-calls.ts'
 import type { Connections } from './connections.ts'
 import type { MetadataCache } from './metadata-cache.ts'
 
-/** The parts that all producers, consumers and admin calls of one client share. */
+/** State shared by all producers, consumers and admin calls of one client. */
 export interface ClientContext {
   readonly environment: ClientEnvironment
   readonly settings: ResolvedClientSettings
@@ -18,21 +18,21 @@ export interface ClientContext {
   readonly calls: ClusterCalls
   readonly sessionIds: SessionIds
   readonly abortWatch: AbortWatch
-  /** The members of groups, by their ids. */
+  /** This client's group members, by member id. */
   readonly members: Map<string, MemberListener>
 }
 
-/** Takes what brokers push to the member of a group. */
+/** Receives the notifications that brokers push to a group member. */
 export interface MemberListener {
-  applyHint(hint: RequestOf<typeof metadataChanged>): void
+  applyHint(change: RequestOf<typeof metadataChanged>): void
   heartbeatNow(): void
 }
 
-/** Numbers for the fetch sessions of consumers. Consumers share connections, where each session needs its own number. */
+/** Allocates fetch session ids, which must be unique among the consumers that share a connection. */
 export class SessionIds {
   readonly #taken = new Set<number>()
 
-  /** @returns null when all are taken: the consumer then fetches without sessions. */
+  /** @returns null if none is free; the consumer then fetches without a session */
   take(): number | null {
     for (let id = 1; id <= FETCH_SESSIONS_PER_CONNECTION_MAX; id++) {
       if (this.#taken.has(id)) continue

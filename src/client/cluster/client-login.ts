@@ -1,4 +1,4 @@
-// Logs the connections of a client in, and renews the logins that expire.
+// Authenticates a client's connections, and re-authenticates before tokens expire.
 import { bearerOf, clientFirstOf, loginRefused, SCRAM_NONCE_BYTES } from '../../access/sasl-messages.ts'
 import { deferred } from '../../base/async/deferred.ts'
 import { toBase64Url } from '../../base/bytes.ts'
@@ -13,25 +13,25 @@ import type { ClientEnvironment } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { ScramClient } from '../common/scram-client.ts'
 
-/** A renewal begins after this part of the time that is left. So a failed one has further tries. */
-const RENEWAL_PART = 0.7
+/** Re-authenticate after this fraction of the remaining lifetime, which leaves time for retries. */
+const RENEWAL_FRACTION = 0.7
 const RENEWAL_PAUSE_MIN_MS = 250
 
-/** Gets ready for one connection. It runs before the dial, since a broker gives a newcomer little time. */
+/** Obtains the credentials for one connection. Runs before connecting, because the broker's handshake timeout is short. */
 type PrepareLogin = () => Promise<LogIn>
 
 export interface ClientLoginOptions {
   readonly environment: ClientEnvironment
-  /** Milliseconds for the function that gives a token, and for a renewal. */
+  /** Timeout for the token provider function, and for a re-authentication. */
   readonly timeoutMs: number
 }
 
 export class ClientLogin {
   readonly prepare: PrepareLogin
   readonly #options: ClientLoginOptions
-  /** Connections that need a token at the same time share one call. */
-  #asking: Promise<string> | null = null
-  #giveUp: (error: VltavaError) => void = () => {}
+  /** The token provider call in progress, shared by all connections that need a token. */
+  #pendingToken: Promise<string> | null = null
+  #cancelPendingToken: (error: VltavaError) => void = () => {}
 
   /** @throws VltavaError INVALID_ARGUMENT for a password on a page without `crypto.subtle` */
   constructor(auth: Auth, options: ClientLoginOptions) {
@@ -45,34 +45,34 @@ export class ClientLogin {
   }
 
   close(): void {
-    this.#giveUp(closedError('client'))
+    this.#cancelPendingToken(closedError('client'))
   }
 
   #withPassword(user: string, scram: ScramClient): LogIn {
-    return (connection, leftMs) => {
+    return (connection, remainingMs) => {
       const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
       this.#options.environment.random.fill(nonce)
       return scram.prove(clientFirstOf(user, toBase64Url(nonce)), async (message) => {
         const { body } = await connection.request(
           logIn,
           { mechanism: scram.mechanism, message },
-          { timeoutMs: leftMs() },
+          { timeoutMs: remainingMs() },
         )
         return body.message
       })
     }
   }
 
-  async #withToken(source: TokenAuth['token']): Promise<LogIn> {
-    const token = typeof source === 'string' ? checkedToken(source) : await this.#ask(source)
-    return async (connection, leftMs) => {
-      const endMs = await this.#show(token, connection, leftMs())
-      if (typeof source !== 'string') this.#keepRenewed(connection, source, endMs)
+  async #withToken(provider: TokenAuth['token']): Promise<LogIn> {
+    const token = typeof provider === 'string' ? checkedToken(provider) : await this.#getToken(provider)
+    return async (connection, remainingMs) => {
+      const endMs = await this.#sendToken(token, connection, remainingMs())
+      if (typeof provider !== 'string') this.#keepRenewed(connection, provider, endMs)
     }
   }
 
-  /** @returns the monotonic time at which the login ends */
-  async #show(token: string, connection: Connection, timeoutMs: number): Promise<number> {
+  /** @returns the monotonic time at which the authentication expires */
+  async #sendToken(token: string, connection: Connection, timeoutMs: number): Promise<number> {
     const { body } = await connection.request(
       logIn,
       { mechanism: 'OAUTHBEARER', message: bearerOf(token) },
@@ -81,18 +81,19 @@ export class ClientLogin {
     return this.#options.environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
   }
 
-  #keepRenewed(connection: Connection, source: () => unknown, firstEndMs: number): void {
+  #keepRenewed(connection: Connection, provider: () => unknown, firstEndMs: number): void {
     const { environment, timeoutMs } = this.#options
     const { clock, log } = environment
     let endMs = firstEndMs
     let timer: Timer | null = null
     const wait = (): void => {
-      const pauseMs = Math.max(RENEWAL_PAUSE_MIN_MS, (endMs - clock.monotonicMs()) * RENEWAL_PART)
+      const pauseMs = Math.max(RENEWAL_PAUSE_MIN_MS, (endMs - clock.monotonicMs()) * RENEWAL_FRACTION)
       if (connection.isOpen) timer = clock.setTimer(pauseMs, () => void renew())
     }
     const renew = async (): Promise<void> => {
       try {
-        if (connection.isOpen) endMs = await this.#show(await this.#ask(source), connection, timeoutMs)
+        if (connection.isOpen)
+          endMs = await this.#sendToken(await this.#getToken(provider), connection, timeoutMs)
       } catch (thrown) {
         const { code, message } = toVltavaError(thrown)
         if (code !== 'CLOSED') log.warn('login-renewal-failed', { code, detail: message })
@@ -103,14 +104,14 @@ export class ClientLogin {
     connection.onClose(() => timer?.cancel())
   }
 
-  #ask(source: () => unknown): Promise<string> {
-    this.#asking ??= this.#call(source).finally(() => {
-      this.#asking = null
+  #getToken(provider: () => unknown): Promise<string> {
+    this.#pendingToken ??= this.#callProvider(provider).finally(() => {
+      this.#pendingToken = null
     })
-    return this.#asking
+    return this.#pendingToken
   }
 
-  async #call(source: () => unknown): Promise<string> {
+  async #callProvider(provider: () => unknown): Promise<string> {
     const { environment, timeoutMs } = this.#options
     const { promise, resolve, reject } = deferred<unknown>()
     const fail = (how: string, cause?: unknown): void =>
@@ -118,9 +119,9 @@ export class ClientLogin {
     const timer = environment.clock.setTimer(timeoutMs, () =>
       fail(`gave no token within ${timeoutMs} ms (connectTimeoutMs).`),
     )
-    this.#giveUp = reject
+    this.#cancelPendingToken = reject
     Promise.resolve()
-      .then(() => source())
+      .then(() => provider())
       .then(resolve, (cause: unknown) => fail(`failed: ${toVltavaError(cause).message}`, cause))
     return checkedToken(await promise.finally(() => timer.cancel()))
   }

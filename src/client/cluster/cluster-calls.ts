@@ -1,4 +1,4 @@
-// The requests of admin calls and consumers, except for records. They are retried until they succeed or time out.
+// Metadata, offset and admin requests, retried until they succeed or time out.
 
 import { excusingFreezes } from '../../base/async/freeze-watch.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
@@ -27,10 +27,10 @@ import type { Connections } from './connections.ts'
 import { retryAction, retryPauseMs } from './retry.ts'
 import { type LogBounds, noSuchPartition, type OffsetSpec } from './start-position.ts'
 
-/** Limits the pause between two requests about a missing topic: it may just have been created, and its creator waits. */
+/** Caps the backoff for an unknown topic, which may just have been created. */
 const UNKNOWN_TOPIC_ATTEMPT_MAX = 3
 
-/** How long one broker may take before the next is asked. */
+/** Timeout per broker before the next one is tried. */
 const ATTEMPT_TIMEOUT_MS = 5_000
 
 export interface ClusterCallsOptions {
@@ -39,17 +39,17 @@ export interface ClusterCallsOptions {
   readonly settings: ResolvedClientSettings
   readonly connections: Connections
   readonly anyBroker: AnyBroker
-  /** The view that the whole client shares. Every answer updates it. */
+  /** The client's shared metadata, updated by every response. */
   readonly view: ClusterView
 }
 
-/** A leader's answer about one partition. */
+/** The leader's list-offsets result for one partition. */
 export interface PartitionOffsets extends LogBounds {
   readonly leaderEpoch: LeaderEpoch
   readonly logEndOffset: Offset
 }
 
-/** A topic and the brokers, from one answer. */
+/** A topic and the broker list, from the same metadata response. */
 export interface TopicSnapshot {
   readonly view: ClusterView
   readonly topic: TopicView
@@ -58,7 +58,7 @@ export interface TopicSnapshot {
 export type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec>
 export type OffsetResults = ReadonlyMap<PartitionIndex, PartitionOffsets | VltavaError>
 
-type MetadataAnswer = ResponseOf<typeof clusterMetadata>
+type MetadataResponse = ResponseOf<typeof clusterMetadata>
 
 export class ClusterCalls {
   readonly #options: ClusterCallsOptions
@@ -73,7 +73,7 @@ export class ClusterCalls {
     return this.#options.view
   }
 
-  /** Ends the pauses between attempts. Requests in flight end with the connections. */
+  /** Cancels retry backoffs. Requests in flight fail when the connections close. */
   close(): void {
     this.#sleeper.stop()
   }
@@ -84,8 +84,8 @@ export class ClusterCalls {
   }
 
   /**
-   * Asks any broker, with retries until the deadline; until one was ever reached, for `bootstrapTimeoutMs` at most.
-   * @throws VltavaError the first error that is not retriable, or the last one.
+   * Sends a request to any broker and retries until the deadline, or for at most `bootstrapTimeoutMs` if none was ever reached.
+   * @throws VltavaError the first non-retriable error, or the last error
    */
   async ask<T>(
     request: (connection: Connection, timeoutMs: number) => Promise<T>,
@@ -96,13 +96,13 @@ export class ClusterCalls {
     return await excusingFreezes(this.#options.clock, deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         try {
-          return await anyBroker.ask({ request, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, deadlineMs: endMs() })
+          return await anyBroker.send({ request, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, deadlineMs: endMs() })
         } catch (thrown) {
           const error = toVltavaError(thrown)
           if (retryAction(error) === 'fail') throw error
           const isReached = error.code !== 'BOOTSTRAP_UNREACHABLE'
           if (!isReached && tlsFailureCause(error) !== null) throw error
-          if (!(await this.#pause(failures, isReached ? endMs() : endMs() - afterBootstrapMs)))
+          if (!(await this.#backOff(failures, isReached ? endMs() : endMs() - afterBootstrapMs)))
             throw this.#sleeper.isStopped ? closedError('client') : error
         }
       }
@@ -110,8 +110,8 @@ export class ClusterCalls {
   }
 
   /**
-   * Repeats a request to one broker while that is starting. Others show it as alive before it has caught up with the metadata.
-   * @throws VltavaError as the request does; BROKER_FENCED if the broker is still starting at the deadline.
+   * Retries a request while its broker is starting: other brokers list it as alive before it has caught up with the metadata.
+   * @throws VltavaError errors of the request; BROKER_FENCED if the broker is still starting at the deadline
    */
   async whenStarted<T>(deadlineMs: number, request: (timeoutMs: number) => Promise<T>): Promise<T> {
     const { clock } = this.#options
@@ -120,30 +120,27 @@ export class ClusterCalls {
         return await request(Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())))
       } catch (thrown) {
         const error = toVltavaError(thrown)
-        if (error.code !== 'BROKER_FENCED' || !(await this.#pause(failures, deadlineMs))) throw error
+        if (error.code !== 'BROKER_FENCED' || !(await this.#backOff(failures, deadlineMs))) throw error
       }
     }
   }
 
-  /** Metadata no older than the user has seen before. @param topics null: all topics. */
-  async metadata(topics: readonly string[] | null, deadlineMs: number): Promise<MetadataAnswer> {
+  /** Fetches metadata that is no older than any seen before. @param topics null for all topics */
+  async metadata(topics: readonly string[] | null, deadlineMs: number): Promise<MetadataResponse> {
     const { clock, view } = this.#options
-    const answer = await this.ask(metadataRequest(view, topics), deadlineMs)
-    view.applyAnswer(answer, clock.monotonicMs(), () => false)
-    return answer
+    const response = await this.ask(metadataRequest(view, topics), deadlineMs)
+    view.applyAnswer(response, clock.monotonicMs(), () => false)
+    return response
   }
 
-  /**
-   * The newest metadata of a topic.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION after UNKNOWN_TOPIC_WAIT_MS
-   */
+  /** Fetches a topic's latest metadata. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION after UNKNOWN_TOPIC_WAIT_MS */
   async topic(name: string, deadlineMs: number): Promise<TopicSnapshot> {
     const { clock } = this.#options
     const view = new ClusterView()
     return await excusingFreezes(this.#options.clock, deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
-        const answer = await this.metadata([name], endMs())
-        view.applyAnswer(answer, clock.monotonicMs(), (other) => other === name)
+        const response = await this.metadata([name], endMs())
+        view.applyAnswer(response, clock.monotonicMs(), (other) => other === name)
         const topic = view.topic(name)
         if (topic !== null) return { view, topic }
         const unknown = view.unknownTopic(name)
@@ -151,18 +148,18 @@ export class ClusterCalls {
         const error = unknown === null ? null : unknownTopicError(name, { ...state, unknown })
         if (error !== null) throw error
         const attempt = Math.min(failures, UNKNOWN_TOPIC_ATTEMPT_MAX)
-        if (!(await this.#pause(attempt, endMs()))) throw unknown?.error ?? closedError('client')
+        if (!(await this.#backOff(attempt, endMs()))) throw unknown?.error ?? closedError('client')
       }
     })
   }
 
-  /** Asks the leaders of a topic once. Never rejects: the result of each partition is an answer or an error. */
+  /** Queries the partition leaders once. Never rejects: each partition gets offsets or an error. */
   async offsets(snapshot: TopicSnapshot, queries: OffsetQueries): Promise<OffsetResults> {
     const results = new Map<PartitionIndex, PartitionOffsets | VltavaError>()
     const byLeader = new Map<BrokerView, PartitionIndex[]>()
     for (const partition of queries.keys()) {
       const leader = leaderOf(snapshot.view, snapshot.topic, partition)
-      const outdated = this.#outdated(
+      const outdated = this.#staleLeaderError(
         snapshot.topic,
         partition,
         snapshot.topic.partitions[partition]?.leaderEpoch,
@@ -178,11 +175,11 @@ export class ClusterCalls {
     }
     await Promise.all(
       [...byLeader].map(async ([leader, partitions]) => {
-        const answers = await this.#offsetsFrom(leader, { snapshot, queries, partitions })
+        const responses = await this.#offsetsFrom(leader, { snapshot, queries, partitions })
         for (const [i, partition] of partitions.entries()) {
-          const answer = answers[i]!
-          const epoch = answer instanceof VltavaError ? undefined : answer.leaderEpoch
-          results.set(partition, this.#outdated(snapshot.topic, partition, epoch) ?? answer)
+          const response = responses[i]!
+          const epoch = response instanceof VltavaError ? undefined : response.leaderEpoch
+          results.set(partition, this.#staleLeaderError(snapshot.topic, partition, epoch) ?? response)
         }
       }),
     )
@@ -190,34 +187,34 @@ export class ClusterCalls {
   }
 
   /**
-   * Asks the leaders of a topic until all have answered, with fresh metadata for each attempt.
-   * @throws VltavaError the first error that is not retriable, or an error of the last attempt.
+   * Queries the partition leaders until all succeed, with fresh metadata for each attempt.
+   * @throws VltavaError the first non-retriable error, or an error of the last attempt
    */
   async allOffsets(
     topic: string,
-    ask: {
+    args: {
       readonly queriesFor: (topic: TopicView) => OffsetQueries
       readonly deadlineMs: number
     },
   ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    return await excusingFreezes(this.#options.clock, ask.deadlineMs, async (endMs) => {
+    return await excusingFreezes(this.#options.clock, args.deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         const snapshot = await this.topic(topic, endMs())
-        const results = await this.offsets(snapshot, ask.queriesFor(snapshot.topic))
+        const results = await this.offsets(snapshot, args.queriesFor(snapshot.topic))
         const errors = [...results.values()].filter((result) => result instanceof VltavaError)
         if (errors.length === 0) return results as ReadonlyMap<PartitionIndex, PartitionOffsets>
         const final = errors.find((error) => retryAction(error) === 'fail')
         if (final !== undefined) throw final
-        if (!(await this.#pause(failures, endMs()))) throw errors[0]!
+        if (!(await this.#backOff(failures, endMs()))) throw errors[0]!
       }
     })
   }
 
   /**
-   * Asks the leader of a partition until it has answered, with fresh metadata for each attempt.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, the first error that is not retriable, or the last one.
+   * Sends a request to a partition's leader, with fresh metadata for each retry.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, the first non-retriable error, or the last error
    */
-  async askLeader<T>(ask: {
+  async sendToLeader<T>(args: {
     readonly topic: string
     readonly partition: PartitionIndex
     readonly deadlineMs: number
@@ -227,27 +224,27 @@ export class ClusterCalls {
     ) => Promise<T>
   }): Promise<T> {
     const { clock, connections, settings } = this.#options
-    const { partition } = ask
-    return await excusingFreezes(this.#options.clock, ask.deadlineMs, async (endMs) => {
+    const { partition } = args
+    return await excusingFreezes(this.#options.clock, args.deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
-        const { view, topic } = await this.topic(ask.topic, endMs())
+        const { view, topic } = await this.topic(args.topic, endMs())
         const partitionsCount = topic.partitions.length
-        if (partition >= partitionsCount) throw noSuchPartition(ask.topic, { partition, partitionsCount })
+        if (partition >= partitionsCount) throw noSuchPartition(args.topic, { partition, partitionsCount })
         try {
           const leader = leaderOf(view, topic, partition)
           if (leader === null)
             throw new VltavaError(
               'LEADER_NOT_AVAILABLE',
-              `Partition ${partition} of "${ask.topic}" has no leader.`,
+              `Partition ${partition} of "${args.topic}" has no leader.`,
             )
           const connection = await connections.dial(leader)
-          const leftMs = Math.max(1, Math.ceil(endMs() - clock.monotonicMs()))
-          const timeoutMs = Math.min(leftMs, settings.requestTimeoutMs)
+          const remainingMs = Math.max(1, Math.ceil(endMs() - clock.monotonicMs()))
+          const timeoutMs = Math.min(remainingMs, settings.requestTimeoutMs)
           const { leaderEpoch } = topic.partitions[partition]!
-          return await ask.request(connection, { topicId: topic.topicId, leaderEpoch, timeoutMs })
+          return await args.request(connection, { topicId: topic.topicId, leaderEpoch, timeoutMs })
         } catch (thrown) {
           const error = toVltavaError(thrown)
-          if (retryAction(error) === 'fail' || !(await this.#pause(failures, endMs()))) throw error
+          if (retryAction(error) === 'fail' || !(await this.#backOff(failures, endMs()))) throw error
         }
       }
     })
@@ -258,20 +255,21 @@ export class ClusterCalls {
     const { clock, settings } = this.#options
     try {
       for (let failures = 1; ; failures++) {
-        const leftMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
-        if (await check(Math.min(leftMs, settings.requestTimeoutMs))) return
-        if (!(await this.#pause(failures, deadlineMs))) return
+        const remainingMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
+        if (await check(Math.min(remainingMs, settings.requestTimeoutMs))) return
+        if (!(await this.#backOff(failures, deadlineMs))) return
       }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
     }
   }
 
-  /**
-   * The error for an answer of this leader epoch when a newer leader is known; null otherwise. The older leader may not know
-   * that it was replaced, nor what the log holds since.
-   */
-  #outdated(topic: TopicView, partition: PartitionIndex, epoch: LeaderEpoch | undefined): VltavaError | null {
+  /** FENCED_LEADER_EPOCH if a newer leader epoch is known, otherwise null. A deposed leader may report stale offsets. */
+  #staleLeaderError(
+    topic: TopicView,
+    partition: PartitionIndex,
+    epoch: LeaderEpoch | undefined,
+  ): VltavaError | null {
     const known = this.#options.view.topic(topic.name)
     if (epoch === undefined || known === null || known.topicId !== topic.topicId) return null
     const newest = known.partitions[partition]?.leaderEpoch ?? -1
@@ -280,8 +278,8 @@ export class ClusterCalls {
     return new VltavaError('FENCED_LEADER_EPOCH', detail)
   }
 
-  /** Waits before the next attempt. @returns false when no time is left for one, or the client closes. */
-  async #pause(failures: number, deadlineMs: number): Promise<boolean> {
+  /** Backs off before the next attempt. @returns false if no time is left for one, or the client is closing */
+  async #backOff(failures: number, deadlineMs: number): Promise<boolean> {
     const { clock, random, settings } = this.#options
     const pauseMs = retryPauseMs(failures, settings, random)
     if (this.#sleeper.isStopped || clock.monotonicMs() + pauseMs >= deadlineMs) return false
@@ -291,14 +289,14 @@ export class ClusterCalls {
 
   async #offsetsFrom(
     leader: BrokerView,
-    ask: {
+    args: {
       readonly snapshot: TopicSnapshot
       readonly queries: OffsetQueries
       readonly partitions: readonly PartitionIndex[]
     },
   ): Promise<readonly (PartitionOffsets | VltavaError)[]> {
     const { connections, settings } = this.#options
-    const { snapshot, queries, partitions } = ask
+    const { snapshot, queries, partitions } = args
     const { topicId, partitions: views } = snapshot.topic
     const body = {
       partitions: partitions.map((partition) => ({
@@ -311,12 +309,12 @@ export class ClusterCalls {
     try {
       const connection = await connections.dial(leader)
       const timeoutMs = Math.min(settings.requestTimeoutMs, ATTEMPT_TIMEOUT_MS)
-      const { body: answer } = await connection.request(listOffsets, body, { timeoutMs })
-      if (answer.partitions.length !== partitions.length) {
-        const detail = `The answer is about ${answer.partitions.length} partitions, not ${partitions.length}.`
+      const { body: response } = await connection.request(listOffsets, body, { timeoutMs })
+      if (response.partitions.length !== partitions.length) {
+        const detail = `The answer is about ${response.partitions.length} partitions, not ${partitions.length}.`
         throw new VltavaError('PROTOCOL_VIOLATION', detail)
       }
-      return answer.partitions.map((result) => (result.error === null ? result : errorOfWire(result.error)))
+      return response.partitions.map((result) => (result.error === null ? result : errorOfWire(result.error)))
     } catch (thrown) {
       const error = toVltavaError(thrown)
       return partitions.map(() => error)

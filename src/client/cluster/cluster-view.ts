@@ -1,8 +1,8 @@
-// The client's view of the cluster. Pure: answers and hints go in, changed topics come out.
+// The client's cached cluster metadata; no I/O.
 //
-// A broker answers from the metadata that it has applied so far, so an answer can be older than the view. Each topic, and
-// the list of brokers, keeps the metadata offset of its answer and takes no older one. A hint only describes some
-// partitions, so it is compared by their leader epochs. No answer takes a partition back to a lower epoch.
+// Brokers can lag, so a response may be older than the cache. Each topic and the broker list remember their metadata offset and
+// ignore older responses. Pushed notifications cover only some partitions, so they are compared by leader epoch. A partition's
+// leader epoch never decreases.
 import { VltavaError } from '../../model/errors.ts'
 import type {
   ClusterId,
@@ -18,18 +18,18 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata, metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
 
-type Answer = ResponseOf<typeof clusterMetadata>
-type Hint = RequestOf<typeof metadataChanged>
-type TopicAnswer = Answer['topics'][number]
+type MetadataResponse = ResponseOf<typeof clusterMetadata>
+type MetadataChange = RequestOf<typeof metadataChanged>
+type TopicMetadata = MetadataResponse['topics'][number]
 
 export interface BrokerView {
   readonly brokerId: NodeId
   readonly url: string
   readonly fenced: boolean
   readonly isController: boolean
-  /** Its setting broker.rack; null without one. */
+  /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
-  /** Whether it gets no new replicas. */
+  /** A cordoned broker is assigned no new replicas. */
   readonly cordoned: boolean
 }
 
@@ -43,15 +43,15 @@ export interface PartitionView {
   readonly isr: readonly NodeId[]
   /** Eligible leader replicas: outside of the ISR, but with every acknowledged record. */
   readonly elr: readonly NodeId[]
-  /** Replicas that have left the ISR or the ELR since the ISR became too small, and may lack records. */
+  /** Replicas that left the ISR or ELR while the ISR was below its minimum size. They may lack records. */
   readonly lastKnownElr: readonly NodeId[]
-  /** Members of the ELR whose logs were cut off at an unclean start. They lead only if that happened to all members. */
+  /** ELR members whose log tail was truncated after an unclean shutdown. They are elected only if that applies to all members. */
   readonly cutOff: readonly NodeId[]
-  /** The replicas that are observers: they get records asynchronously and never join the ISR. */
+  /** The replicas that are observers: they replicate asynchronously and never join the ISR. */
   readonly observers: readonly NodeId[]
 }
 
-/** Says what a partition without a leader waits for. */
+/** Explains why a partition has no leader, and what it is waiting for. */
 export function whyOffline({
   isr,
   elr,
@@ -59,13 +59,13 @@ export function whyOffline({
   cutOff,
 }: Pick<PartitionView, 'isr' | 'elr' | 'lastKnownElr' | 'cutOff'>): string {
   const eligible = [...isr, ...elr]
-  const whole = eligible.filter((brokerId) => !cutOff.includes(brokerId))
-  if (whole.length > 0) {
+  const intact = eligible.filter((brokerId) => !cutOff.includes(brokerId))
+  if (intact.length > 0) {
     const cut =
       cutOff.length === 0
         ? ''
         : `; the logs of [${cutOff.join(', ')}] were cut off at an unclean start, and the longest leads once all of the ELR were`
-    return `offline partition: waiting for brokers [${whole.join(', ')}] (ELR)${cut}`
+    return `offline partition: waiting for brokers [${intact.join(', ')}] (ELR)${cut}`
   }
   if (eligible.length > 0) {
     return (
@@ -82,7 +82,7 @@ export function whyOffline({
 export interface TopicView {
   readonly name: string
   readonly topicId: TopicId
-  /** The index is the partition. */
+  /** Indexed by partition number. */
   readonly partitions: readonly PartitionView[]
   /** The partitions that have a leader, in order. */
   readonly available: readonly PartitionIndex[]
@@ -90,25 +90,25 @@ export interface TopicView {
   readonly maxMessageBytes: number
   /** Whether every record needs a key. */
   readonly isCompacted: boolean
-  /** The metadata offset of the answer that described the topic. */
+  /** The metadata offset of the response that described the topic. */
   readonly metadataOffset: MetadataOffset
   readonly refreshedAtMs: number
 }
 
-/** A topic for which the cluster answered an error, usually that it does not exist. */
+/** A topic whose metadata request returned an error, usually because it does not exist. */
 export interface UnknownTopic {
   readonly error: VltavaError
-  /** When the first such answer in a row arrived. */
+  /** When the first of the consecutive errors arrived. */
   readonly sinceMs: number
 }
 
 /**
- * How long a topic may be unknown before it counts as missing. After a topic was created, another broker may know of it
- * later, by the time it takes to fetch the metadata log: milliseconds, or a failover.
+ * How long a topic may be unknown before it is reported as missing. Brokers learn of a new topic with a delay: usually
+ * milliseconds, or the duration of a failover.
  */
 export const UNKNOWN_TOPIC_WAIT_MS = 1_000
 
-/** The error for the users of an unknown topic; null while the topic may still appear. */
+/** The error to report for an unknown topic; null while the topic may still appear. */
 export function unknownTopicError(
   name: string,
   state: { readonly unknown: UnknownTopic; readonly nowMs: number; readonly waitMs: number },
@@ -127,13 +127,13 @@ export class ClusterView {
   #clusterId: ClusterId | null = null
   #controllerId: NodeId | null = null
   #brokersOffset: MetadataOffset = -1
-  #toldOffset: MetadataOffset = -1
+  #observedOffset: MetadataOffset = -1
   readonly #brokers = new Map<NodeId, BrokerView>()
   readonly #topics = new Map<string, TopicView>()
   readonly #unknown = new Map<string, UnknownTopic>()
   readonly #namesById = new Map<TopicId, string>()
 
-  /** null until the first answer. */
+  /** null until the first metadata response. */
   get clusterId(): ClusterId | null {
     return this.#clusterId
   }
@@ -142,20 +142,17 @@ export class ClusterView {
     return this.#controllerId
   }
 
-  /** The user has seen the cluster at this metadata offset, and must not be shown an older state. */
+  /** Records a metadata offset that the application has observed; older metadata is rejected from now on. */
   told(metadataOffset: MetadataOffset): void {
-    this.#toldOffset = Math.max(this.#toldOffset, metadataOffset)
+    this.#observedOffset = Math.max(this.#observedOffset, metadataOffset)
   }
 
-  /**
-   * Refuses an answer that is older than what the user has seen.
-   * @throws VltavaError BROKER_FENCED, which is retriable: another broker, or the same one later, knows more.
-   */
+  /** @throws VltavaError BROKER_FENCED (retriable) if the response is older than what the application has observed */
   requireCurrent({ metadataOffset }: { readonly metadataOffset: MetadataOffset }): void {
-    if (metadataOffset >= this.#toldOffset) return
+    if (metadataOffset >= this.#observedOffset) return
     throw new VltavaError(
       'BROKER_FENCED',
-      `The broker has applied the metadata up to ${metadataOffset} only, and this client knows what changed at ${this.#toldOffset}.`,
+      `The broker has applied the metadata up to ${metadataOffset} only, and this client knows what changed at ${this.#observedOffset}.`,
     )
   }
 
@@ -175,7 +172,7 @@ export class ClusterView {
     return this.#unknown.get(name) ?? null
   }
 
-  forget(name: string): void {
+  invalidate(name: string): void {
     const topic = this.#topics.get(name)
     if (topic !== undefined) this.#namesById.delete(topic.topicId)
     this.#topics.delete(name)
@@ -183,80 +180,80 @@ export class ClusterView {
   }
 
   /**
-   * Applies the parts of the answer that are not older than the view.
-   * @param isWanted which topics to keep; an answer about all topics may hold many unused ones.
-   * @returns whether a wanted topic has new leaders, has appeared or has disappeared.
-   * @throws VltavaError INCONSISTENT_CLUSTER_ID when the answer is from another cluster, PROTOCOL_VIOLATION when it
-   *   contradicts itself; nothing is changed then.
+   * Applies the parts of the response that are not older than the cache.
+   * @param isWanted selects the topics to cache
+   * @returns whether a wanted topic has new leaders, has appeared or has disappeared
+   * @throws VltavaError INCONSISTENT_CLUSTER_ID for another cluster, PROTOCOL_VIOLATION for an inconsistent response; the cache
+   * is then unchanged
    */
-  applyAnswer(answer: Answer, nowMs: number, isWanted: (name: string) => boolean): boolean {
-    if (this.#clusterId !== null && answer.clusterId !== this.#clusterId) {
+  applyAnswer(response: MetadataResponse, nowMs: number, isWanted: (name: string) => boolean): boolean {
+    if (this.#clusterId !== null && response.clusterId !== this.#clusterId) {
       throw new VltavaError(
         'INCONSISTENT_CLUSTER_ID',
-        `The cluster ${answer.clusterId} answered, but this client was connected to ${this.#clusterId}; ` +
+        `The cluster ${response.clusterId} answered, but this client was connected to ${this.#clusterId}; ` +
           'offsets mean other records there. Make a new client to use that cluster.',
       )
     }
-    for (const topic of answer.topics) checkTopicAnswer(topic)
-    this.applyCluster(answer)
+    for (const topic of response.topics) checkTopicMetadata(topic)
+    this.applyCluster(response)
     let hasChanged = false
-    for (const topic of answer.topics) {
+    for (const topic of response.topics) {
       if (!isWanted(topic.name)) continue
       const before = this.#topics.get(topic.name)
-      this.#applyTopic(topic, answer.metadataOffset, nowMs)
+      this.#applyTopic(topic, response.metadataOffset, nowMs)
       if (!hasSameLeaders(before, this.#topics.get(topic.name))) hasChanged = true
     }
     return hasChanged
   }
 
-  /** Applies all of an answer but its topics. The answer must be the first, or of the known cluster. */
-  applyCluster(answer: Answer): void {
-    this.#clusterId = answer.clusterId
-    this.told(answer.metadataOffset)
-    if (answer.metadataOffset >= this.#brokersOffset) {
-      this.#brokersOffset = answer.metadataOffset
-      this.#controllerId = answer.controllerId
+  /** Applies everything but the topics. The response must be the first one, or come from the known cluster. */
+  applyCluster(response: MetadataResponse): void {
+    this.#clusterId = response.clusterId
+    this.told(response.metadataOffset)
+    if (response.metadataOffset >= this.#brokersOffset) {
+      this.#brokersOffset = response.metadataOffset
+      this.#controllerId = response.controllerId
       this.#brokers.clear()
-      for (const broker of answer.brokers) this.#brokers.set(broker.brokerId, broker)
+      for (const broker of response.brokers) this.#brokers.set(broker.brokerId, broker)
     }
   }
 
   /** @returns the names of the topics in which a partition has a new leader. */
-  applyHint(hint: Hint): ReadonlySet<string> {
+  applyMetadataChange(change: MetadataChange): ReadonlySet<string> {
     const changed = new Set<string>()
-    for (const { topicId, partition, leader, leaderEpoch } of hint.partitions) {
+    for (const { topicId, partition, leader, leaderEpoch } of change.partitions) {
       const name = this.#namesById.get(topicId)
       const topic = name === undefined ? undefined : this.#topics.get(name)
       const known = topic?.partitions[partition]
       if (topic === undefined || known === undefined || leaderEpoch <= known.leaderEpoch) continue
       const partitions = topic.partitions.with(partition, { ...known, leader, leaderEpoch })
-      this.#topics.set(topic.name, { ...topic, partitions, available: availableOf(partitions) })
+      this.#topics.set(topic.name, { ...topic, partitions, available: availablePartitions(partitions) })
       changed.add(topic.name)
     }
     return changed
   }
 
-  /** Whether the hint announces changes that it does not describe: added partitions or changed settings. */
-  isIncomplete(hint: Hint): boolean {
-    if (hint.configuredTopics.some((topicId) => this.#namesById.has(topicId))) return true
-    return hint.partitions.some(({ topicId, partition }) => {
+  /** Whether the notification announces changes that require a refresh: added partitions or changed configs. */
+  isIncomplete(change: MetadataChange): boolean {
+    if (change.configuredTopics.some((topicId) => this.#namesById.has(topicId))) return true
+    return change.partitions.some(({ topicId, partition }) => {
       const name = this.#namesById.get(topicId)
       const topic = name === undefined ? undefined : this.#topics.get(name)
       return topic !== undefined && partition >= topic.partitions.length
     })
   }
 
-  #applyTopic(answer: TopicAnswer, metadataOffset: MetadataOffset, nowMs: number): void {
-    const known = this.#topics.get(answer.name)
+  #applyTopic(response: TopicMetadata, metadataOffset: MetadataOffset, nowMs: number): void {
+    const known = this.#topics.get(response.name)
     if (known !== undefined && metadataOffset < known.metadataOffset) return
-    if (answer.error !== null) {
-      const sinceMs = this.#unknown.get(answer.name)?.sinceMs ?? nowMs
-      this.forget(answer.name)
-      this.#unknown.set(answer.name, { error: errorOfWire(answer.error), sinceMs })
+    if (response.error !== null) {
+      const sinceMs = this.#unknown.get(response.name)?.sinceMs ?? nowMs
+      this.invalidate(response.name)
+      this.#unknown.set(response.name, { error: errorOfWire(response.error), sinceMs })
       return
     }
     if (known !== undefined) this.#namesById.delete(known.topicId)
-    const topic = topicViewOf(answer, { known, metadataOffset, nowMs })
+    const topic = toTopicView(response, { known, metadataOffset, nowMs })
     this.#unknown.delete(topic.name)
     this.#topics.set(topic.name, topic)
     this.#namesById.set(topic.topicId, topic.name)
@@ -278,8 +275,8 @@ function hasSameLeaders(a: TopicView | undefined, b: TopicView | undefined): boo
   )
 }
 
-/** The view finds partitions by index, so an answer must have all of them from 0 on. */
-function checkTopicAnswer(topic: TopicAnswer): void {
+/** Partitions are looked up by index, so the response must list them from 0 without gaps. */
+function checkTopicMetadata(topic: TopicMetadata): void {
   if (topic.error !== null) return
   const numbers = new Set(topic.partitions.map(({ partition }) => partition))
   const count = topic.partitions.length
@@ -292,8 +289,8 @@ function checkTopicAnswer(topic: TopicAnswer): void {
   )
 }
 
-function topicViewOf(
-  answer: TopicAnswer,
+function toTopicView(
+  response: TopicMetadata,
   context: {
     readonly known: TopicView | undefined
     readonly metadataOffset: MetadataOffset
@@ -301,8 +298,8 @@ function topicViewOf(
   },
 ): TopicView {
   const { known, metadataOffset, nowMs } = context
-  const sameTopic = known !== undefined && known.topicId === answer.topicId ? known : null
-  const partitions = answer.partitions
+  const sameTopic = known !== undefined && known.topicId === response.topicId ? known : null
+  const partitions = response.partitions
     .toSorted((a, b) => a.partition - b.partition)
     .map((partition) => {
       const before = sameTopic?.partitions[partition.partition]
@@ -310,26 +307,26 @@ function topicViewOf(
         ? { ...partition, leader: before.leader, leaderEpoch: before.leaderEpoch }
         : partition
     })
-  const configs = new Map(answer.configs.map(({ name, value }) => [name, value]))
+  const configs = new Map(response.configs.map(({ name, value }) => [name, value]))
   return {
-    name: answer.name,
-    topicId: answer.topicId!,
+    name: response.name,
+    topicId: response.topicId!,
     partitions,
-    available: availableOf(partitions),
+    available: availablePartitions(partitions),
     configs,
-    maxMessageBytes: maxMessageBytesOf(configs),
+    maxMessageBytes: parseMaxMessageBytes(configs),
     isCompacted: configs.get('cleanup.policy')?.includes('compact') ?? false,
     metadataOffset,
     refreshedAtMs: nowMs,
   }
 }
 
-function availableOf(partitions: readonly PartitionView[]): readonly PartitionIndex[] {
+function availablePartitions(partitions: readonly PartitionView[]): readonly PartitionIndex[] {
   return partitions.filter(({ leader }) => leader !== null).map(({ partition }) => partition)
 }
 
-/** A broker sends only settings that were changed. It checks each batch itself, so a value that is no number is ignored. */
-function maxMessageBytesOf(configs: ReadonlyMap<string, string>): number {
+/** Brokers send only overridden configs. An invalid value can be ignored, because the broker checks each batch anyway. */
+function parseMaxMessageBytes(configs: ReadonlyMap<string, string>): number {
   const value = Number(configs.get('max.message.bytes') ?? Number.NaN)
   return Number.isSafeInteger(value) && value > 0 ? value : MAX_MESSAGE_BYTES_DEFAULT
 }

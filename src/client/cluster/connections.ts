@@ -1,4 +1,4 @@
-// The room of what all parts of a client share: connections, metadata, retries. Here: one connection to each broker.
+// The client's connection pool: one connection per broker, shared by producers, consumers and admin calls.
 
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -18,7 +18,7 @@ import { retryPauseMs } from './retry.ts'
 
 export interface BrokerAddress {
   readonly url: string
-  /** The broker that must answer there; null for a bootstrap server, which may be any. */
+  /** The broker expected at the URL; null for a bootstrap server, which may be any broker. */
   readonly brokerId: NodeId | null
 }
 
@@ -26,20 +26,20 @@ export interface ConnectionsOptions {
   readonly environment: ClientEnvironment
   readonly settings: ResolvedClientSettings
   readonly software: string
-  /** null until the first metadata. */
+  /** Returns null until the first metadata response. */
   readonly clusterId: () => ClusterId | null
-  readonly onHint: (hint: RequestOf<typeof metadataChanged>) => void
+  readonly onMetadataChange: (change: RequestOf<typeof metadataChanged>) => void
   readonly onGroupChanged: (memberId: string) => void
 }
 
-/** The connection to one address. Links are never removed. */
+/** The connection state of one address. Entries are never removed. */
 interface Link {
   readonly url: string
   connection: Connection | null
-  /** The node that answered there last. */
+  /** The node that last responded at this address. */
   nodeId: NodeId | null
   dialing: Promise<Connection> | null
-  /** Failed dials and short-lived, unused connections in a row. */
+  /** Consecutive failed connection attempts and short-lived, unused connections. */
   failures: number
   notBeforeMs: number
 }
@@ -62,7 +62,7 @@ export class Connections {
     this.#sleeper = new Sleeper(options.environment.clock)
     this.#router = new Router(options.environment.log)
     this.#router.handle(metadataChanged, ({ body }) => {
-      options.onHint(body)
+      options.onMetadataChange(body)
       return null
     })
     this.#router.handle(groupChanged, ({ body }) => {
@@ -71,7 +71,7 @@ export class Connections {
     })
   }
 
-  /** The open connection to this broker, dialled by any of its addresses; null when there is none. */
+  /** The open connection to this broker through any of its addresses; null if there is none. */
   openTo(address: BrokerAddress): Connection | null {
     const { url, brokerId } = address
     const direct = this.#links.get(url)
@@ -85,16 +85,16 @@ export class Connections {
     return null
   }
 
-  /** Whether the address has failed and its pause is not over. */
-  isResting(address: BrokerAddress): boolean {
+  /** Whether the address is in reconnect backoff. */
+  isBackingOff(address: BrokerAddress): boolean {
     const notBeforeMs = this.#links.get(address.url)?.notBeforeMs ?? Number.NEGATIVE_INFINITY
     return notBeforeMs > this.#options.environment.clock.monotonicMs()
   }
 
   /**
-   * The connection to this broker, dialled when there is none. Calls at the same time share one dial. After a failure the
-   * next dial waits for its back-off, so frequent calls are harmless.
-   * @throws VltavaError CONNECTION_FAILED, CLOSED, and what `openConnection` throws
+   * Returns the connection to this broker, connecting if needed. Concurrent calls share one attempt, and attempts after a failure
+   * wait for the backoff, so frequent calls are harmless.
+   * @throws VltavaError CONNECTION_FAILED, CLOSED, and the errors of `openConnection`
    */
   async dial(address: BrokerAddress): Promise<Connection> {
     if (this.#sleeper.isStopped) throw closedError('client')
@@ -114,20 +114,20 @@ export class Connections {
     throw new VltavaError('CONNECTION_FAILED', `${url} should be broker ${brokerId}, but ${who}.`)
   }
 
-  /** Closes all connections and resolves once they are gone; requests in flight fail. */
+  /** Resolves once all connections are closed; requests in flight fail. */
   async close(): Promise<void> {
     this.#sleeper.stop()
     this.#abort.abort()
     this.#stuck.stop()
     this.#login?.close()
-    const ends: Promise<unknown>[] = []
+    const closing: Promise<unknown>[] = []
     for (const { connection, dialing } of this.#links.values()) {
-      if (dialing !== null) ends.push(dialing)
+      if (dialing !== null) closing.push(dialing)
       if (connection === null) continue
       connection.close()
-      ends.push(connection.closed)
+      closing.push(connection.closed)
     }
-    await Promise.allSettled(ends)
+    await Promise.allSettled(closing)
   }
 
   #link(url: string): Link {
@@ -150,7 +150,7 @@ export class Connections {
       return connection
     } catch (thrown) {
       const error = toVltavaError(thrown)
-      this.#rest(link)
+      this.#backOff(link)
       if (!this.#sleeper.isStopped) {
         log.debug('dial-failed', { url: link.url, failures: link.failures, detail: messageWithCauses(error) })
       }
@@ -176,14 +176,14 @@ export class Connections {
       timeoutMs: settings.connectTimeoutMs,
       signal,
     })
-    const refusal = this.#refusalOf(link, opened.server)
-    if (refusal === null) return opened
+    const error = this.#unusableError(link, opened.server)
+    if (error === null) return opened
     opened.connection.close()
-    throw refusal
+    throw error
   }
 
-  /** Opens a second connection to the same node, which replaces a stuck one. */
-  async #openAnother(link: Link, signal: AbortSignal): Promise<Connection> {
+  /** Opens a second connection to the same node, to replace a stuck one. */
+  async #openReplacement(link: Link, signal: AbortSignal): Promise<Connection> {
     const { connection, server } = await this.#open(link, signal)
     if (server.nodeId === link.nodeId) return connection
     connection.close()
@@ -199,31 +199,31 @@ export class Connections {
     log.debug('connected', { url: link.url, nodeId })
     this.#stuck.add({
       connection,
-      dial: (signal) => this.#openAnother(link, signal),
+      dial: (signal) => this.#openReplacement(link, signal),
       onReplaced: (successor) => this.#opened(link, successor, nodeId),
     })
     connection.onClose(({ code, reason }) => {
-      // A connection that has served requests ends the row of failures, however short its life was.
+      // A connection that served requests resets the backoff, however short-lived it was.
       if (connection.responses > handshakeResponses) link.failures = 0
       if (link.connection !== connection) return
       link.connection = null
-      // After a long-lived connection the next dial starts at once; an open-and-close loop is slowed down.
+      // Reconnect immediately after a long-lived connection, but back off in a connect-and-close loop.
       const lastedMs = clock.monotonicMs() - openedAtMs
       if (lastedMs >= this.#options.settings.retryBackoffMaxMs) link.failures = 0
-      else this.#rest(link)
+      else this.#backOff(link)
       log.debug('disconnected', { url: link.url, nodeId, code, reason })
     })
   }
 
-  /** Why the opened connection cannot be used; null if it can. */
-  #refusalOf(link: Link, server: HelloResponse): VltavaError | null {
+  /** The reason why a new connection cannot be used; null if it can. */
+  #unusableError(link: Link, server: HelloResponse): VltavaError | null {
     if (this.#sleeper.isStopped) return closedError('client')
     if (server.isBroker) return null
     const detail = `Node ${server.nodeId} at ${link.url} is a controller only; give the addresses of brokers.`
     return new VltavaError('CONNECTION_FAILED', detail)
   }
 
-  #rest(link: Link): void {
+  #backOff(link: Link): void {
     const { environment, settings } = this.#options
     link.failures++
     const pauseMs = retryPauseMs(link.failures, settings, environment.random)

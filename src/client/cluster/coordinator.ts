@@ -11,29 +11,29 @@ import { findCoordinator } from '../../protocol/groups/membership.ts'
 import type { ClientContext } from './client-context.ts'
 import { retryAction, retryPauseMs } from './retry.ts'
 
-/** How long a broker may take before the client asks again who coordinates. */
+/** Timeout per attempt before the coordinator is rediscovered. */
 export const COORDINATOR_ATTEMPT_MS = 5_000
 
-/** Limits the pause between two attempts, to 200 ms by default: a member without a connection has only a short grace. */
+/** Caps the backoff (200 ms by default), because a disconnected member has only a short grace period. */
 const BACKOFF_ATTEMPT_MAX = 3
 
 export type CoordinatorRequest<T> = (connection: Connection, timeoutMs: number) => Promise<T>
 
-type Found = ResponseOf<typeof findCoordinator>
+type CoordinatorInfo = ResponseOf<typeof findCoordinator>
 
 export class Coordinator {
   readonly #context: ClientContext
   readonly #groupId: string
   readonly #create: boolean
   readonly #sleeper: Sleeper
-  /** Each ends one attempt in flight. */
+  /** The reject functions of the attempts in flight. */
   readonly #attempts = new Set<(error: VltavaError) => void>()
-  #found: Found | null = null
-  #isDoubted = false
-  /** Brokers that did not answer or did not coordinate. They are the last to be asked who does. */
+  #current: CoordinatorInfo | null = null
+  #needsLookup = false
+  /** Brokers that recently failed as coordinator; find-coordinator tries them last. */
   #suspects: ReadonlySet<NodeId> = new Set()
 
-  /** @param options create: whether to make the internal topic. Otherwise calls fail with GROUP_ID_NOT_FOUND without it. */
+  /** @param options `create`: whether to create a missing `__consumer_offsets` instead of failing with GROUP_ID_NOT_FOUND */
   constructor(context: ClientContext, groupId: string, options: { readonly create: boolean }) {
     this.#context = context
     this.#groupId = groupId
@@ -43,38 +43,35 @@ export class Coordinator {
 
   /** null until a coordinator was found. */
   get brokerId(): NodeId | null {
-    return this.#found?.brokerId ?? null
+    return this.#current?.brokerId ?? null
   }
 
-  /**
-   * Repeats the request until a coordinator has answered it.
-   * @throws VltavaError the first error that is not retriable, or the last one.
-   */
+  /** Sends a request to the coordinator, with retries. @throws VltavaError the first non-retriable error, or the last error */
   ask<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
     return excusingFreezes(this.#context.environment.clock, deadlineMs, (endMs) =>
-      this.#repeat(request, endMs),
+      this.#retry(request, endMs),
     )
   }
 
-  async #repeat<T>(request: CoordinatorRequest<T>, endMs: () => number): Promise<T> {
+  async #retry<T>(request: CoordinatorRequest<T>, endMs: () => number): Promise<T> {
     const { environment, calls } = this.#context
-    const leftMs = (): number => Math.ceil(endMs() - environment.clock.monotonicMs())
+    const remainingMs = (): number => Math.ceil(endMs() - environment.clock.monotonicMs())
     if (calls.view.clusterId === null) await calls.metadata([], endMs())
     for (let failures = 1; ; failures++) {
       try {
-        return await this.once(request, Math.max(1, Math.min(COORDINATOR_ATTEMPT_MS, leftMs())))
+        return await this.once(request, Math.max(1, Math.min(COORDINATOR_ATTEMPT_MS, remainingMs())))
       } catch (thrown) {
         const error = toVltavaError(thrown)
-        if (retryAction(error) === 'fail' || leftMs() <= 0) throw error
+        if (retryAction(error) === 'fail' || remainingMs() <= 0) throw error
         await this.pause(failures)
-        if (leftMs() <= 0 || this.#sleeper.isStopped) throw error
+        if (remainingMs() <= 0 || this.#sleeper.isStopped) throw error
       }
     }
   }
 
   /** Makes one attempt. @throws VltavaError */
   async once<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_ATTEMPT_MS): Promise<T> {
-    const found = this.#found === null || this.#isDoubted ? await this.#find(timeoutMs) : this.#found
+    const found = this.#current === null || this.#needsLookup ? await this.#find(timeoutMs) : this.#current
     try {
       return await new Promise<T>((resolve, reject) => {
         this.#attempts.add(reject)
@@ -85,61 +82,63 @@ export class Coordinator {
       })
     } catch (thrown) {
       const error = toVltavaError(thrown)
-      // After a broken connection the same broker is dialled at once; a dead one refuses that.
+      // After a lost connection, reconnect to the same broker first; that fails quickly if it is dead.
       const staysCoordinator =
         error.code === 'CONNECTION_LOST' ||
         error.code === 'COORDINATOR_LOAD_IN_PROGRESS' ||
         isDelayedByLink(error)
-      if (error.retriable && !staysCoordinator && this.#found === found) {
-        this.#isDoubted = true
+      if (error.retriable && !staysCoordinator && this.#current === found) {
+        this.#needsLookup = true
         this.#suspects = new Set([found.brokerId])
       }
       throw error
     }
   }
 
-  /** Waits before the next attempt, or until another coordinator is known. @param failures in a row, from 1. */
+  /** Backs off until the next attempt is due or a new coordinator is known. @param failures consecutive failures, from 1 */
   pause(failures: number): Promise<void> {
     const { settings, environment } = this.#context
     const attempt = Math.min(failures, BACKOFF_ATTEMPT_MAX)
     return this.#sleeper.sleep(Math.max(1, retryPauseMs(attempt, settings, environment.random)))
   }
 
-  /** @returns whether the hint names a new coordinator. */
-  applyHint(hint: RequestOf<typeof metadataChanged>): boolean {
-    const found = this.#found
+  /** @returns whether the notification announces a new coordinator */
+  applyHint(change: RequestOf<typeof metadataChanged>): boolean {
+    const found = this.#current
     if (found === null) return false
-    const news = hint.partitions.find(
+    const update = change.partitions.find(
       (one) => one.topicId === found.topicId && one.partition === found.partition,
     )
-    if (news === undefined || news.leader === null || news.leaderEpoch <= found.leaderEpoch) return false
-    this.#learn({ ...found, brokerId: news.leader, leaderEpoch: news.leaderEpoch })
+    if (update === undefined || update.leader === null || update.leaderEpoch <= found.leaderEpoch)
+      return false
+    this.#update({ ...found, brokerId: update.leader, leaderEpoch: update.leaderEpoch })
     return true
   }
 
-  /** Ends the pauses. */
+  /** Cancels retry backoffs. */
   close(): void {
     this.#sleeper.stop()
   }
 
-  async #find(timeoutMs: number): Promise<Found> {
+  async #find(timeoutMs: number): Promise<CoordinatorInfo> {
     const { anyBroker, calls } = this.#context
     const body = { groupId: this.#groupId, create: this.#create }
-    const { body: answer } = await anyBroker.ask({
-      request: (connection, leftMs) => connection.request(findCoordinator, body, { timeoutMs: leftMs }),
+    const { body: response } = await anyBroker.send({
+      request: (connection, remainingMs) =>
+        connection.request(findCoordinator, body, { timeoutMs: remainingMs }),
       attemptTimeoutMs: timeoutMs,
       deadlineMs: calls.deadlineMs(timeoutMs),
-      notFirst: this.#suspects,
+      tryLast: this.#suspects,
     })
-    return this.#learn(answer)
+    return this.#update(response)
   }
 
-  /** Keeps the newest coordinator. A replaced one may be frozen, so nothing waits for its answers. */
-  #learn(found: Found): Found {
-    const known = this.#found
-    this.#isDoubted = false
+  /** Keeps the coordinator with the highest epoch, and fails the attempts in flight to the old one, which may be unresponsive. */
+  #update(found: CoordinatorInfo): CoordinatorInfo {
+    const known = this.#current
+    this.#needsLookup = false
     if (known?.topicId === found.topicId && known.leaderEpoch >= found.leaderEpoch) return known
-    this.#found = found
+    this.#current = found
     const detail = `Broker ${found.brokerId} has taken over group "${this.#groupId}".`
     for (const end of this.#attempts) end(new VltavaError('NOT_COORDINATOR', detail))
     this.#sleeper.wake()
@@ -150,10 +149,10 @@ export class Coordinator {
     const { calls, connections, metadata } = this.#context
     if (calls.view.broker(brokerId) === null) await calls.metadata([], calls.deadlineMs(timeoutMs))
     const broker = calls.view.broker(brokerId)
-    // A dial would wait for the end of the rest, and another broker may coordinate long before.
-    if (broker !== null && (connections.openTo(broker) !== null || !connections.isResting(broker)))
+    // Do not wait out a reconnect backoff: another broker may become coordinator long before it ends.
+    if (broker !== null && (connections.openTo(broker) !== null || !connections.isBackingOff(broker)))
       return await connections.dial(broker)
-    // The broker may have another address by now.
+    // The broker's address may have changed.
     metadata.requestRefresh(brokerId)
     const detail = `Broker ${brokerId} coordinates group "${this.#groupId}", and cannot be reached.`
     throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)

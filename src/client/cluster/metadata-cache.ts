@@ -1,5 +1,5 @@
-// Keeps the client's view of the cluster fresh: it requests metadata when a user finds the view outdated, applies the hints
-// that brokers push, and tells its listeners. One request is in flight at a time.
+// Keeps the client's metadata fresh: refreshes it on demand, applies the notifications that brokers push, and notifies listeners.
+// At most one request is in flight.
 
 import { FreezeWatch } from '../../base/async/freeze-watch.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -15,12 +15,12 @@ import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 import { type AnyBroker, metadataRequest } from './any-broker.ts'
 import type { ClusterView, TopicView } from './cluster-view.ts'
-import { isLoginRefused, retryPauseMs } from './retry.ts'
+import { isAuthenticationError, retryPauseMs } from './retry.ts'
 
-/** How long one broker may take before the next is asked. A healthy one answers from memory, in a millisecond. */
+/** Timeout per broker before the next one is tried. A healthy broker responds from memory within a millisecond. */
 const ATTEMPT_TIMEOUT_MS = 5_000
 
-/** Limits the pause between two requests about a missing topic: to 200 ms with the default back-off. */
+/** Caps the backoff for a missing topic (200 ms by default). */
 const MISSING_TOPIC_ATTEMPT_MAX = 3
 
 export interface MetadataCacheOptions {
@@ -36,25 +36,25 @@ export class MetadataCache {
   readonly view: ClusterView
   readonly #options: MetadataCacheOptions
   /** How many producers and consumers use each topic. */
-  readonly #users = new Map<string, number>()
+  readonly #refCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
   /** Brokers that the next request tries last. */
-  readonly #notFirst = new Set<NodeId>()
+  readonly #tryLast = new Set<NodeId>()
   #isRunning = false
-  /** The request in flight may miss the wanted news: it does not name a new topic, or was sent too early. */
-  #askAgain = false
+  /** Set if the request in flight is insufficient: it omits a newly used topic, or predates a known change. */
+  #needsAnotherRefresh = false
   #timer: Timer | null = null
   #notBeforeMs = Number.NEGATIVE_INFINITY
   #failures = 0
-  /** Answers in a row without news. */
-  #fruitless = 0
+  /** Consecutive responses that changed nothing; increases the backoff. */
+  #unchangedResponses = 0
   #lastFailure: VltavaError | null = null
-  /** The last failure, if it is a refused login. A new user of a topic gets an attempt of its own. */
-  #refusedLogin: VltavaError | null = null
-  /** Runs while a request is in flight or planned. */
+  /** The last failure, if it was an authentication error. Cleared by `retain`, so that a new caller gets a fresh attempt. */
+  #authError: VltavaError | null = null
+  /** Measures process pauses while a request is in flight or scheduled. */
   readonly #freezes: FreezeWatch
-  /** When the bootstrap began, without the time in which the process was frozen. */
-  #firstAskedAwakeMs: number | null = null
+  /** When the bootstrap began, on a clock that excludes process pauses. */
+  #bootstrapStartAwakeMs: number | null = null
   #isClosed = false
 
   constructor(options: MetadataCacheOptions) {
@@ -63,70 +63,74 @@ export class MetadataCache {
     this.#freezes = new FreezeWatch(options.clock)
   }
 
-  /** The total time in which the process was frozen while metadata was awaited. A deadline for metadata does not count it. */
+  /** Total time that the process was paused while waiting for metadata. Metadata deadlines exclude it. */
   get frozenMs(): number {
     return this.#freezes.frozenMs
   }
 
-  get #firstAskedAtMs(): number | null {
-    return this.#firstAskedAwakeMs === null ? null : this.#firstAskedAwakeMs + this.frozenMs
+  get #bootstrapStartMs(): number | null {
+    return this.#bootstrapStartAwakeMs === null ? null : this.#bootstrapStartAwakeMs + this.frozenMs
   }
 
-  /** Why the newest request failed; null when it was answered. */
+  /** The error of the latest request; null if it succeeded. */
   get lastFailure(): VltavaError | null {
     return this.#lastFailure
   }
 
-  /** Why no broker was ever reached; null until `bootstrapTimeoutMs` have passed. A refused login counts at once, and later too. */
+  /**
+   * The error once bootstrapping has failed for `bootstrapTimeoutMs`, else null. Authentication errors are always returned at
+   * once.
+   */
   get bootstrapFailure(): VltavaError | null {
-    if (this.#refusedLogin !== null) return this.#refusedLogin
-    if (this.view.clusterId !== null || this.#firstAskedAtMs === null) return null
-    // TLS has failed with every bootstrap server, and waiting mends no certificate.
+    if (this.#authError !== null) return this.#authError
+    if (this.view.clusterId !== null || this.#bootstrapStartMs === null) return null
+    // TLS failed with every bootstrap server, which retrying cannot fix.
     if (tlsFailureCause(this.#lastFailure) !== null) return this.#lastFailure
-    const triedMs = this.#options.clock.monotonicMs() - this.#firstAskedAtMs
+    const triedMs = this.#options.clock.monotonicMs() - this.#bootstrapStartMs
     return triedMs >= this.#options.settings.bootstrapTimeoutMs ? this.#lastFailure : null
   }
 
-  /** Calls back after every change and after every request, answered or not. @returns a function that ends this. */
+  /** Calls back after every change and every completed request, successful or not. @returns an unsubscribe function */
   onUpdate(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** Keeps metadata of the topic, until `leave`. */
+  /** Tracks the topic's metadata until a matching `release`. */
   join(topic: string): void {
-    this.#refusedLogin = null
-    this.#forgetOldFailures()
-    this.#users.set(topic, (this.#users.get(topic) ?? 0) + 1)
+    this.#authError = null
+    this.#clearStaleFailures()
+    this.#refCounts.set(topic, (this.#refCounts.get(topic) ?? 0) + 1)
     if (this.view.topic(topic) !== null) return
-    // A rule may have come since, and the new user would fail before the next answer.
-    if (this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED') this.view.forget(topic)
-    if (this.#isRunning) this.#askAgain = true
+    // Drop a cached authorization error: an ACL may have been added since.
+    if (this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED')
+      this.view.invalidate(topic)
+    if (this.#isRunning) this.#needsAnotherRefresh = true
     else if (this.#failures === 0) this.#start()
     else this.requestRefresh()
   }
 
   leave(topic: string): void {
-    const users = this.#users.get(topic) ?? 0
-    if (users > 1) {
-      this.#users.set(topic, users - 1)
+    const refCount = this.#refCounts.get(topic) ?? 0
+    if (refCount > 1) {
+      this.#refCounts.set(topic, refCount - 1)
     } else {
-      this.#users.delete(topic)
-      this.view.forget(topic)
+      this.#refCounts.delete(topic)
+      this.view.invalidate(topic)
     }
   }
 
-  /** Requests metadata when that of the topic is old. Users of a topic call it regularly. */
+  /** Refreshes metadata older than `metadataMaxAgeMs`. Producers and consumers call this regularly. */
   refreshIfOld(topic: TopicView, nowMs: number): void {
     if (nowMs - topic.refreshedAtMs > this.#options.settings.metadataMaxAgeMs) this.requestRefresh()
   }
 
   /**
-   * Requests fresh metadata soon; many calls share one request. Listeners are called when it was answered or failed.
-   * @param notFirst a broker that may have outdated metadata: it is tried last.
+   * Schedules a refresh; concurrent calls share one request. Listeners are called when it completes or fails.
+   * @param tryLast a broker that may have stale metadata
    */
-  requestRefresh(notFirst: NodeId | null = null): void {
-    if (notFirst !== null) this.#notFirst.add(notFirst)
+  requestRefresh(tryLast: NodeId | null = null): void {
+    if (tryLast !== null) this.#tryLast.add(tryLast)
     if (this.#isClosed || this.#isRunning || this.#timer !== null) return
     const waitMs = this.#notBeforeMs - this.#options.clock.monotonicMs()
     if (waitMs <= 0) {
@@ -140,29 +144,29 @@ export class MetadataCache {
     })
   }
 
-  /** Requests metadata when another answer shows more partitions of a topic than are known here. */
+  /** Refreshes if another response showed more partitions of a topic than are cached. */
   refreshIfFewer(found: TopicView): void {
     const known = this.view.topic(found.name)
     if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewer()
   }
 
-  /** Forgets a topic that an admin call of this client has changed. Records wait until a broker answers that knows the change. */
+  /** Invalidates a topic that this client's admin changed. Records wait for metadata that includes the change. */
   topicChanged(name: string): void {
-    this.view.forget(name)
-    if (this.#isClosed || !this.#users.has(name)) return
-    this.#tell()
+    this.view.invalidate(name)
+    if (this.#isClosed || !this.#refCounts.has(name)) return
+    this.#notify()
     this.#requestNewer()
   }
 
-  /** Applies a pushed hint at once. Hints do not describe added partitions and changed settings, so those are requested. */
-  applyHint(hint: RequestOf<typeof metadataChanged>): void {
+  /** Applies a pushed notification. It does not describe added partitions or changed configs, so those trigger a refresh. */
+  applyMetadataChange(change: RequestOf<typeof metadataChanged>): void {
     if (this.#isClosed) return
-    if (this.view.isIncomplete(hint)) this.#requestNewer()
-    const changed = this.view.applyHint(hint)
+    if (this.view.isIncomplete(change)) this.#requestNewer()
+    const changed = this.view.applyMetadataChange(change)
     if (changed.size === 0) return
-    this.#fruitless = 0
-    this.#options.log.debug('metadata-hint', { metadataOffset: hint.metadataOffset, topics: [...changed] })
-    this.#tell()
+    this.#unchangedResponses = 0
+    this.#options.log.debug('metadata-hint', { metadataOffset: change.metadataOffset, topics: [...changed] })
+    this.#notify()
   }
 
   close(): void {
@@ -173,19 +177,21 @@ export class MetadataCache {
     this.#listeners.clear()
   }
 
-  /** Failures from long ago, as from an earlier call of a serverless function, must not fail a new user before its own attempts. */
-  #forgetOldFailures(): void {
+  /**
+   * Stale failures, as from an earlier invocation of a serverless function, must not fail a new caller without a fresh attempt.
+   */
+  #clearStaleFailures(): void {
     const { clock, settings } = this.#options
     if (this.#failures === 0 || this.#isRunning || this.#timer !== null) return
     if (clock.monotonicMs() < this.#notBeforeMs + settings.retryBackoffMaxMs) return
     this.#failures = 0
     this.#lastFailure = null
-    this.#firstAskedAwakeMs = null
+    this.#bootstrapStartAwakeMs = null
   }
 
-  /** As `requestRefresh`, but does not rely on the request in flight, whose answer may be too old. */
+  /** Like `requestRefresh`, but does not rely on a request in flight, whose response may be too old. */
   #requestNewer(): void {
-    if (this.#isRunning) this.#askAgain = true
+    if (this.#isRunning) this.#needsAnotherRefresh = true
     else this.requestRefresh()
   }
 
@@ -195,7 +201,7 @@ export class MetadataCache {
     this.#timer = null
     this.#isRunning = true
     this.#freezes.start()
-    this.#askAgain = false
+    this.#needsAnotherRefresh = false
     this.#refresh().then(
       () => this.#ended(null),
       (error: unknown) => this.#ended(toVltavaError(error)),
@@ -205,27 +211,29 @@ export class MetadataCache {
   async #refresh(): Promise<void> {
     const { clock, settings, anyBroker } = this.#options
     const startedMs = clock.monotonicMs()
-    this.#firstAskedAwakeMs ??= startedMs - this.frozenMs
-    const topics = [...this.#users.keys()]
-    const notFirst = new Set(this.#notFirst)
-    this.#notFirst.clear()
-    const answer = await anyBroker.ask({
+    this.#bootstrapStartAwakeMs ??= startedMs - this.frozenMs
+    const topics = [...this.#refCounts.keys()]
+    const tryLast = new Set(this.#tryLast)
+    this.#tryLast.clear()
+    const response = await anyBroker.send({
       request: metadataRequest(this.view, topics.length > TOPICS_PER_REQUEST_MAX ? null : topics),
       attemptTimeoutMs: Math.min(ATTEMPT_TIMEOUT_MS, settings.requestTimeoutMs),
-      deadlineMs: this.#askDeadlineMs(startedMs),
-      notFirst,
+      deadlineMs: this.#requestDeadlineMs(startedMs),
+      tryLast,
     })
     if (this.#isClosed) return
-    const hasChanged = this.view.applyAnswer(answer, clock.monotonicMs(), (name) => this.#users.has(name))
-    this.#fruitless = hasChanged ? 0 : this.#fruitless + 1
+    const hasChanged = this.view.applyAnswer(response, clock.monotonicMs(), (name) =>
+      this.#refCounts.has(name),
+    )
+    this.#unchangedResponses = hasChanged ? 0 : this.#unchangedResponses + 1
   }
 
-  /** Until the first answer, a request does not last much longer than `bootstrapTimeoutMs` allow. */
-  #askDeadlineMs(startedMs: number): number {
+  /** While bootstrapping, limits a request to roughly the rest of `bootstrapTimeoutMs`. */
+  #requestDeadlineMs(startedMs: number): number {
     const { requestTimeoutMs, bootstrapTimeoutMs, connectTimeoutMs } = this.#options.settings
     const deadlineMs = startedMs + requestTimeoutMs
     if (this.view.clusterId !== null) return deadlineMs
-    const bootstrapDeadlineMs = (this.#firstAskedAtMs ?? startedMs) + bootstrapTimeoutMs
+    const bootstrapDeadlineMs = (this.#bootstrapStartMs ?? startedMs) + bootstrapTimeoutMs
     return Math.min(deadlineMs, Math.max(bootstrapDeadlineMs, startedMs + connectTimeoutMs))
   }
 
@@ -236,22 +244,24 @@ export class MetadataCache {
     if (this.#isClosed) return
     this.#failures = failure === null ? 0 : this.#failures + 1
     this.#lastFailure = failure
-    this.#refusedLogin = isLoginRefused(failure) ? failure : null
+    this.#authError = isAuthenticationError(failure) ? failure : null
     if (failure !== null)
       log.warn('metadata-refresh-failed', { code: failure.code, detail: messageWithCauses(failure) })
-    // Pauses after an answer too: all clients may be waiting for news that the brokers do not have yet. A missing topic may
-    // just have been created, so its pauses are shorter.
-    const isTopicMissing = [...this.#users.keys()].some((name) => this.view.topic(name) === null)
-    const fruitless = isTopicMissing ? Math.min(this.#fruitless, MISSING_TOPIC_ATTEMPT_MAX) : this.#fruitless
-    const pauseMs = retryPauseMs(Math.max(1, this.#failures, fruitless), settings, random)
+    // Back off even after a success, since all clients may be polling for a change that the brokers do not have yet. A missing
+    // topic may just have been created, so its backoff is capped.
+    const isTopicMissing = [...this.#refCounts.keys()].some((name) => this.view.topic(name) === null)
+    const unchanged = isTopicMissing
+      ? Math.min(this.#unchangedResponses, MISSING_TOPIC_ATTEMPT_MAX)
+      : this.#unchangedResponses
+    const pauseMs = retryPauseMs(Math.max(1, this.#failures, unchanged), settings, random)
     this.#notBeforeMs = clock.monotonicMs() + pauseMs
-    const askAgain = this.#askAgain
-    this.#tell()
-    if (askAgain && failure === null) this.#start()
-    else if (askAgain) this.requestRefresh()
+    const needsAnother = this.#needsAnotherRefresh
+    this.#notify()
+    if (needsAnother && failure === null) this.#start()
+    else if (needsAnother) this.requestRefresh()
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of [...this.#listeners]) listener()
   }
 }

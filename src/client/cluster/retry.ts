@@ -1,4 +1,4 @@
-// The reaction to an error, and the pause before the next attempt.
+// Error classification and retry backoff.
 import type { Random } from '../../base/random.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { VltavaError } from '../../model/errors.ts'
@@ -6,12 +6,12 @@ import type { LeaderEpoch } from '../../model/ids.ts'
 import { backoffMs } from '../../net/backoff.ts'
 
 /**
- * `fail`: the same request would fail again. `retry`: ask the same broker after a pause. `refresh`: the client's metadata
- * may be out of date; refresh it, then try again after a pause.
+ * `fail`: not retriable. `retry`: retry on the same broker after a backoff. `refresh`: metadata may be stale, so refresh it and
+ * retry after a backoff.
  */
 export type RetryAction = 'fail' | 'retry' | 'refresh'
 
-/** Retriable errors that say nothing about who leads: fresh metadata would not help. */
+/** Retriable errors that do not indicate a leader change, so a metadata refresh would not help. */
 const SAME_BROKER: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'NOT_ENOUGH_REPLICAS',
   'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
@@ -21,53 +21,49 @@ const SAME_BROKER: ReadonlySet<ErrorName> = new Set<ErrorName>([
 ])
 
 /**
- * The rule for every error of a request to a partition's leader or to the cluster. OFFSET_NOT_AVAILABLE is retried and
- * never treated as out of range: a new leader answers it until its high watermark has caught up (REP-33), and resetting
- * the position then would skip or repeat records.
+ * Classifies the error of any request. OFFSET_NOT_AVAILABLE is retried and never treated as out of range: a new leader returns it
+ * until its high watermark has caught up (REP-33), and resetting the position then would skip or repeat records.
  */
 export function retryAction(error: VltavaError): RetryAction {
   if (!error.retriable) return 'fail'
   return SAME_BROKER.has(error.code) ? 'retry' : 'refresh'
 }
 
-/** All brokers judge a login alike, and one that lags says LOGIN_UNAVAILABLE instead. So no other one is worth a try. */
-export function isLoginRefused(error: VltavaError | null): boolean {
+/** Trying another broker is pointless: all have the same credentials, and a lagging one returns LOGIN_UNAVAILABLE instead. */
+export function isAuthenticationError(error: VltavaError | null): boolean {
   return error?.code === 'SASL_AUTHENTICATION_FAILED'
 }
 
-/** The options of the same names, which the client, its producers and its consumers have. */
+/** The backoff options common to the client, its producers and its consumers. */
 export interface BackoffSettings {
   readonly retryBackoffMs: number
   readonly retryBackoffMaxMs: number
 }
 
-/** The pause before the next attempt, in milliseconds. @param failures failed attempts in a row, from 1. */
+/** @param failures consecutive failed attempts, from 1 */
 export function retryPauseMs(failures: number, settings: BackoffSettings, random: Random): number {
   const { retryBackoffMs: baseMs, retryBackoffMaxMs: maxMs } = settings
   return backoffMs({ attempt: failures, baseMs, maxMs, random })
 }
 
-/** When the leader of one partition may be asked again. Changes only in its methods. */
+/** The retry and backoff state for one partition's leader. Treat the fields as read-only. */
 export class LeaderRetry {
-  /** The leader epoch of the newest attempt, or the one in which no attempt was possible; -1 before the first. */
+  /** The leader epoch of the latest attempt, including one that could not be sent; -1 before the first. */
   triedEpoch: LeaderEpoch = -1
-  /** Failed attempts in a row. */
+  /** Consecutive failed attempts. */
   failures = 0
   /** The earliest monotonic time of the next attempt; 0 while none has failed. */
   notBeforeMs = 0
-  /** The part of `failures` in `triedEpoch`. The pause grows with these only: a new leader is not to blame for the old one. */
+  /** Failures in `triedEpoch`. Only these increase the backoff, so it restarts with a new leader. */
   #failuresInEpoch = 0
 
-  /**
-   * Counts a failure.
-   * @returns the pause that it calls for, in milliseconds: at least 1, because a work loop wakes only for times to come.
-   */
+  /** Counts a failure. @returns the backoff; at least 1 ms, because a work loop only wakes for future times */
   pauseAfterFailureMs(settings: BackoffSettings, random: Random): number {
     this.failures++
     return Math.max(1, retryPauseMs(++this.#failuresInEpoch, settings, random))
   }
 
-  /** An attempt was made in this leader epoch, or was not possible in it. */
+  /** Records an attempt in this leader epoch, including one that could not be sent. */
   tried(leaderEpoch: LeaderEpoch): void {
     if (leaderEpoch > this.triedEpoch) this.#failuresInEpoch = 0
     this.triedEpoch = leaderEpoch
@@ -81,7 +77,7 @@ export class LeaderRetry {
     this.notBeforeMs = Math.min(this.notBeforeMs, nowMs)
   }
 
-  /** Ends the pause if this leader epoch is newer than the tried one. */
+  /** Ends the backoff if this leader epoch is newer than the last one tried. */
   tryNewLeader(leaderEpoch: LeaderEpoch, nowMs: number): void {
     if (leaderEpoch > this.triedEpoch) this.endPause(nowMs)
   }
@@ -93,10 +89,10 @@ export class LeaderRetry {
   }
 }
 
-/** A broker gives up after this part of the client's timeout, so that its answer, which says why, still arrives. */
-const BROKER_TIMEOUT_PART = 0.9
+/** The broker gives up after this fraction of the client's timeout, so that its more specific error still arrives in time. */
+const BROKER_TIMEOUT_FRACTION = 0.9
 
-/** How long a broker may work on a request, in whole milliseconds. @param timeoutMs how long the client waits. */
+/** The timeout to send to the broker. @param timeoutMs the client's own timeout */
 export function brokerTimeoutMs(timeoutMs: number): number {
-  return Math.floor(timeoutMs * BROKER_TIMEOUT_PART)
+  return Math.floor(timeoutMs * BROKER_TIMEOUT_FRACTION)
 }

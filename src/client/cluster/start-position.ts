@@ -1,5 +1,4 @@
-// Where a consumer starts in each partition: from the option `from` to the request for the leader, and from the leader's
-// answer to the offset. Pure.
+// Resolves a consumer's `from` option to a start offset for each partition; no I/O.
 import { unreachable } from '../../base/assert.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
@@ -8,13 +7,15 @@ import type { Infer } from '../../schema/schema.ts'
 import { isNatural, showValue } from '../common/options.ts'
 
 /**
- * `'beginning'`: the log start offset. `'end'`: the high watermark at the time. `last`: that many records before the high
- * watermark, or as many as there are. `timestampMs`: the first record at or after this time (milliseconds since 1970), the
- * end when there is none.
- *
- * A number: that offset. `offset` with `leaderEpoch`: that offset, and the leader epoch of the record before it or at it, as
- * records, receipts and `checkpoint()` have them; -1 or absent where it is not known. With an epoch, the consumer ignores
- * leaders that were replaced before the epoch began, and notices a log that has lost the record (LOG_TRUNCATED).
+ * Where to start consuming a partition:
+ * - `'beginning'`: the log start offset.
+ * - `'end'`: the current high watermark.
+ * - A number: that offset.
+ * - `{ last }`: that many records before the high watermark, or as many as there are.
+ * - `{ timestampMs }`: the first record at or after this time (milliseconds since 1970), or the end if there is none.
+ * - `{ offset, leaderEpoch }`: that offset, with the leader epoch of the record before or at it, as found in records, receipts
+ *   and `checkpoint()` (-1 or absent if unknown). The consumer then ignores leaders of older epochs, and detects that the record
+ *   was truncated (LOG_TRUNCATED).
  */
 export type StartPosition =
   | 'beginning'
@@ -32,7 +33,7 @@ export type StartPositions =
 
 export type OffsetSpec = Infer<typeof offsetSpecSchema>
 
-/** A leader's answer about one partition. */
+/** The leader's list-offsets result for one partition. */
 export interface LogBounds {
   /** null: no committed record is at or after the requested time. */
   readonly offset: Offset | null
@@ -63,32 +64,31 @@ function isEpochPosition(value: {
   return isNatural(offset) && (leaderEpoch === -1 || isNatural(leaderEpoch))
 }
 
-/** The offset and epoch of a position; null when a leader must locate it. */
+/** The offset and epoch of a position; null if it must be resolved by the leader. */
 export function placeOf(position: StartPosition): EpochPosition | null {
   if (typeof position === 'number') return { offset: position, leaderEpoch: -1 }
   if (typeof position === 'string' || !('offset' in position)) return null
   return { offset: position.offset, leaderEpoch: position.leaderEpoch ?? -1 }
 }
 
-/** The positions given for single partitions; null when one position is for all of them. */
-function perPartition(given: unknown): ReadonlyMap<unknown, unknown> | null {
-  if (given instanceof Map) return given
-  if (typeof given !== 'object' || given === null || isStartPosition(given)) return null
-  return new Map(Object.entries(given).map(([key, position]) => [Number(key), position]))
+/** The per-partition positions; null if a single position applies to all partitions. */
+function perPartition(value: unknown): ReadonlyMap<unknown, unknown> | null {
+  if (value instanceof Map) return value
+  if (typeof value !== 'object' || value === null || isStartPosition(value)) return null
+  return new Map(Object.entries(value).map(([key, position]) => [Number(key), position]))
 }
 
-/** Whether the value is a StartPositions. A map must name a partition. */
-export function isStartPositions(given: unknown): boolean {
-  const map = perPartition(given)
-  if (map === null) return isStartPosition(given)
+/** Validates a StartPositions value. A map must not be empty. */
+export function isStartPositions(value: unknown): boolean {
+  const map = perPartition(value)
+  if (map === null) return isStartPosition(value)
   return map.size > 0 && [...map].every(([key, position]) => isNatural(key) && isStartPosition(position))
 }
 
 /**
- * The partitions to read, and where to start in each.
- * @param chosen the partitions to read; null: those that `starts` names, or all.
- * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION for a partition the topic does not have, INVALID_ARGUMENT when `starts`
- *   has no position for a chosen one.
+ * The partitions to consume and the start position of each.
+ * @param topic `chosen`: the partitions to consume; null for those in `starts`, or else all
+ * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION for a nonexistent partition, INVALID_ARGUMENT if `starts` lacks a chosen one
  */
 export function startingPositions(
   starts: StartPositions,
@@ -117,7 +117,7 @@ export function startingPositions(
   return positions
 }
 
-/** Whether all partitions of the topic are read because the options name none. */
+/** Whether the options name no partitions, so that all are consumed. */
 export function readsAllPartitions(
   starts: StartPositions,
   chosen: readonly PartitionIndex[] | null,
@@ -136,7 +136,7 @@ export function noSuchPartition(
   )
 }
 
-/** The request that locates the position; null when it is an offset already. */
+/** The list-offsets query that resolves the position; null if it is already an offset. */
 export function querySpecOf(position: StartPosition): OffsetSpec | null {
   if (typeof position === 'number') return null
   if (position === 'beginning') return { type: 'earliest' }
@@ -147,7 +147,7 @@ export function querySpecOf(position: StartPosition): OffsetSpec | null {
   return unreachable(position)
 }
 
-/** The offset to start at, from the answer to `querySpecOf`. */
+/** The start offset, given the result of the `toOffsetSpec` query. */
 export function startOffsetOf(position: StartPosition, bounds: LogBounds): Offset {
   if (typeof position === 'number') return position
   if (typeof position === 'object' && 'offset' in position) return position.offset
@@ -157,10 +157,10 @@ export function startOffsetOf(position: StartPosition, bounds: LogBounds): Offse
   return bounds.offset ?? bounds.highWatermark
 }
 
-/** The place that a call of `seek` names. @throws VltavaError INVALID_ARGUMENT */
+/** Validates the argument of `seek`. @throws VltavaError INVALID_ARGUMENT */
 export function seekPlaceOf(to: unknown): EpochPosition {
-  const place = isStartPosition(to) ? placeOf(to) : null
-  if (place !== null) return place
+  const position = isStartPosition(to) ? placeOf(to) : null
+  if (position !== null) return position
   const detail = `seek: the offset must be an integer from 0 to 2^53-1, or { offset, leaderEpoch }, got ${showValue(to)}.`
   throw new VltavaError('INVALID_ARGUMENT', detail)
 }

@@ -1,4 +1,4 @@
-// The loop of a producer and of a consumer: when it runs, and the connections it needs.
+// Schedules the send loop of a producer or the fetch loop of a consumer, and opens the connections that it needs.
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -14,17 +14,17 @@ export interface WorkLoopOptions {
   readonly connections: Pick<Connections, 'dial'>
   readonly metadata: Pick<MetadataCache, 'onUpdate'>
   /**
-   * Looks at every partition and sends what can be sent.
-   * @param metadataUpdated whether metadata arrived, or a request for it failed, since the last run.
+   * Checks every partition and sends the requests that are ready.
+   * @param metadataUpdated whether a metadata request completed or failed since the last run
    */
   readonly run: (nowMs: number, metadataUpdated: boolean) => void
-  /** Called before the run that follows a failed dial. */
+  /** Called when connecting fails, before the next run. */
   readonly onDialFailed: (broker: BrokerView, error: VltavaError) => void
 }
 
 /**
- * Runs once in each turn in which something happened: records, answers, metadata, a finished dial, or the time that
- * `wakeAt` named. Each run looks at everything, so no event needs a handler of its own.
+ * Runs once after each batch of events: new records, responses, metadata, a new connection, or a `wakeAt` timer. Each run checks
+ * all state, so events need no individual handlers.
  */
 export class WorkLoop {
   readonly #options: WorkLoopOptions
@@ -48,20 +48,20 @@ export class WorkLoop {
     return this.#isClosed
   }
 
-  /** Runs at the end of this turn, so that all events of the turn share one run. */
+  /** Schedules a run in a microtask, so that synchronous events share one run. */
   wake(): void {
     if (this.#isScheduled || this.#isClosed) return
     this.#isScheduled = true
     queueMicrotask(() => this.#run())
   }
 
-  /** Runs at this monotonic time at the latest. Infinity sets no time. */
+  /** Schedules a run no later than this monotonic time. Infinity sets no timer. */
   wakeAt(dueMs: number): void {
-    // A callback that ran in the loop may have closed it.
+    // A user callback may have closed the loop.
     if (!this.#isClosed) this.#timer.arm(dueMs)
   }
 
-  /** Connects to the broker and runs then. Does nothing while an earlier dial of the broker goes on. */
+  /** Connects to the broker, then schedules a run. Does nothing while an earlier attempt is in progress. */
   dial(broker: BrokerView): void {
     const { brokerId } = broker
     if (this.#dialing.has(brokerId)) return

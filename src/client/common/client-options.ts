@@ -108,13 +108,13 @@ export interface EntryOptions {
 }
 
 /** @param defaultLog used if `log` is not set. @throws VltavaError INVALID_ARGUMENT for an invalid option */
-export function resolveEntryOptions(given: CreateClientOptions, defaultLog: Log = silentLog): EntryOptions {
-  const { bootstrap, ...rest } = objectGiven(given, CREATE_CLIENT)
+export function resolveEntryOptions(options: CreateClientOptions, defaultLog: Log = silentLog): EntryOptions {
+  const { bootstrap, ...rest } = objectGiven(options, CREATE_CLIENT)
   const { log, tls, ...settings } = resolveOptions(ENTRY_OPTIONS, rest, CREATE_CLIENT)
   return { bootstrap, tls: resolveTls(tls), log: log === undefined ? defaultLog : toLog(log), settings }
 }
 
 /** @throws VltavaError INVALID_ARGUMENT for an invalid option */
-export function resolveClientSettings(given: ClientSettings): ResolvedClientSettings {
-  return resolveOptions(CLIENT_OPTIONS, given, 'client')
+export function resolveClientSettings(options: ClientSettings): ResolvedClientSettings {
+  return resolveOptions(CLIENT_OPTIONS, options, 'client')
 }

@@ -93,7 +93,7 @@ export function topicGiven(topic: string, call: string): string {
 }
 
 /** @param what the call and argument name for the error message. @throws VltavaError INVALID_ARGUMENT */
-export function naturalGiven(value: number, what: string): number {
+export function requireNatural(value: number, what: string): number {
   if (isNatural(value)) return value
   throw new VltavaError('INVALID_ARGUMENT', `${what} must be a whole number from 0, got ${showValue(value)}.`)
 }

@@ -31,10 +31,10 @@ export interface ResolvedTls {
 }
 
 /** @throws VltavaError INVALID_ARGUMENT */
-export function resolveTls(given: boolean | ClientTls | undefined): ResolvedTls {
-  if (given === undefined || typeof given === 'boolean') return { isRequired: given, credentials: {} }
+export function resolveTls(option: boolean | ClientTls | undefined): ResolvedTls {
+  if (option === undefined || typeof option === 'boolean') return { isRequired: option, credentials: {} }
   const credentials: Record<string, string> = {}
-  for (const [name, value] of Object.entries(given)) {
+  for (const [name, value] of Object.entries(option)) {
     if (!['ca', 'cert', 'key', 'servername'].includes(name))
       throw invalid(`there is no option "tls.${name}"; there are ca, cert, key, servername`)
     if (value === undefined) continue

@@ -7,7 +7,7 @@ import type { Connection } from '../../net/connection.ts'
 import { produce } from '../../protocol/produce.ts'
 import { type BrokerView, leaderOf, type PartitionView } from '../cluster/cluster-view.ts'
 import type { Connections } from '../cluster/connections.ts'
-import { isLoginRefused } from '../cluster/retry.ts'
+import { isAuthenticationError } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { BatchOutcomes, type BatchOutcomesOptions } from './batch-outcomes.ts'
@@ -303,7 +303,7 @@ export class Sender {
 
   #notReached(broker: BrokerView, error: VltavaError): void {
     const name = `broker ${broker.brokerId} (${broker.url})`
-    const isRefused = isLoginRefused(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
+    const isRefused = isAuthenticationError(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
     // A copy: the callback of a failed record may send again.
     for (const queue of [...this.#options.accumulator.pending]) {
       const { view, attempts } = queue

@@ -130,7 +130,7 @@ describe('cluster view', () => {
       leaderEpoch: number,
       topicId = ID,
     ): readonly string[] => [
-      ...view.applyHint({
+      ...view.applyMetadataChange({
         ...{ metadataOffset: 5, configuredTopics: [] },
         partitions: [{ topicId, partition, leader, leaderEpoch }],
       }),
@@ -167,7 +167,7 @@ describe('cluster view', () => {
         ]),
       ]),
     )
-    view.applyHint({
+    view.applyMetadataChange({
       ...{ metadataOffset: 12, configuredTopics: [] },
       partitions: [{ topicId: ID, partition: 0, leader: 2, leaderEpoch: 4 }],
     })
@@ -202,7 +202,7 @@ describe('cluster view', () => {
     apply(answerOf(10, [topicOf([[2, 0]], 'topic00000000000000002')]))
     expect(leaders()).toEqual([[2, 0]])
     expect(
-      view.applyHint({
+      view.applyMetadataChange({
         ...{ metadataOffset: 11, configuredTopics: [] },
         partitions: [{ topicId: ID, partition: 0, leader: 1, leaderEpoch: 9 }],
       }).size,
@@ -216,7 +216,7 @@ describe('cluster view', () => {
     expect([view.topic('orders'), view.unknownTopic('orders')?.sinceMs]).toEqual([null, 100])
     apply(answerOf(12, [topicOf([[1, 0]])]), 300)
     expect([leaders(), view.unknownTopic('orders')]).toEqual([[[1, 0]], null])
-    view.forget('orders')
+    view.invalidate('orders')
     expect(view.topic('orders')).toBeNull()
   })
 

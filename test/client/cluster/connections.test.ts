@@ -36,7 +36,7 @@ async function setUp(brokers = 2) {
     software: 'test',
     clusterId: () => null,
     onGroupChanged: () => {},
-    onHint: (hint) => hints.push(hint),
+    onMetadataChange: (hint) => hints.push(hint),
   })
   return { clock, network, cluster, connections, dials, hints }
 }
@@ -76,7 +76,7 @@ describe('connections', () => {
     }
     const endless = watch(ask())
     await clock.run(10_000)
-    expect([endless.state, connections.isResting(unreachable)]).toEqual(['pending', true])
+    expect([endless.state, connections.isBackingOff(unreachable)]).toEqual(['pending', true])
     const pauses = dials.slice(1).map(([, atMs], i) => atMs - dials[i]![1])
     expect(pauses[0]).toBeGreaterThanOrEqual(25)
     expect(Math.max(...pauses)).toBeLessThanOrEqual(1_000)
