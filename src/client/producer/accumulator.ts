@@ -1,8 +1,8 @@
-// The batches of a producer, per partition and in order, from the first record until the acknowledgement. Pure: the
-// record intake appends, the sender takes batches and reports what became of them.
+// Holds a producer's batches per partition, in order, until they are acknowledged; no I/O. `RecordAppender` appends records, and
+// the sender drains batches and reports their outcomes.
 //
-// A partition has up to five batches in flight, and one where the leader cannot check their order (ADR 28). Records that
-// arrive meanwhile gather in the last batch, so batches grow with the load.
+// A partition has up to five batches in flight, or one if the leader cannot verify their order (ADR 28). Records accumulate in
+// the last batch meanwhile, so batches grow with the load.
 import { assert } from '../../base/assert.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Random } from '../../base/random.ts'
@@ -10,10 +10,10 @@ import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
+import { BufferPool } from './buffer-pool.ts'
 import { ProducerBatch } from './producer-batch.ts'
-import type { BatchPlace } from './receipt.ts'
-import { SpareBuffers } from './spare-buffers.ts'
-import type { Attempt, PartitionQueue, TakenRecord, TopicQueue } from './topic-queue.ts'
+import type { BatchAck } from './receipt.ts'
+import type { Attempt, PartitionQueue, PendingRecord, TopicQueue } from './topic-queue.ts'
 
 export interface AccumulatorOptions {
   readonly cpu: Cpu
@@ -26,45 +26,45 @@ export interface AccumulatorOptions {
 }
 
 /**
- * A batch stays open for a twentieth of the delivery timeout at most. Its records share the deadline of the first one,
- * so this bounds how much too early the last one is given up.
+ * A batch accepts records for at most 1/20 of the delivery timeout. All its records share the first one's deadline, so this
+ * bounds how early the last one can time out.
  */
-const OPEN_PART = 20
+const OPEN_TIME_DIVISOR = 20
 
 /**
- * Behind a batch in flight, a batch with room left takes records for this long. A near broker answers sooner and so gets few
- * requests; a far one costs no second round trip.
+ * Minimum linger of a non-full batch while an earlier one is in flight. A nearby broker responds sooner and so gets fewer
+ * requests; a distant one does not cost a second round trip.
  */
 const PIPELINED_LINGER_MS = 10
 
-/** A flood of records is over when none came for this long. */
-const FLOOD_PAUSE_MS = 2
+/** A burst of records counts as over after this long without a record. */
+const BURST_GAP_MS = 2
 
 export class Accumulator {
   readonly #options: AccumulatorOptions
-  /** How long a batch takes records. */
+  /** How long a batch accepts records. */
   readonly #openMs: number
   /** Queues that hold batches. */
   readonly #active = new Set<PartitionQueue>()
-  /** Active queues that may send a batch, in the order in which they became so. */
+  /** Active queues that may send a batch, in FIFO order. */
   readonly #pending = new Set<PartitionQueue>()
-  readonly #spare: SpareBuffers
-  /** The newest batch that began because another partition's was full, and when the last record came. */
+  readonly #pool: BufferPool
+  /** The latest batch started because the previous sticky partition's batch was full. */
   #overflow: ProducerBatch | null = null
   #appendedAtMs = 0
   #bufferedBytes = 0
   #bufferedRecords = 0
   #inFlightRecords = 0
-  /** No batch has an earlier deadline. `expired` makes it exact. */
+  /** A lower bound of all batch deadlines; `expired` recomputes it. */
   #nextDeadlineMs = Number.POSITIVE_INFINITY
 
   constructor(options: AccumulatorOptions) {
     this.#options = options
-    this.#spare = new SpareBuffers(options.batchBytes)
-    this.#openMs = options.deliveryTimeoutMs / OPEN_PART
+    this.#pool = new BufferPool(options.batchBytes)
+    this.#openMs = options.deliveryTimeoutMs / OPEN_TIME_DIVISOR
   }
 
-  /** Bytes of the unsettled records; an upper bound of their bytes in batches. */
+  /** Bytes of the unsettled records; an upper bound of their encoded size. */
   get bufferedBytes(): number {
     return this.#bufferedBytes
   }
@@ -83,22 +83,21 @@ export class Accumulator {
     return this.#pending
   }
 
-  /** Queues with batches. */
   get active(): ReadonlySet<PartitionQueue> {
     return this.#active
   }
 
-  hasRoom(recordBytes: number): boolean {
+  hasCapacity(recordBytes: number): boolean {
     return this.#bufferedBytes + recordBytes <= this.#options.bufferBytes
   }
 
-  /** Counts a record that waits for the metadata of its topic, outside of the batches. */
+  /** Accounts for a record that is waiting for topic metadata and is not in a batch yet. */
   reserve(recordBytes: number): void {
     this.#bufferedBytes += recordBytes
     this.#bufferedRecords++
   }
 
-  /** Undoes `reserve`: the record is about to be appended, or was given up. */
+  /** Undoes `reserve` when the record is appended or fails. */
   unreserve(recordBytes: number): void {
     this.#bufferedBytes -= recordBytes
     this.#bufferedRecords--
@@ -106,48 +105,49 @@ export class Accumulator {
 
   /**
    * Appends a record to the queue's last batch or to a new one.
-   * @throws VltavaError RECORD_TOO_LARGE, INVALID_ARGUMENT for the timestamp; nothing is changed then.
+   * @throws VltavaError RECORD_TOO_LARGE, or INVALID_ARGUMENT for the timestamp, without changing any state
    */
-  append(queue: PartitionQueue, taken: TakenRecord): void {
-    if (this.#fill(queue, taken) !== 'appended') this.#begin(queue, taken, lastBytesOf(queue))
+  append(queue: PartitionQueue, entry: PendingRecord): void {
+    if (this.#tryAppend(queue, entry) !== 'appended') this.#startBatch(queue, entry, lastBatchSize(queue))
   }
 
   /**
-   * As `append`, for a record that any partition may take. A full batch ends the turn of its partition, and the record goes to
-   * the next one: left behind, it would make a batch of its own.
+   * Appends a keyless record to the sticky partition. If that batch is full, it switches partitions first; otherwise the record
+   * would be left in a batch of its own.
    */
-  appendInTurn(topic: TopicQueue, taken: TakenRecord): void {
+  appendSticky(topic: TopicQueue, entry: PendingRecord): void {
     const { random } = this.#options
-    const queue = topic.queueInTurn(random)
-    const outcome = this.#fill(queue, taken)
-    if (outcome === 'closed') this.#begin(queue, taken, lastBytesOf(queue))
+    const queue = topic.stickyQueue(random)
+    const outcome = this.#tryAppend(queue, entry)
+    if (outcome === 'closed') this.#startBatch(queue, entry, lastBatchSize(queue))
     if (outcome !== 'full') return
     queue.batches.at(-1)!.isSealed = true
-    topic.sticky.endTurn(queue.partition)
-    const next = topic.queueInTurn(random)
-    if (this.#fill(next, taken) !== 'appended') this.#overflow = this.#begin(next, taken, lastBytesOf(queue))
+    topic.sticky.switchFrom(queue.partition)
+    const next = topic.stickyQueue(random)
+    if (this.#tryAppend(next, entry) !== 'appended')
+      this.#overflow = this.#startBatch(next, entry, lastBatchSize(queue))
   }
 
-  /** Whether the open batch of the queue follows a full one. */
-  isFlooded({ batches }: PartitionQueue): boolean {
+  /** Whether the queue's open batch was started by the overflow of a full one. */
+  isBursting({ batches }: PartitionQueue): boolean {
     return batches.at(-1) === this.#overflow && this.#overflow?.isSealed === false
   }
 
   /** When a pending queue may send its next batch, in monotonic milliseconds; a time in the past means now. */
   dueMs({ batches, attempts, retry }: PartitionQueue): number {
     const next = batches[attempts.length]!
-    // A full batch and a retry do not linger.
+    // Full batches and retries do not linger.
     if (next !== batches.at(-1) || next.isSealed || retry.notBeforeMs !== 0) return retry.notBeforeMs
     const lingeredMs = next.createdAtMs + this.#options.lingerMs
     const latestMs = next.createdAtMs + PIPELINED_LINGER_MS
     if (attempts.length > 0) return Math.max(lingeredMs, latestMs)
-    // In a flood the batch is full in a moment, and the brokers have work meanwhile.
+    // In a burst, wait briefly: the batch will fill soon, and the brokers are busy with earlier ones.
     if (next !== this.#overflow || this.#inFlightRecords === 0) return lingeredMs
-    return Math.max(lingeredMs, Math.min(latestMs, this.#appendedAtMs + FLOOD_PAUSE_MS))
+    return Math.max(lingeredMs, Math.min(latestMs, this.#appendedAtMs + BURST_GAP_MS))
   }
 
-  /** Puts the next batch of a pending queue in flight. */
-  take(queue: PartitionQueue, leaderEpoch: LeaderEpoch): Attempt {
+  /** Marks the next batch of a pending queue as in flight. */
+  startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): Attempt {
     assert(this.#pending.has(queue), 'only a pending queue sends a batch')
     const { batches, attempts } = queue
     const batch = batches[attempts.length]!
@@ -158,42 +158,42 @@ export class Accumulator {
     batch.isSealed = true
     batch.history.attemptStarted()
     this.#inFlightRecords += batch.recordsCount
-    // To the end of the line, so that partitions take turns where a broker has little room.
+    // Move the queue to the back, so that partitions share limited broker capacity fairly.
     this.#pending.delete(queue)
-    this.#review(queue)
+    this.#updatePending(queue)
     return attempt
   }
 
-  /** Notes how an attempt has ended. @returns false when the outcome is stale. */
-  end(attempt: Attempt, outcome: BatchPlace | VltavaError): boolean {
+  /** Records the outcome of an attempt. @returns false if the outcome is stale */
+  endAttempt(attempt: Attempt, outcome: BatchAck | VltavaError): boolean {
     const { queue, batch } = attempt
     if (attempt.outcome !== null || !queue.attempts.includes(attempt)) return false
     attempt.outcome = outcome
     if (outcome instanceof VltavaError) batch.history.attemptFailed(outcome)
     else batch.history.attemptSucceeded()
     this.#inFlightRecords -= batch.recordsCount
-    this.#review(queue)
+    this.#updatePending(queue)
     return true
   }
 
-  /** No attempt is in flight any more: the queue goes on from its first batch, not before the given time. */
-  putBack(queue: PartitionQueue, notBeforeMs: number): void {
+  /** Schedules a resend from the queue's first batch at `notBeforeMs`. No attempt may be in flight. */
+  reenqueue(queue: PartitionQueue, notBeforeMs: number): void {
     assert(
       queue.attempts.every(({ outcome }) => outcome !== null),
       'batches are put back after their attempts',
     )
     queue.attempts.length = 0
     queue.retry.waitUntil(notBeforeMs)
-    this.#review(queue)
+    this.#updatePending(queue)
   }
 
-  /** The broker refused the first batch as a whole: its halves replace it, and the first half is sent at once. */
+  /** Replaces a rejected first batch with its two halves, and retries immediately. */
   split(queue: PartitionQueue): void {
     queue.batches.splice(0, 1, ...queue.batches[0]!.split())
-    this.putBack(queue, 0)
+    this.reenqueue(queue, 0)
   }
 
-  /** Removes the first batch of the queue. The caller settles it. */
+  /** Removes the first batch of the queue. The caller must settle it. */
   remove(queue: PartitionQueue): ProducerBatch {
     const batch = queue.batches.shift()
     assert(batch !== undefined, 'the queue holds the batch that is removed')
@@ -205,17 +205,20 @@ export class Accumulator {
     assert(this.#bufferedBytes >= 0 && this.#bufferedRecords >= 0, 'the buffer counts no less than 0')
     if (queue.batches.length === 0) this.#active.delete(queue)
     if (batch === this.#overflow) this.#overflow = null
-    if (this.#active.size === 0) this.#spare.clear()
-    this.#review(queue)
+    if (this.#active.size === 0) this.#pool.clear()
+    this.#updatePending(queue)
     return batch
   }
 
-  /** A broker has acknowledged the first batch, so it has read all bytes. The bytes of an earlier attempt may still wait in a socket. */
+  /**
+   * Returns an acknowledged batch's buffer to the pool, unless it was retried: an earlier attempt may still be queued in a
+   * socket.
+   */
   recycle({ buffer, history }: ProducerBatch): void {
-    if (buffer !== undefined && history.attempts === 1) this.#spare.giveBack(buffer)
+    if (buffer !== undefined && history.attempts === 1) this.#pool.release(buffer)
   }
 
-  /** When the next batch may expire; infinite while there is none. */
+  /** The earliest time at which a batch may expire; Infinity if there is none. */
   get nextDeadlineMs(): number {
     return this.#nextDeadlineMs
   }
@@ -228,40 +231,40 @@ export class Accumulator {
     for (const queue of this.#active) {
       const { deadlineMs } = queue.batches[0]!
       if (deadlineMs <= nowMs) expired.push(queue)
-      // Later batches have later deadlines; after the first was removed, the next run checks them.
+      // Only the first batch matters: later ones have later deadlines and are checked once it is removed.
       this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, deadlineMs)
     }
     return expired
   }
 
-  /** Offers the record to the last batch. `closed`: the queue has no batch that takes records. */
-  #fill(queue: PartitionQueue, taken: TakenRecord): 'appended' | 'full' | 'closed' {
+  /** Tries to append to the last batch. `closed` means that the queue has no open batch. */
+  #tryAppend(queue: PartitionQueue, entry: PendingRecord): 'appended' | 'full' | 'closed' {
     const { batches } = queue
     if (batches.length === 0) return 'closed'
     const last = batches[batches.length - 1]!
-    if (last.isSealed || taken.takenAtMs - last.createdAtMs > this.#openMs) return 'closed'
-    if (!last.tryAppend(taken.record, taken.onSettled)) return 'full'
-    this.#count(queue, last, taken)
+    if (last.isSealed || entry.enqueuedAtMs - last.createdAtMs > this.#openMs) return 'closed'
+    if (!last.tryAppend(entry.record, entry.onSettled)) return 'full'
+    this.#count(queue, last, entry)
     return 'appended'
   }
 
-  /** Begins a batch with the record. @param lastBytes the size of the batch before it. */
-  #begin(queue: PartitionQueue, taken: TakenRecord, lastBytes: number): ProducerBatch {
-    const batch = this.#newBatch(queue, taken.takenAtMs, lastBytes)
-    const fits = batch.tryAppend(taken.record, taken.onSettled)
+  /** Starts a new batch with the record. @param lastBytes the size of the previous batch */
+  #startBatch(queue: PartitionQueue, entry: PendingRecord, lastBytes: number): ProducerBatch {
+    const batch = this.#newBatch(queue, entry.enqueuedAtMs, lastBytes)
+    const fits = batch.tryAppend(entry.record, entry.onSettled)
     assert(fits, 'an empty batch takes any record that is not too large')
     if (batch.sizeBytes > queue.topic.batchMaxBytes) requireCompressedFit(batch, queue.topic.batchMaxBytes)
     this.#push(queue, batch)
-    this.#count(queue, batch, taken)
+    this.#count(queue, batch, entry)
     return batch
   }
 
-  #count(queue: PartitionQueue, batch: ProducerBatch, { recordBytes, takenAtMs }: TakenRecord): void {
+  #count(queue: PartitionQueue, batch: ProducerBatch, { recordBytes, enqueuedAtMs }: PendingRecord): void {
     batch.bufferedBytes += recordBytes
     queue.bufferedBytes += recordBytes
     this.#bufferedBytes += recordBytes
     this.#bufferedRecords++
-    this.#appendedAtMs = takenAtMs
+    this.#appendedAtMs = enqueuedAtMs
   }
 
   #newBatch(queue: PartitionQueue, createdAtMs: number, lastBytes: number): ProducerBatch {
@@ -273,8 +276,8 @@ export class Accumulator {
       compression,
       maxBytes: Math.min(batchBytes, batchMaxBytes),
       singleRecordMaxBytes: compression === 'none' ? batchMaxBytes : BATCH_ABSOLUTE_MAX_BYTES,
-      buffer: this.#spare.take(lastBytes),
-      // An eighth more, because growing copies the batch.
+      buffer: this.#pool.take(lastBytes),
+      // Add 1/8 headroom, because growing the buffer copies the batch.
       expectedBytes: lastBytes + (lastBytes >> 3),
       topic: topic.name,
       partition,
@@ -287,16 +290,16 @@ export class Accumulator {
     queue.batches.push(batch)
     this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, batch.deadlineMs)
     this.#active.add(queue)
-    this.#review(queue)
+    this.#updatePending(queue)
   }
 
-  #review(queue: PartitionQueue): void {
+  #updatePending(queue: PartitionQueue): void {
     if (maySend(queue)) this.#pending.add(queue)
     else this.#pending.delete(queue)
   }
 }
 
-/** Brokers measure a batch as it is stored, so a record above the limit may still fit once it is compressed. Seals the batch. */
+/** Brokers limit the compressed size, so an oversized record may still fit after compression. Seals the batch. */
 function requireCompressedFit(batch: ProducerBatch, maxBytes: number): void {
   const compressedBytes = batch.bytes().length
   if (compressedBytes <= maxBytes) return
@@ -307,14 +310,14 @@ function requireCompressedFit(batch: ProducerBatch, maxBytes: number): void {
   )
 }
 
-function lastBytesOf({ batches, lastBatchBytes }: PartitionQueue): number {
+function lastBatchSize({ batches, lastBatchBytes }: PartitionQueue): number {
   return batches.at(-1)?.sizeBytes ?? lastBatchBytes
 }
 
-/** After a failure the first batch goes alone: the leader would refuse the others along with it. */
+/** After a failure only the first batch is sent, because the leader would reject the following ones along with it. */
 function maySend({ batches, attempts, sequence, retry }: PartitionQueue): boolean {
   if (attempts.length >= Math.min(batches.length, BATCHES_IN_FLIGHT_MAX)) return false
   if (attempts.length === 0) return true
   const hasFailed = retry.failures > 0 || attempts.some(({ outcome }) => outcome instanceof VltavaError)
-  return !hasFailed && sequence.isUnbroken && batches[0]!.stamp !== null
+  return !hasFailed && sequence.isContiguous && batches[0]!.stamp !== null
 }

@@ -1,5 +1,4 @@
-// Decides what becomes of a batch: acknowledged, sent again, or given up. It updates the accumulator and tells the owners
-// of the records.
+// Handles the result of each produce attempt: completes, retries, splits or fails the batch, and calls the records' callbacks.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -14,25 +13,25 @@ import type { SentBatch } from './produce-plan.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import type { ProducerIds } from './producer-ids.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
-import type { BatchPlace } from './receipt.ts'
-import type { RecordIntake } from './record-intake.ts'
+import type { BatchAck } from './receipt.ts'
+import type { RecordAppender } from './record-appender.ts'
 import type { Attempt, PartitionQueue } from './topic-queue.ts'
 
 export interface BatchOutcomesOptions {
   readonly environment: ClientEnvironment
   readonly metadata: MetadataCache
   readonly accumulator: Accumulator
-  readonly intake: RecordIntake
+  readonly appender: RecordAppender
   readonly options: ResolvedProducerOptions
-  /** Called after records were settled, which frees room in the buffer. */
-  readonly onRoom: () => void
+  /** Called after records were settled, which frees buffer space. */
+  readonly onBufferFreed: () => void
 }
 
-/** A broker that refuses a batch for one of these may accept its halves: the size, or a single record, is at fault. */
-const REFUSED_AS_A_WHOLE: ReadonlySet<ErrorName> = new Set<ErrorName>(['MESSAGE_TOO_LARGE', 'INVALID_RECORD'])
+/** Errors caused by the batch size or by a single record, so that splitting the batch may help. */
+const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>(['MESSAGE_TOO_LARGE', 'INVALID_RECORD'])
 
-/** The leader cannot fit the batch to the earlier ones of this producer. */
-const OUT_OF_SEQUENCE: ReadonlySet<ErrorName> = new Set<ErrorName>([
+/** Errors which mean that the batch does not continue the leader's state for this producer. */
+const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'INVALID_PRODUCER_EPOCH',
   'UNKNOWN_PRODUCER_ID',
@@ -47,7 +46,7 @@ export class BatchOutcomes {
     this.#ids = ids
   }
 
-  answered(batches: readonly SentBatch[], results: ResponseOf<typeof produce>['partitions']): void {
+  handleResponse(batches: readonly SentBatch[], results: ResponseOf<typeof produce>['partitions']): void {
     if (results.length !== batches.length) {
       const detail = `The answer is about ${results.length} partitions, the request was about ${batches.length}.`
       this.requestFailed(batches, new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false }))
@@ -56,24 +55,24 @@ export class BatchOutcomes {
     for (let i = 0; i < batches.length; i++) {
       const { error, baseOffset, leaderEpoch, replicas, producerEvicted } = results[i]!
       const { attempt, topicId } = batches[i]!
-      const answer = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
-      if (error === null) this.ended(attempt, { offset: baseOffset, leaderEpoch, answer })
-      // This attempt was refused for certain. The history of the batch knows about the earlier ones.
+      const details = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
+      if (error === null) this.attemptEnded(attempt, { offset: baseOffset, leaderEpoch, details })
+      // This attempt was definitely rejected; the batch's history tracks earlier attempts.
       else if (producerEvicted)
-        this.ended(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
-      else this.ended(attempt, errorOfWire(error))
+        this.attemptEnded(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
+      else this.attemptEnded(attempt, errorOfWire(error))
     }
   }
 
   requestFailed(batches: readonly SentBatch[], error: VltavaError): void {
-    for (const { attempt } of batches) this.ended(attempt, error)
+    for (const { attempt } of batches) this.attemptEnded(attempt, error)
   }
 
-  ended(attempt: Attempt, outcome: BatchPlace | VltavaError): void {
-    if (this.#options.accumulator.end(attempt, outcome)) this.#advance(attempt.queue)
+  attemptEnded(attempt: Attempt, outcome: BatchAck | VltavaError): void {
+    if (this.#options.accumulator.endAttempt(attempt, outcome)) this.#advance(attempt.queue)
   }
 
-  /** Acts on the outcomes in the order of the batches. A failure waits for the attempts behind it, whose outcomes count too. */
+  /** Processes outcomes in batch order. A failure is handled only once all later attempts have completed too. */
   #advance(queue: PartitionQueue): void {
     const { attempts } = queue
     for (let first = attempts[0]; first !== undefined && first.outcome !== null; first = attempts[0]) {
@@ -83,38 +82,40 @@ export class BatchOutcomes {
     }
   }
 
-  #acknowledged(queue: PartitionQueue, place: BatchPlace): void {
+  #acknowledged(queue: PartitionQueue, ack: BatchAck): void {
     queue.sequence.acknowledged(queue.batches[0]!, queue.retry.triedEpoch)
     const { accumulator, options } = this.#options
     if (options.acks !== 0) accumulator.recycle(queue.batches[0]!)
-    this.#remove(queue).succeed(place)
-    this.#options.onRoom()
+    this.#remove(queue).succeed(ack)
+    this.#options.onBufferFreed()
   }
 
-  /** Splits the first batch, gives it up, or has it sent again. */
+  /** Splits, fails or retries the first batch. */
   #failed({ queue, batch, isPipelined }: Attempt, error: VltavaError): void {
     const { accumulator, metadata } = this.#options
-    if (REFUSED_AS_A_WHOLE.has(error.code) && batch.recordsCount > 1) {
-      // The settings of the topic may have changed since the metadata was fetched.
+    if (SPLITTABLE_ERRORS.has(error.code) && batch.recordsCount > 1) {
+      // The topic's configs may have changed since the metadata was fetched.
       metadata.requestRefresh()
       accumulator.split(queue)
-    } else if (OUT_OF_SEQUENCE.has(error.code)) {
-      // A pipelined batch may only have overtaken the one before it.
-      if (isPipelined) accumulator.putBack(queue, 0)
+    } else if (SEQUENCE_ERRORS.has(error.code)) {
+      // A pipelined batch may simply have arrived before its predecessor.
+      if (isPipelined) accumulator.reenqueue(queue, 0)
       else this.#outOfSequence(queue, error)
     } else {
       const action = retryAction(error)
-      if (action === 'fail') this.giveUp(queue, error)
+      if (action === 'fail') this.failFirst(queue, error)
       else this.#retry(queue, error, action)
     }
   }
 
-  /** A batch that is certainly in no log begins a new sequence. Any other could be stored twice that way, and fails. */
-  #outOfSequence(queue: PartitionQueue, refusal: VltavaError): void {
+  /**
+   * A batch that was definitely not appended is retried with a new sequence. Any other could be duplicated that way, so it fails.
+   */
+  #outOfSequence(queue: PartitionQueue, rejection: VltavaError): void {
     const { sequence, topic, partition, retry, batches } = queue
-    const error = sequence.refused(refusal, retry.triedEpoch)
+    const error = sequence.rejected(rejection, retry.triedEpoch)
     const { isDefinite } = batches[0]!.history
-    // An eviction that only costs a new producer id is routine.
+    // An eviction that only requires a new producer id is routine.
     const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinite ? 'debug' : 'warn'
     this.#options.environment.log[level]('producer-sequence-broken', {
       topic: topic.name,
@@ -123,7 +124,7 @@ export class BatchOutcomes {
     })
     if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#ids.discard()
     if (isDefinite) this.#retry(queue, error, 'retry')
-    else this.giveUp(queue, error)
+    else this.failFirst(queue, error)
   }
 
   #retry(queue: PartitionQueue, error: VltavaError, action: 'retry' | 'refresh'): void {
@@ -138,30 +139,27 @@ export class BatchOutcomes {
       code: error.code,
       detail: error.message,
     })
-    // The metadata shows a newer leader already: neither a pause nor a refresh is needed.
+    // If a newer leader is already known, skip the backoff and the refresh.
     const knowsNewLeader = action === 'refresh' && (view?.leaderEpoch ?? -1) > retry.triedEpoch
     const nowMs = clock.monotonicMs()
-    accumulator.putBack(queue, knowsNewLeader ? nowMs : nowMs + retry.pauseAfterFailureMs(options, random))
-    topic.sticky.endTurn(partition)
+    accumulator.reenqueue(queue, knowsNewLeader ? nowMs : nowMs + retry.pauseAfterFailureMs(options, random))
+    topic.sticky.switchFrom(partition)
     if (action !== 'refresh' || knowsNewLeader) return
-    // A leader that cannot get a record acknowledged may have been replaced without knowing it, so it is asked last.
+    // A leader that timed out may have been deposed without knowing it, so request metadata from it last.
     metadata.requestRefresh(error.code === 'REQUEST_TIMED_OUT' ? (view?.leader ?? null) : null)
   }
 
-  /**
-   * No attempt was possible; the first batch is tried again after a pause.
-   * @param broker names the broker that could not be reached, if that was the reason.
-   */
+  /** Schedules a retry for a batch that could not be sent at all. @param broker the unreachable broker, if that was the reason */
   couldNotSend(queue: PartitionQueue, error: VltavaError, broker?: string): void {
     const { environment, accumulator, metadata, options } = this.#options
     const { clock, random } = environment
     queue.batches[0]!.history.couldNotSend(error, broker)
-    accumulator.putBack(queue, clock.monotonicMs() + queue.retry.pauseAfterFailureMs(options, random))
-    queue.topic.sticky.endTurn(queue.partition)
+    accumulator.reenqueue(queue, clock.monotonicMs() + queue.retry.pauseAfterFailureMs(options, random))
+    queue.topic.sticky.switchFrom(queue.partition)
     metadata.requestRefresh()
   }
 
-  /** Notes for the error message that another replica of the partition could not be reached. */
+  /** Records, for the eventual error message, that another replica of the partition is unreachable. */
   notReachable(queue: PartitionQueue, broker: string): void {
     queue.batches[0]?.history.notReachable(broker)
   }
@@ -177,29 +175,28 @@ export class BatchOutcomes {
     }
   }
 
-  /** Gives up every batch that the queue holds now. */
-  giveUpAll(queue: PartitionQueue, error: VltavaError): void {
-    // Counted first: a callback of a failed record may send new ones, or close the producer.
+  /** Fails every batch that is currently in the queue. */
+  failAll(queue: PartitionQueue, error: VltavaError): void {
+    // Fix the count up front: the callback of a failed record may send new records or close the producer.
     for (let left = queue.batches.length; left > 0 && queue.batches.length > 0; left--) {
-      this.giveUp(queue, error)
+      this.failFirst(queue, error)
     }
   }
 
-  /** Gives up the first batch. */
-  giveUp(queue: PartitionQueue, error: VltavaError): void {
+  failFirst(queue: PartitionQueue, error: VltavaError): void {
     const batch = queue.batches[0]!
     this.#fail(queue, batch.history.finalError(batch, error))
   }
 
   #fail(queue: PartitionQueue, error: VltavaError): void {
-    queue.sequence.givenUp(queue.batches[0]!)
+    queue.sequence.failed(queue.batches[0]!)
     this.#remove(queue).fail(error)
-    this.#options.onRoom()
+    this.#options.onBufferFreed()
   }
 
-  /** Removes the first batch, for the caller to settle, and ends the partition's turn unless a full batch will soon. */
+  /** Removes the first batch for the caller to settle. Also switches the sticky partition, unless a burst will do that soon. */
   #remove(queue: PartitionQueue): ProducerBatch {
-    if (!this.#options.accumulator.isFlooded(queue)) queue.topic.sticky.endTurn(queue.partition)
+    if (!this.#options.accumulator.isBursting(queue)) queue.topic.sticky.switchFrom(queue.partition)
     return this.#options.accumulator.remove(queue)
   }
 }

@@ -1,9 +1,9 @@
-// Calls that wait for room in the producer's buffer, in order.
+// A FIFO queue of calls that wait for space in the producer's buffer.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 interface Waiter {
-  /** Tries to use the room. @returns false while there is not enough. */
+  /** Tries to claim buffer space. @returns false while there is not enough */
   readonly attempt: () => boolean
   readonly fail: (error: VltavaError) => void
   readonly timer: Timer
@@ -11,7 +11,6 @@ interface Waiter {
 
 export interface BufferWaitersOptions {
   readonly clock: Clock
-  /** The longest wait. */
   readonly maxBlockMs: number
   readonly bufferBytes: number
 }
@@ -28,7 +27,7 @@ export class BufferWaiters {
     return this.#waiters.size === 0
   }
 
-  /** Waits behind earlier calls, until `attempt` returns true or `fail` is called. */
+  /** Queues the call until `attempt` returns true, or `fail` is called on timeout or close. */
   add(attempt: () => boolean, fail: (error: VltavaError) => void): void {
     const { clock, maxBlockMs, bufferBytes } = this.#options
     const timer = clock.setTimer(maxBlockMs, () => {
@@ -40,7 +39,7 @@ export class BufferWaiters {
     this.#waiters.add(waiter)
   }
 
-  /** Offers the room to each waiter in order, until one finds too little. */
+  /** Retries the waiters in order, stopping at the first that does not fit. */
   wake(): void {
     for (const waiter of this.#waiters) {
       if (!waiter.attempt()) return

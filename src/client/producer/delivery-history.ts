@@ -1,15 +1,15 @@
 import { VltavaError } from '../../model/errors.ts'
 import { withoutStop } from '../common/options.ts'
 
-/** The partition that an error is about. */
+/** The partition named in an error message. */
 export interface DeliveryTarget {
   readonly topic: string
   readonly partition: number
 }
 
 /**
- * The attempts to deliver one record batch, and the errors that follow from them. An error is definite when certainly no broker
- * appended the batch (CHK-0).
+ * Tracks the delivery attempts of one batch and builds its final error. An error is definite only if no broker can have appended
+ * the batch (CHK-0).
  */
 export class DeliveryHistory {
   #attempts = 0
@@ -18,7 +18,7 @@ export class DeliveryHistory {
   #lastError: VltavaError | null = null
   readonly #unreachable = new Set<string>()
 
-  /** For the halves of a split batch: each record shares the history of the whole. */
+  /** Used when a batch is split: both halves inherit its history. */
   copy(): DeliveryHistory {
     const copy = new DeliveryHistory()
     copy.#attempts = this.#attempts
@@ -29,17 +29,16 @@ export class DeliveryHistory {
     return copy
   }
 
-  /** How often the batch was sent. */
   get attempts(): number {
     return this.#attempts
   }
 
-  /** The newest error; null while nothing has failed. */
+  /** The latest error; null if nothing has failed. */
   get lastError(): VltavaError | null {
     return this.#lastError
   }
 
-  /** Whether certainly no broker appended the batch. */
+  /** Whether it is certain that no broker appended the batch. */
   get isDefinite(): boolean {
     return !this.#maybeAppended && !this.#isInFlight
   }
@@ -49,36 +48,34 @@ export class DeliveryHistory {
     this.#isInFlight = true
   }
 
-  /** The attempt in flight was refused, timed out, or lost its connection. */
+  /** The attempt was rejected, timed out, or lost its connection. */
   attemptFailed(error: VltavaError): void {
     this.#isInFlight = false
     this.#lastError = error
     if (!error.definite) this.#maybeAppended = true
   }
 
-  /** The attempt in flight was acknowledged. */
   attemptSucceeded(): void {
     this.#isInFlight = false
     this.#maybeAppended = true
   }
 
-  /** No attempt was possible. @param broker names the broker that could not be reached. */
+  /** Records an error that prevented sending. @param broker the unreachable broker, if any */
   couldNotSend(error: VltavaError, broker?: string): void {
     this.#lastError = error
     if (broker !== undefined) this.#unreachable.add(broker)
   }
 
-  /** Another replica could not be reached either. @param broker names it. */
+  /** Records another unreachable replica for the error message. */
   notReachable(broker: string): void {
     this.#unreachable.add(broker)
   }
 
-  /** The error of a batch that has expired. */
   timeoutError(target: DeliveryTarget, deliveryTimeoutMs: number): VltavaError {
     const attempts = this.#attempts === 1 ? '1 attempt' : `${this.#attempts} attempts`
     const last = this.#lastError
     const parts = [
-      `${where(target)}: not acknowledged within ${deliveryTimeoutMs} ms (deliveryTimeoutMs), after ${attempts}`,
+      `${describeTarget(target)}: not acknowledged within ${deliveryTimeoutMs} ms (deliveryTimeoutMs), after ${attempts}`,
       last === null ? 'no broker answered' : `the last error was ${last.code}: ${withoutStop(last.message)}`,
     ]
     if (this.#unreachable.size > 0) parts.push(`not reachable: ${[...this.#unreachable].join(', ')}`)
@@ -86,13 +83,17 @@ export class DeliveryHistory {
     return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, this.#options(last))
   }
 
-  /** The error of a batch that is given up because of `error`. */
+  /** Wraps the error that permanently failed the batch with its partition and whether the outcome is known. */
   finalError(target: DeliveryTarget, error: VltavaError): VltavaError {
     const outcome = this.isDefinite ? '' : ` (${this.#outcome()})`
-    return new VltavaError(error.code, `${where(target)}: ${withoutStop(error.message)}${outcome}.`, {
-      ...this.#options(error),
-      retriable: error.retriable,
-    })
+    return new VltavaError(
+      error.code,
+      `${describeTarget(target)}: ${withoutStop(error.message)}${outcome}.`,
+      {
+        ...this.#options(error),
+        retriable: error.retriable,
+      },
+    )
   }
 
   #options(cause: VltavaError | null): { readonly definite: boolean; readonly cause?: unknown } {
@@ -106,6 +107,6 @@ export class DeliveryHistory {
   }
 }
 
-function where(target: DeliveryTarget): string {
+function describeTarget(target: DeliveryTarget): string {
   return `Topic "${target.topic}" partition ${target.partition}`
 }

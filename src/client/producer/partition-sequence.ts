@@ -1,63 +1,66 @@
-// Numbers the batches of one partition. One rule keeps duplicates out: a batch that may be in a log keeps its numbers until it
-// is settled. Only the first batch of the queue decides, because a leader appends no later one without it (ADR 28).
+// Assigns producer epochs and sequence numbers to one partition's batches. To prevent duplicates, a batch that may have been
+// appended keeps its numbers until it is settled. Only the queue's first batch matters for this, because a leader appends no
+// later batch without it (ADR 28).
 import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { sequenceAfter } from '../../record/batch-sequence.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
-/** A producer id with an epoch, for one sequence from 0. */
-export interface EpochGrant {
+/** A producer id and epoch, used for one sequence starting at 0. */
+export interface ProducerIdAndEpoch {
   readonly producerId: number
   readonly producerEpoch: number
-  /** How long after a batch the brokers surely remember its producer. */
-  readonly trustedMs: number
+  /** How long after a batch brokers are guaranteed to retain the producer's state. */
+  readonly validForMs: number
 }
 
 export class PartitionSequence {
-  #grant: EpochGrant | null = null
+  #identity: ProducerIdAndEpoch | null = null
   #nextSequence = 0
-  /** Why the leader may not expect the first batch of the queue; null while it does. */
-  #gap: string | null = null
+  /** The reason for a possible sequence gap before the queue's first batch; null if there is none. */
+  #gapReason: string | null = null
   /** The leader epoch of the last acknowledgement. */
-  #acknowledgedIn: LeaderEpoch = -1
-  /** When the newest batch got its numbers. */
+  #lastAckEpoch: LeaderEpoch = -1
+  /** When a batch was last assigned a sequence number. */
   #usedAtMs = 0
 
-  get isUnbroken(): boolean {
-    return this.#gap === null
+  get isContiguous(): boolean {
+    return this.#gapReason === null
   }
 
-  /** Whether the first batch of the queue needs a new epoch, and may get one. */
+  /** Whether the queue's first batch needs a new epoch and can safely get one. */
   mustRestart(first: ProducerBatch, nowMs: number): boolean {
-    if (this.#grant === null) return true
+    if (this.#identity === null) return true
     if (keepsStamp(first)) return false
-    return this.#gap !== null || nowMs - (first.stamp?.atMs ?? this.#usedAtMs) >= this.#grant.trustedMs
+    return (
+      this.#gapReason !== null || nowMs - (first.stamp?.atMs ?? this.#usedAtMs) >= this.#identity.validForMs
+    )
   }
 
-  /** Begins a sequence. With its first batch the leader fences the older epochs of the id. */
-  restart(grant: EpochGrant, batches: readonly ProducerBatch[]): void {
-    this.#grant = grant
+  /** Starts a new sequence. Its first batch makes the leader fence older epochs of the producer id. */
+  restart(identity: ProducerIdAndEpoch, batches: readonly ProducerBatch[]): void {
+    this.#identity = identity
     this.#nextSequence = 0
-    this.#gap = null
+    this.#gapReason = null
     for (const batch of batches) batch.stamp = null
   }
 
-  /** Gives the next numbers to a batch without any. The batch must take no more records. */
+  /** Assigns the next sequence number to a batch that has none. No records may be added to it afterwards. */
   stamp(batch: ProducerBatch, nowMs: number): void {
     if (batch.stamp !== null) return
-    assert(this.#grant !== null, 'a sequence has an epoch before its first batch')
-    const { producerId, producerEpoch } = this.#grant
+    assert(this.#identity !== null, 'a sequence has an epoch before its first batch')
+    const { producerId, producerEpoch } = this.#identity
     batch.stamp = { producerId, producerEpoch, baseSequence: this.#nextSequence, atMs: nowMs }
     this.#nextSequence = sequenceAfter(this.#nextSequence, batch.recordsCount)
     this.#usedAtMs = nowMs
   }
 
-  /** The error for a batch that must not be sent again, because the leader may have stored and forgotten it (TXN-05). */
+  /** An error if retrying is unsafe, because the leader may have appended the batch and expired the producer's state (TXN-05). */
   expiryError(first: ProducerBatch, nowMs: number): VltavaError | null {
     if (!keepsStamp(first)) return null
     const { producerId, atMs } = first.stamp!
-    if (nowMs - atMs < this.#grant!.trustedMs) return null
+    if (nowMs - atMs < this.#identity!.validForMs) return null
     return new VltavaError(
       'UNKNOWN_PRODUCER_ID',
       `The batch was first sent ${Math.round(nowMs - atMs)} ms ago, so producer id ${producerId} may have expired and a retry ` +
@@ -67,25 +70,25 @@ export class PartitionSequence {
 
   acknowledged(batch: ProducerBatch, leaderEpoch: LeaderEpoch): void {
     if (batch.stamp === null) return
-    this.#gap = null
-    this.#acknowledgedIn = leaderEpoch
+    this.#gapReason = null
+    this.#lastAckEpoch = leaderEpoch
   }
 
-  givenUp(batch: ProducerBatch): void {
-    if (batch.stamp !== null) this.#gap ??= 'An earlier batch has failed, and its records were told so.'
+  failed(batch: ProducerBatch): void {
+    if (batch.stamp !== null) this.#gapReason ??= 'An earlier batch has failed, and its records were told so.'
   }
 
-  /** The leader of this epoch refused the numbers of the first batch. @returns the error with its cause in words. */
-  refused(refusal: VltavaError, leaderEpoch: LeaderEpoch): VltavaError {
-    if (refusal.code === 'UNKNOWN_PRODUCER_ID') {
-      this.#gap = 'The partition had evicted this producer.'
-      return refusal
+  /** Handles a sequence error for the first batch. @returns the error with an explanation of its cause */
+  rejected(rejection: VltavaError, leaderEpoch: LeaderEpoch): VltavaError {
+    if (rejection.code === 'UNKNOWN_PRODUCER_ID') {
+      this.#gapReason = 'The partition had evicted this producer.'
+      return rejection
     }
-    this.#gap ??=
-      refusal.code === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && leaderEpoch !== this.#acknowledgedIn
+    this.#gapReason ??=
+      rejection.code === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && leaderEpoch !== this.#lastAckEpoch
         ? 'The new leader has lost a batch of this producer, by an unclean election or a deletion; "vltava explain" shows elections.'
         : 'No batch was lost: another client uses this producer id, or this is a bug.'
-    return new VltavaError(refusal.code, `${refusal.message} ${this.#gap}`, { cause: refusal })
+    return new VltavaError(rejection.code, `${rejection.message} ${this.#gapReason}`, { cause: rejection })
   }
 }
 

@@ -1,5 +1,5 @@
-// Chooses the partition of a record. With a key: by its hash, as Kafka's default partitioner does. Without a key: the
-// partitions take turns, so that such records share batches instead of being spread thinly over all partitions.
+// Chooses a record's partition as Kafka's default partitioner does: by key hash, or for keyless records a sticky partition, so
+// that they share batches.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
@@ -8,19 +8,14 @@ const SEED = 0x9747b28c
 const MULTIPLIER = 0x5bd1e995
 const ROTATION_BITS = 24
 
-/**
- * The partition of a key: Kafka's `toPositive(murmur2(key)) % partitionsCount`. It depends on the number of
- * partitions, so a topic that gets more of them sends a key elsewhere.
- * @param partitionsCount 1 or more.
- */
+/** Kafka's `toPositive(murmur2(key)) % partitionsCount`. Adding partitions to a topic changes the result. */
 export function partitionForKey(key: Uint8Array, partitionsCount: number): PartitionIndex {
   assert(partitionsCount > 0, 'a topic has at least one partition')
   return (murmur2(key) & 0x7fffffff) % partitionsCount
 }
 
 /**
- * MurmurHash2 of 32 bits, little-endian, with Kafka's seed: a key gets the same partition from every client.
- * @returns a signed 32-bit integer.
+ * 32-bit MurmurHash2, little-endian and with Kafka's seed, so that all clients agree on a key's partition. The result is signed.
  */
 export function murmur2(bytes: Uint8Array): number {
   const length = bytes.length
@@ -43,9 +38,9 @@ export function murmur2(bytes: Uint8Array): number {
 }
 
 export interface StickyChoice {
-  /** 1 or more. */
+  /** At least 1. */
   readonly partitionsCount: number
-  /** The partitions with a leader. While it is empty all count, because one may get a leader before the deadline. */
+  /** The partitions with a leader. If empty, all are candidates, because one may get a leader before the deadline. */
   readonly available: readonly PartitionIndex[]
   /** Bytes that a partition has buffered. */
   readonly loadBytes: (partition: PartitionIndex) => number
@@ -53,32 +48,32 @@ export interface StickyChoice {
 }
 
 /**
- * Lets the partitions of one topic take turns for records without a key. A turn ends when a batch of the partition is
- * full or settled, or cannot be sent. So awaited single sends are spread over the partitions, a trickle gathers in one
- * batch while the batch before it is in flight, and a flood uses all partitions.
+ * Keeps keyless records on one partition until one of its batches is full, is settled, or cannot be sent. So awaited single sends
+ * spread over the partitions, a slow stream accumulates in one batch while the previous one is in flight, and a burst uses all
+ * partitions.
  */
 export class StickyPartitioner {
   #current: PartitionIndex | null = null
 
-  /** The partition whose turn it is; begins a turn when there is none. */
+  /** The current sticky partition; picks a new one if there is none. */
   partition(choice: StickyChoice): PartitionIndex {
     if (this.#current === null || this.#current >= choice.partitionsCount) this.#current = pick(choice)
     return this.#current
   }
 
-  /** Does nothing when it is another partition's turn. */
-  endTurn(partition: PartitionIndex): void {
+  /** Makes the next record pick a new partition. Does nothing unless `partition` is the current one. */
+  switchFrom(partition: PartitionIndex): void {
     if (this.#current === partition) this.#current = null
   }
 }
 
-/** The less loaded of two random partitions: nearly as even as comparing all, and it avoids slow partitions. */
+/** Picks the less loaded of two random partitions: nearly as even as comparing all, and it avoids slow partitions. */
 function pick(choice: StickyChoice): PartitionIndex {
   const { partitionsCount, available, loadBytes, random } = choice
   assert(partitionsCount > 0, 'a topic has at least one partition')
-  const draw = (): PartitionIndex =>
+  const randomPartition = (): PartitionIndex =>
     available.length > 0 ? available[random.below(available.length)]! : random.below(partitionsCount)
-  const first = draw()
-  const second = draw()
+  const first = randomPartition()
+  const second = randomPartition()
   return loadBytes(second) < loadBytes(first) ? second : first
 }

@@ -1,5 +1,4 @@
-// How much goes to a broker at a time: the batches of one produce request, the time that the broker has for it, and the
-// bytes in flight.
+// Groups batches into produce requests, and limits the requests and bytes in flight to each broker.
 import type { LeaderEpoch, NodeId, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -7,7 +6,7 @@ import type { produce } from '../../protocol/produce.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import type { Attempt } from './topic-queue.ts'
 
-/** An attempt as its request carries it. */
+/** A batch as included in a produce request. */
 export interface SentBatch {
   readonly attempt: Attempt
   readonly bytes: Uint8Array
@@ -16,8 +15,8 @@ export interface SentBatch {
 }
 
 /**
- * Smaller batches share a request, because each request costs both sides about as much as 64 KiB do. Larger ones go
- * alone, one behind the other: then the first is appended and replicated while the second is still arriving.
+ * Smaller batches share a request, because a request costs about as much as 64 KiB of data. Larger ones get their own, so that
+ * the first is appended and replicated while the second is still arriving.
  */
 const SHARED_BATCH_MAX_BYTES = 64 * 1024
 
@@ -47,7 +46,7 @@ export function planRequests(
   return requests
 }
 
-/** @param timeoutMs how long the client waits for the answer. */
+/** @param timeoutMs the client's timeout for the response */
 export function produceBody(
   batches: readonly SentBatch[],
   acks: 'all' | 1 | 0,
@@ -67,11 +66,11 @@ export function produceBody(
 }
 
 /**
- * The most bytes that one producer has in flight to one broker. 16 MiB keep a 10 Gbit/s link busy for 13 ms, longer than
- * a broker takes to answer; more would only wait in its queues. It must stay below the output buffer of the connection.
+ * Maximum bytes in flight from one producer to one broker. 16 MiB keep a 10 Gbit/s link busy for 13 ms, longer than a broker
+ * takes to respond; more would only queue up. Must stay below the connection's output buffer limit.
  */
 const IN_FLIGHT_MAX_BYTES = 16 * 1024 * 1024
-/** Far below the limit of a connection, which producers, consumers and admin calls share. */
+/** Far below the limit of the connection, which producers, consumers and admin calls share. */
 const IN_FLIGHT_MAX_REQUESTS = 128
 
 interface BrokerLoad {
@@ -83,8 +82,8 @@ interface BrokerLoad {
 export class InFlightRequests {
   readonly #loads = new Map<NodeId, BrokerLoad>()
 
-  /** Whether one more batch may be sent. @param plannedBytes bytes that this run will send before it. */
-  hasRoom(brokerId: NodeId, plannedBytes: number, quotaBytes: number = IN_FLIGHT_MAX_BYTES): boolean {
+  /** Whether one more batch may be sent. @param plannedBytes bytes already planned for this broker in this run */
+  hasCapacity(brokerId: NodeId, plannedBytes: number, quotaBytes: number = IN_FLIGHT_MAX_BYTES): boolean {
     const maxBytes = Math.min(quotaBytes, IN_FLIGHT_MAX_BYTES)
     const load = this.#loads.get(brokerId)
     if (load === undefined) return plannedBytes < maxBytes
@@ -105,7 +104,7 @@ export class InFlightRequests {
     }
   }
 
-  /** The request was answered or has failed. */
+  /** Called when a request completes or fails. */
   ended(brokerId: NodeId, bytes: number): void {
     const load = this.#loads.get(brokerId)!
     load.bytes -= bytes

@@ -1,4 +1,4 @@
-// One record batch of the producer: its records while they are added, then its bytes, and the callbacks of its records.
+// One record batch in the producer, with the callbacks of its records.
 import { assert } from '../../base/assert.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -12,22 +12,22 @@ import { type ProducerStamp, sequenceAfter } from '../../record/batch-sequence.t
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { OnSettled, Receipt } from '../common/records.ts'
 import { DeliveryHistory } from './delivery-history.ts'
-import { type BatchPlace, BatchReceipt } from './receipt.ts'
+import { type BatchAck, BatchReceipt } from './receipt.ts'
 
 export interface ProducerBatchOptions extends BatchBuilderOptions {
   readonly topic: string
   readonly partition: PartitionIndex
   readonly compression: CompressionType
   readonly createdAtMs: number
-  /** When the batch expires. */
+  /** The delivery deadline. */
   readonly deadlineMs: number
-  /** The history of the batch that was split, for its halves. */
+  /** Set for the halves of a split batch. */
   readonly history?: DeliveryHistory
 }
 
 const NO_PRODUCER: ProducerStamp = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
-/** Neighbouring records with the same callback and timestamp. Under load a batch has a few runs and thousands of records. */
+/** Consecutive records with the same callback and timestamp. Under load a batch has a few runs and thousands of records. */
 interface RecordRun {
   readonly onSettled: OnSettled
   readonly timestampMs: number
@@ -38,16 +38,16 @@ export class ProducerBatch {
   readonly topic: string
   readonly partition: PartitionIndex
   readonly createdAtMs: number
-  /** A quota postpones it. */
+  /** Extended for quotas, slow links and process pauses. */
   deadlineMs: number
   readonly history: DeliveryHistory
-  /** The spare buffer that the batch got, if any. */
+  /** The pooled buffer that backs the batch, if any. */
   readonly buffer: Uint8Array | undefined
-  /** Bytes that the records count in the buffer; an upper bound of `sizeBytes`. */
+  /** Bytes counted against the producer's buffer; an upper bound of `sizeBytes`. */
   bufferedBytes = 0
-  /** Takes no more records. */
+  /** A sealed batch accepts no more records. */
   isSealed = false
-  /** The numbers for the next attempt, and when it got them; null without any. Written by PartitionSequence. */
+  /** Producer id, epoch and sequence number, and when PartitionSequence assigned them; null if unassigned. */
   stamp: (ProducerStamp & { readonly atMs: number }) | null = null
   readonly #cpu: Cpu
   readonly #compression: CompressionType
@@ -56,7 +56,7 @@ export class ProducerBatch {
   #lastRun: RecordRun | null = null
   readonly #afterSettled: (() => void)[] = []
   #bytes: Uint8Array | null = null
-  /** The numbers in `#bytes`. */
+  /** The stamp currently encoded in `#bytes`. */
   #writtenStamp: ProducerStamp | null = null
   #isSettled = false
 
@@ -81,10 +81,7 @@ export class ProducerBatch {
     return this.#builder.sizeBytes
   }
 
-  /**
-   * @returns false when the record needs another batch.
-   * @throws VltavaError as BatchBuilder.tryAppend does.
-   */
+  /** @returns false if the batch is sealed or full. @throws VltavaError as BatchBuilder.tryAppend */
   tryAppend(record: RecordInput, onSettled: OnSettled): boolean {
     if (this.isSealed || !this.#builder.tryAppend(record)) return false
     const { timestampMs } = record
@@ -97,7 +94,7 @@ export class ProducerBatch {
     return true
   }
 
-  /** Seals the batch. Every attempt sends the same bytes, unless the batch got another stamp. */
+  /** Seals and encodes the batch. Every attempt sends the same bytes, unless the stamp has changed. */
   bytes(): Uint8Array {
     this.isSealed = true
     const stamp = this.stamp ?? NO_PRODUCER
@@ -109,7 +106,7 @@ export class ProducerBatch {
     return this.#bytes
   }
 
-  /** Divides the records between two batches. They replace this one, which must not be used any more. */
+  /** Splits the records into two batches that replace this one, which must no longer be used. */
   split(): readonly [ProducerBatch, ProducerBatch] {
     assert(!this.#isSettled && this.recordsCount > 1, 'a batch is split while its records wait')
     const { topic, partition, createdAtMs, deadlineMs, history, stamp } = this
@@ -133,22 +130,22 @@ export class ProducerBatch {
     parts[0].bufferedBytes = Math.floor((this.bufferedBytes * firstCount) / this.recordsCount)
     parts[1].bufferedBytes = this.bufferedBytes - parts[0].bufferedBytes
     for (const sealed of parts) sealed.isSealed = true
-    // Each record keeps its sequence number, so the batches behind this one keep theirs.
+    // Each record keeps its sequence number, so later batches keep theirs too.
     parts[0].stamp = stamp
     parts[1].stamp = stamp && { ...stamp, baseSequence: sequenceAfter(stamp.baseSequence, firstCount) }
-    // The first part is settled before the second.
+    // The second half settles last, so it inherits the completion callbacks.
     parts[1].#afterSettled.push(...this.#afterSettled)
     return parts
   }
 
-  /** Calls back after the callbacks of the records. */
+  /** Calls back after the callbacks of all records have run. */
   whenSettled(callback: () => void): void {
     this.#afterSettled.push(callback)
   }
 
-  succeed({ offset, leaderEpoch, answer }: BatchPlace): void {
+  succeed({ offset, leaderEpoch, details }: BatchAck): void {
     // No spread: V8 reads the fields of such an object slowly, which triples the cost of a receipt.
-    const batch = { offset, leaderEpoch, answer, topic: this.topic, partition: this.partition }
+    const batch = { offset, leaderEpoch, details, topic: this.topic, partition: this.partition }
     this.#settle(({ onSettled, timestampMs }, i) =>
       callSettled(onSettled, null, new BatchReceipt(batch, i, timestampMs)),
     )
@@ -172,10 +169,7 @@ export class ProducerBatch {
   }
 }
 
-/**
- * Tells the owner of a record its result. A callback that throws must not keep other owners from theirs, so its error
- * surfaces as an uncaught one, like the error of any callback.
- */
+/** Calls a record's callback. An exception is rethrown asynchronously as uncaught, so that the other callbacks still run. */
 export function callSettled(onSettled: OnSettled, error: VltavaError | null, receipt: Receipt | null): void {
   try {
     onSettled(error, receipt)

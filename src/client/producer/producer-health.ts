@@ -3,13 +3,13 @@ import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import type { Accumulator } from './accumulator.ts'
 import type { TopicQueue } from './topic-queue.ts'
 
-/** How a producer is doing, for health checks and to find out why nothing is acknowledged. */
+/** The state of a producer, for health checks and for diagnosing why records are not acknowledged. */
 export interface ProducerHealth {
-  /** Records taken and not settled yet. */
+  /** Records that were accepted but are not yet acknowledged or failed. */
   readonly bufferedRecords: number
-  /** Milliseconds since the oldest of them was taken; 0 when there is none. */
+  /** The age of the oldest buffered record; 0 if there is none. */
   readonly waitingForMs: number
-  /** The newest error of the batch or topic of the oldest record; null where nothing has failed. */
+  /** The latest error of the oldest record's batch or topic; null if nothing has failed. */
   readonly lastError: VltavaError | null
 }
 
@@ -30,9 +30,9 @@ export function producerHealth(producer: {
     lastError = history.lastError
   }
   for (const { waiting } of unresolved) {
-    const takenAtMs = waiting[0]?.takenAtMs ?? nowMs
-    if (takenAtMs >= oldestMs) continue
-    oldestMs = takenAtMs
+    const enqueuedAtMs = waiting[0]?.enqueuedAtMs ?? nowMs
+    if (enqueuedAtMs >= oldestMs) continue
+    oldestMs = enqueuedAtMs
     lastError = metadata.lastFailure
   }
   return { bufferedRecords: accumulator.bufferedRecords, waitingForMs: nowMs - oldestMs, lastError }

@@ -1,43 +1,45 @@
-// The producer id of one producer, and its epochs. Each sequence of a partition gets an epoch of its own, so no two batches ever
-// have the same numbers, also when the producer forgets a topic and meets it again.
+// Obtains the producer id and allocates its epochs. Each partition sequence gets its own epoch, so no two batches ever have the
+// same numbers, even if the producer drops a topic and later uses it again.
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
 import { initProducerId } from '../../protocol/produce.ts'
 import { PRODUCER_EPOCH_MAX } from '../../record/batch-sequence.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
-import type { EpochGrant } from './partition-sequence.ts'
+import type { ProducerIdAndEpoch } from './partition-sequence.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 
-/** The client relies on this part of producer.id.expiration.ms. The rest is for a request on its way. */
-const TRUSTED_PART = 0.5
+/** The fraction of producer.id.expiration.ms that the client relies on. The rest is a margin for requests in transit. */
+const VALID_FRACTION = 0.5
 
-/** @param error null when the producer can go on. */
-type OnAnswered = (broker: BrokerView, error: VltavaError | null) => void
+/** @param error null if the producer can continue */
+type OnResponse = (broker: BrokerView, error: VltavaError | null) => void
 
 export class ProducerIds {
   readonly #environment: ClientEnvironment
   readonly #options: ResolvedProducerOptions
-  readonly #onAnswered: OnAnswered
-  /** Each leader with a waiting batch is asked, so one that hangs holds back no other. */
-  readonly #asking = new Set<Connection>()
-  /** Connections to brokers that cannot give an id before all nodes are upgraded. */
-  readonly #refusing = new WeakSet<Connection>()
-  /** null without an id. */
-  #next: EpochGrant | null = null
+  readonly #onResponse: OnResponse
+  /**
+   * Connections with an init-producer-id in flight. Every leader with a waiting batch gets one, so a hung broker blocks no other.
+   */
+  readonly #requesting = new Set<Connection>()
+  /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
+  readonly #unsupported = new WeakSet<Connection>()
+  /** The next unused epoch; null without a producer id. */
+  #next: ProducerIdAndEpoch | null = null
   #receivedAtMs = 0
   #hasWarned = false
 
-  constructor(environment: ClientEnvironment, options: ResolvedProducerOptions, onAnswered: OnAnswered) {
+  constructor(environment: ClientEnvironment, options: ResolvedProducerOptions, onResponse: OnResponse) {
     this.#environment = environment
     this.#options = options
-    this.#onAnswered = onAnswered
+    this.#onResponse = onResponse
   }
 
-  /** Whether batches to this broker are idempotent. Logs once that a broker is too old for it. */
+  /** Whether batches on this connection are idempotent. Warns once if a broker is too old for that. */
   isUsedOn(connection: Connection): boolean {
     if (!this.#options.idempotence) return false
-    if (connection.knows(initProducerId) && !this.#refusing.has(connection)) return true
+    if (connection.knows(initProducerId) && !this.#unsupported.has(connection)) return true
     if (!this.#hasWarned) {
       this.#environment.log.warn('idempotence-unavailable', {
         broker: connection.remoteAddress,
@@ -49,48 +51,49 @@ export class ProducerIds {
     return false
   }
 
-  /** An epoch that was never used. @returns null while the producer has no fresh id; it asks the broker for one then. */
-  nextEpoch(broker: BrokerView, connection: Connection): EpochGrant | null {
-    const grant = this.#fresh
-    if (grant === null) {
-      this.#ask(broker, connection)
+  /** Allocates an unused epoch. @returns null if there is no valid producer id, in which case it requests one from the broker */
+  nextEpoch(broker: BrokerView, connection: Connection): ProducerIdAndEpoch | null {
+    const identity = this.#fresh
+    if (identity === null) {
+      this.#requestId(broker, connection)
       return null
     }
-    const { producerEpoch } = grant
-    this.#next = producerEpoch === PRODUCER_EPOCH_MAX ? null : { ...grant, producerEpoch: producerEpoch + 1 }
-    return grant
+    const { producerEpoch } = identity
+    this.#next =
+      producerEpoch === PRODUCER_EPOCH_MAX ? null : { ...identity, producerEpoch: producerEpoch + 1 }
+    return identity
   }
 
-  /** New sequences take another id. */
+  /** Makes new sequences use a new producer id. */
   discard(): void {
     this.#next = null
   }
 
-  get #fresh(): EpochGrant | null {
+  get #fresh(): ProducerIdAndEpoch | null {
     const ageMs = this.#environment.clock.monotonicMs() - this.#receivedAtMs
-    return this.#next !== null && ageMs < this.#next.trustedMs ? this.#next : null
+    return this.#next !== null && ageMs < this.#next.validForMs ? this.#next : null
   }
 
-  #ask(broker: BrokerView, connection: Connection): void {
-    if (this.#asking.has(connection)) return
-    this.#asking.add(connection)
+  #requestId(broker: BrokerView, connection: Connection): void {
+    if (this.#requesting.has(connection)) return
+    this.#requesting.add(connection)
     const { requestTimeoutMs, deliveryTimeoutMs } = this.#options
     connection.request(initProducerId, {}, { timeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs) }).then(
       ({ body: { producerId, expirationMs } }) => {
-        this.#asking.delete(connection)
-        // The first answer counts: only an epoch of the same id fences a batch that was given up.
+        this.#requesting.delete(connection)
+        // Keep the first id received: only a newer epoch of the same id fences a batch that has failed.
         if (this.#fresh === null) {
-          this.#next = { producerId, producerEpoch: 0, trustedMs: expirationMs * TRUSTED_PART }
+          this.#next = { producerId, producerEpoch: 0, validForMs: expirationMs * VALID_FRACTION }
           this.#receivedAtMs = this.#environment.clock.monotonicMs()
         }
-        this.#onAnswered(broker, null)
+        this.#onResponse(broker, null)
       },
       (thrown: unknown) => {
-        this.#asking.delete(connection)
+        this.#requesting.delete(connection)
         const error = toVltavaError(thrown)
         const isTooOld = error.code === 'UNSUPPORTED_VERSION'
-        if (isTooOld) this.#refusing.add(connection)
-        this.#onAnswered(broker, isTooOld ? null : error)
+        if (isTooOld) this.#unsupported.add(connection)
+        this.#onResponse(broker, isTooOld ? null : error)
       },
     )
   }

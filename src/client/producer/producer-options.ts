@@ -15,40 +15,38 @@ const MIB = 1024 * KIB
 
 const PRODUCER_OPTIONS = {
   /**
-   * When a record counts as sent: `'all'` once every in-sync replica holds it (and, with `flush.messages` 1, has
-   * fsynced it), `1` once the leader has written it, `0` once it was handed to the socket, which loses records without
-   * notice. Kafka's `acks`. Default `'all'`.
+   * When a record is acknowledged. `'all'`: once every in-sync replica has it (fsynced, with `flush.messages` 1). `1`: once the
+   * leader has written it. `0`: once it is passed to the socket, so records can be lost silently. Kafka's `acks`. Default
+   * `'all'`.
    */
   acks: choiceOption(['all', 1, 0], 'all'),
   /**
-   * Whether batches carry sequence numbers, by which a leader stores a retried batch once and keeps five batches in flight in
-   * order. It needs `acks: 'all'`. Kafka's `enable.idempotence`. Default true, and false with `acks` 0 or 1.
+   * Adds sequence numbers to batches, so that retries create no duplicates and five batches per partition can be in flight in
+   * order. Requires `acks: 'all'`. Kafka's `enable.idempotence`. Default true, or false with `acks` 0 or 1.
    */
   idempotence: booleanOption(true),
   /**
-   * Milliseconds a record waits for company while its partition is idle. It rarely pays off: while a batch of the
-   * partition is under way, records gather behind it anyway, and a lone `await send()` should not wait. Kafka's
-   * `linger.ms` (5 there). 0 to 60,000, default 0.
+   * How long a batch waits for more records while its partition is idle. Rarely needed: records accumulate anyway while a batch
+   * is in flight, and lingering delays a single `await send()`. Kafka's `linger.ms` (5 in Kafka). 0 to 60,000 ms, default 0.
    */
   lingerMs: integerOption({ min: 0, max: 60_000, fallback: 0 }),
   /**
-   * Bytes of a record batch. Kafka's `batch.size`, which is 16 KiB there; measured with three replicas, batches of
-   * 256 KiB carried 1.37 million records of 100 bytes per second where 64 KiB carried 0.77 million, and a batch grows
-   * that large only under load. A single record may be larger; smaller bounds of the topic (max.message.bytes), a
-   * request or the buffer win. 512 to
-   * 8,388,608, default 262,144.
+   * Maximum batch size, reached only under load. A single record may be larger; the topic's `max.message.bytes`,
+   * `maxRequestBytes` and `bufferBytes` take precedence if smaller. With three replicas and 100-byte records, 256 KiB measured
+   * 1.37 million records per second and 64 KiB 0.77 million. Kafka's `batch.size` (16 KiB in Kafka). 512 to 8,388,608 bytes,
+   * default 262,144.
    */
   batchBytes: integerOption({ min: 512, max: BATCH_ABSOLUTE_MAX_BYTES, fallback: 256 * KIB }),
   /**
-   * The codec of each batch: `'none'`, `'gzip'`, `'snappy'`, `'lz4'` or `'zstd'`. A batch that would not shrink is sent
-   * uncompressed. `batchBytes` and `bufferBytes` count bytes before compression; `maxRequestBytes` and the topic's
-   * max.message.bytes apply after it, for records of up to 8 MiB. `'zstd'` needs Node 22.15, Bun, or the package `zstd-napi`.
-   * Consumers of release 0.1.0 read no compressed batch. Kafka's `compression.type`. Default `'none'`.
+   * The compression codec: `'none'`, `'gzip'`, `'snappy'`, `'lz4'` or `'zstd'`. A batch that would not shrink is sent
+   * uncompressed. `batchBytes` and `bufferBytes` apply before compression; `maxRequestBytes` and the topic's `max.message.bytes`
+   * after it, for records of up to 8 MiB. `'zstd'` needs Node 22.15, Bun, or the package `zstd-napi`. Consumers of release 0.1.0
+   * cannot read compressed batches. Kafka's `compression.type`. Default `'none'`.
    */
   compression: choiceOption(COMPRESSION_TYPES, 'none'),
   /**
-   * Bytes of record batches in one produce request, and so of one record. Kafka's `max.request.size`. 1,024 to
-   * 8,388,608, default 8,388,608: max.message.bytes of the topic is the limit.
+   * Maximum bytes of batches per produce request, which also limits the size of a record. Kafka's `max.request.size`. 1,024 to
+   * 8,388,608 bytes, default 8,388,608, which leaves the topic's `max.message.bytes` as the effective limit.
    */
   maxRequestBytes: integerOption({
     min: KIB,
@@ -56,41 +54,40 @@ const PRODUCER_OPTIONS = {
     fallback: BATCH_ABSOLUTE_MAX_BYTES,
   }),
   /**
-   * Bytes of records that may wait for their acknowledgement; beyond, `send` waits and `enqueue` refuses. Kafka's
-   * `buffer.memory`. 65,536 to 4,294,967,296, default 33,554,432.
+   * Maximum bytes of unacknowledged records. When the buffer is full, `send` waits and `enqueue` returns false. Kafka's
+   * `buffer.memory`. 65,536 to 4,294,967,296 bytes, default 33,554,432.
    */
   bufferBytes: integerOption({ min: 64 * KIB, max: 4096 * MIB, fallback: 32 * MIB }),
   /**
-   * Milliseconds `send` and `writable` wait for room in the buffer, and a record for the metadata of its topic.
-   * Kafka's `max.block.ms`. 0 to 3,600,000, default 60,000.
+   * How long `send` and `writable` wait for buffer space, and a record for its topic's metadata. Kafka's `max.block.ms`. 0 to
+   * 3,600,000 ms, default 60,000.
    */
   maxBlockMs: integerOption({ min: 0, max: 3_600_000, fallback: 60_000 }),
   /**
-   * The deadline of every record, in milliseconds from when it was taken until its result is known, all attempts
-   * included. A record may be given up by a twentieth early, because a batch has one deadline, that of its first
-   * record. It starts anew while a quota or a slow link holds the producer back, and does not count time in which the process
-   * is frozen. Kafka's `delivery.timeout.ms`. 100 to 86,400,000, default 120,000.
+   * Total time to deliver a record, including retries. Records share their batch's deadline, so one can fail up to 5 % early. The
+   * timeout restarts while a quota or a slow link delays the producer, and excludes time in which the process is paused. Kafka's
+   * `delivery.timeout.ms`. 100 to 86,400,000 ms, default 120,000.
    */
   deliveryTimeoutMs: integerOption({ min: 100, max: 86_400_000, fallback: 120_000 }),
   /**
-   * Milliseconds one attempt may take; also how long the leader waits for the in-sync replicas. Time in which a slow link is
-   * carrying bytes does not count. Kafka's `request.timeout.ms`. 100 to 3,600,000, default 30,000.
+   * Timeout of one attempt, which also limits how long the leader waits for the in-sync replicas. Transfer time on a slow link
+   * does not count. Kafka's `request.timeout.ms`. 100 to 3,600,000 ms, default 30,000.
    */
   requestTimeoutMs: integerOption({ min: 100, max: 3_600_000, fallback: 30_000 }),
   /**
-   * Milliseconds before the first repeated attempt; the pause doubles from there and is drawn at random from its upper
-   * half. Kafka's `retry.backoff.ms` (100 there). 1 to 60,000, default 50.
+   * Backoff before the first retry. It doubles with each further one, and jitter shortens it by up to half. Kafka's
+   * `retry.backoff.ms` (100 in Kafka). 1 to 60,000 ms, default 50.
    */
   retryBackoffMs: integerOption({ min: 1, max: 60_000, fallback: 50 }),
-  /** The longest pause between two attempts, in milliseconds. Kafka's `retry.backoff.max.ms`. 1 to 60,000, default 1,000. */
+  /** Maximum backoff between retries. Kafka's `retry.backoff.max.ms`. 1 to 60,000 ms, default 1,000. */
   retryBackoffMaxMs: integerOption({ min: 1, max: 60_000, fallback: 1_000 }),
 } as const
 
-/** How a producer sends. Every option may be left out. */
+/** The options of `client.producer()`. All are optional. */
 export type ProducerOptions = Given<typeof PRODUCER_OPTIONS>
 export type ResolvedProducerOptions = Resolved<typeof PRODUCER_OPTIONS>
 
-/** @throws VltavaError INVALID_ARGUMENT that names the option, the value and what is allowed. */
+/** @throws VltavaError INVALID_ARGUMENT for an invalid option */
 export function resolveProducerOptions(given: ProducerOptions): ResolvedProducerOptions {
   const options = resolveOptions(PRODUCER_OPTIONS, given, 'producer')
   if (options.acks === 'all') return options

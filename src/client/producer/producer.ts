@@ -1,5 +1,5 @@
-// The room of the producer. The way of a record: producer.ts takes it or makes its sender wait for room in the buffer,
-// record-intake.ts encodes it and chooses its partition, accumulator.ts puts it into a batch, and sender.ts sends that.
+// The path of a record: producer.ts applies backpressure, record-appender.ts encodes and partitions it, accumulator.ts batches
+// it, and sender.ts sends the batch.
 import { deferred } from '../../base/async/deferred.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -12,31 +12,31 @@ import { BufferWaiters } from './buffer-waiters.ts'
 import { callSettled } from './producer-batch.ts'
 import { type ProducerHealth, producerHealth } from './producer-health.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
-import { RecordIntake } from './record-intake.ts'
+import { RecordAppender } from './record-appender.ts'
 import { Sender } from './sender.ts'
 
 const CLOSE_OPTIONS = {
-  /** Milliseconds for the flush. 0 to 86,400,000. */
+  /** How long the flush may take. 0 to 86,400,000 ms. */
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
 } as const
 
 /**
- * Sends records. Made by `client.producer()`.
+ * Sends records. Created by `client.producer()`.
  *
- * The records of one partition are appended once, in the order in which they were taken, across all retries and changes of
- * leader. Without `idempotence` a retry can append records twice, because a failed attempt may have been carried out.
+ * The records of a partition are appended once and in send order, across retries and leader changes. Without `idempotence`, a
+ * retry can create duplicates.
  */
 export class Producer {
   readonly #options: ResolvedProducerOptions
   readonly #context: ClientContext
   readonly #accumulator: Accumulator
-  readonly #intake: RecordIntake
+  readonly #appender: RecordAppender
   readonly #sender: Sender
   readonly #waiters: BufferWaiters
   readonly #onClosed: (producer: Producer) => void
   #closing: Promise<void> | null = null
 
-  /** For the client; users call `client.producer()`. */
+  /** Internal; use `client.producer()`. */
   constructor(
     context: ClientContext,
     producer: {
@@ -53,59 +53,57 @@ export class Producer {
     this.#onClosed = producer.onClosed
     this.#accumulator = new Accumulator({ ...options, cpu, random })
     const accumulator = this.#accumulator
-    this.#intake = new RecordIntake({ clock, cpu, log, metadata, accumulator, options })
+    this.#appender = new RecordAppender({ clock, cpu, log, metadata, accumulator, options })
     this.#waiters = new BufferWaiters({ clock, ...options })
     this.#sender = new Sender({
       environment,
       connections,
       metadata,
       accumulator,
-      intake: this.#intake,
+      appender: this.#appender,
       options,
-      onRoom: () => this.#waiters.wake(),
+      onBufferFreed: () => this.#waiters.wake(),
     })
   }
 
-  /** The option of this name. */
+  /** The configured `acks`. */
   get acks(): ResolvedProducerOptions['acks'] {
     return this.#options.acks
   }
 
-  /** Records taken and not settled yet, including those in flight. */
+  /** Records that were accepted but are not yet acknowledged or failed, including those in flight. */
   get bufferedRecords(): number {
     return this.#accumulator.bufferedRecords
   }
 
-  /** Bytes of those records; an upper bound of their bytes in batches. At most `bufferBytes`. */
+  /** The buffer space used by `bufferedRecords`; at most `bufferBytes`, and an upper bound of their encoded size. */
   get bufferedBytes(): number {
     return this.#accumulator.bufferedBytes
   }
 
-  /** Records in batches that were sent and not answered yet. */
+  /** Records that were sent and await a response. */
   get inFlightRecords(): number {
     return this.#accumulator.inFlightRecords
   }
 
-  /** How the producer is doing. Looks at every partition with records, so do not call it for each record. */
+  /** Reports the producer's state. Scans every partition with buffered records, so do not call it for each record. */
   health(): ProducerHealth {
     const { environment, metadata } = this.#context
     return producerHealth({
       accumulator: this.#accumulator,
-      unresolved: this.#intake.unresolved(),
+      unresolved: this.#appender.unresolved(),
       metadata,
       nowMs: environment.clock.monotonicMs(),
     })
   }
 
   /**
-   * Sends one record. While the buffer is full the record waits outside of it, up to `maxBlockMs`; its bytes must not
-   * change until then. With `await` after each call, every record costs a round trip: to send many, call `send` without
-   * waiting, or use `enqueue`.
-   * @returns where the record stands, once it is acknowledged as `acks` says.
-   * @throws VltavaError whose `definite` tells whether the record was certainly not appended. DELIVERY_TIMEOUT when
-   *   `deliveryTimeoutMs` passed (the message names the reasons), BUFFER_FULL, BOOTSTRAP_UNREACHABLE,
-   *   UNKNOWN_TOPIC_OR_PARTITION, RECORD_TOO_LARGE, INVALID_TOPIC, INVALID_TOKEN, INVALID_ARGUMENT, CLOSED, or a non-retriable
-   *   error that a broker answered.
+   * Sends one record. While the buffer is full, it waits for up to `maxBlockMs`; do not modify the record's bytes until then.
+   * Awaiting each call costs a round trip per record: for throughput, call `send` without awaiting, or use `enqueue`.
+   * @returns the record's partition and offset, once it is acknowledged according to `acks`
+   * @throws VltavaError DELIVERY_TIMEOUT (the message gives the reasons), BUFFER_FULL, BOOTSTRAP_UNREACHABLE,
+   * UNKNOWN_TOPIC_OR_PARTITION, RECORD_TOO_LARGE, INVALID_TOPIC, INVALID_TOKEN, INVALID_ARGUMENT, CLOSED, or a broker's
+   * non-retriable error. `definite` is true if the record was certainly not appended.
    */
   send(record: ProducerRecord): Promise<Receipt> {
     const { promise, resolve, reject } = deferred<Receipt>()
@@ -114,19 +112,18 @@ export class Producer {
       else reject(error)
     }
     if (!this.enqueue(record, onSettled)) {
-      this.#waiters.add(() => this.#take(record, onSettled), reject)
+      this.#waiters.add(() => this.#append(record, onSettled), reject)
     }
     return promise
   }
 
   /**
-   * Takes one record without making a promise for it, which is faster than `send`. The bytes of the record are copied,
-   * so you may use them again.
-   * @param onSettled called exactly once if the record was taken, never before this call has returned, with either
-   *   the error (as `send` throws) or the receipt. An error that it throws surfaces as an uncaught one.
-   * @returns false when the buffer is full or earlier calls wait for room: the record was not taken and `onSettled` will
-   *   not be called. Wait for `writable()` and try again.
-   * @throws VltavaError INVALID_ARGUMENT if `onSettled` is no function.
+   * Like `send`, but faster, with a callback instead of a promise. The record's bytes are copied, so they can be reused.
+   * @param onSettled called exactly once and asynchronously for an accepted record, with either an error (as `send` throws) or
+   * the receipt. If it throws, the exception is uncaught.
+   * @returns false if the buffer is full or earlier calls are waiting for space. The record is then not accepted and `onSettled`
+   * is not called: await `writable()` and try again.
+   * @throws VltavaError INVALID_ARGUMENT if `onSettled` is not a function
    */
   enqueue(record: ProducerRecord, onSettled: OnSettled): boolean {
     if (typeof onSettled !== 'function') {
@@ -137,22 +134,25 @@ export class Producer {
       settleLater(onSettled, closedError('producer'))
       return true
     }
-    return this.#waiters.isEmpty && this.#take(record, onSettled)
+    return this.#waiters.isEmpty && this.#append(record, onSettled)
   }
 
   /**
-   * Resolves when the buffer has room for the record that `enqueue` has just refused, and for a batch or a quarter of the
-   * buffer, whichever is less.
+   * Resolves when the buffer has space for the record that `enqueue` last rejected, and for at least one batch or a quarter of
+   * the buffer, whichever is less.
    * @throws VltavaError BUFFER_FULL after `maxBlockMs`, CLOSED
    */
   writable(): Promise<void> {
     if (this.#closing !== null) return Promise.reject(closedError('producer'))
     const { batchBytes, bufferBytes } = this.#options
-    const neededBytes = Math.max(this.#intake.refusedBytes, Math.min(batchBytes, Math.floor(bufferBytes / 4)))
-    if (this.#waiters.isEmpty && this.#accumulator.hasRoom(neededBytes)) return Promise.resolve()
+    const neededBytes = Math.max(
+      this.#appender.rejectedBytes,
+      Math.min(batchBytes, Math.floor(bufferBytes / 4)),
+    )
+    if (this.#waiters.isEmpty && this.#accumulator.hasCapacity(neededBytes)) return Promise.resolve()
     const { promise, resolve, reject } = deferred<void>()
     const attempt = (): boolean => {
-      if (!this.#accumulator.hasRoom(neededBytes)) return false
+      if (!this.#accumulator.hasCapacity(neededBytes)) return false
       resolve()
       return true
     }
@@ -161,17 +161,17 @@ export class Producer {
   }
 
   /**
-   * Sends lingering batches at once, and resolves when every record given so far is settled, acknowledged or not. It
-   * takes `maxBlockMs` and `deliveryTimeoutMs` at most, and never rejects.
+   * Sends lingering batches immediately, and resolves when every record sent so far is acknowledged or has failed. Bounded by
+   * `maxBlockMs` and `deliveryTimeoutMs`; never rejects.
    */
   async flush(): Promise<void> {
     await this.#whenAccepted()
     await Promise.all(
-      this.#intake.unresolved().map((topic) => new Promise<void>((resolve) => topic.whenPlaced(resolve))),
+      this.#appender.unresolved().map((topic) => new Promise<void>((resolve) => topic.whenDrained(resolve))),
     )
     const settled: Promise<void>[] = []
     for (const { batches } of this.#accumulator.active) {
-      // The last batch is settled last. Sealing it keeps later records out.
+      // Batches settle in order, so wait for the last. Sealing it keeps later records out.
       const last = batches[batches.length - 1]!
       last.isSealed = true
       settled.push(new Promise((resolve) => last.whenSettled(resolve)))
@@ -181,10 +181,9 @@ export class Producer {
   }
 
   /**
-   * Takes no more records, flushes, and fails the records that are left then with CLOSED. Calling it again waits for the
-   * first call.
-   * @param options timeoutMs: milliseconds for the flush, 0 to 86,400,000, default 30,000.
-   * @throws VltavaError INVALID_ARGUMENT for the option; nothing is closed then.
+   * Stops accepting records, flushes, and fails any remaining records with CLOSED. Repeated calls wait for the first.
+   * @param options `timeoutMs`: how long the flush may take. 0 to 86,400,000 ms, default 30,000.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option, before anything is closed
    */
   async close(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     const { timeoutMs } = resolveOptions(CLOSE_OPTIONS, options, 'producer.close')
@@ -199,12 +198,12 @@ export class Producer {
     timer.cancel()
     const error = closedError('producer')
     this.#sender.close(error)
-    this.#intake.close(error)
+    this.#appender.close(error)
     this.#waiters.close(error)
     this.#onClosed(this)
   }
 
-  /** Resolves when every call that waits for room now has got it or failed. */
+  /** Resolves when every call now waiting for buffer space has been accepted or has failed. */
   async #whenAccepted(): Promise<void> {
     if (this.#waiters.isEmpty) return
     const { promise, resolve } = deferred<void>()
@@ -216,11 +215,11 @@ export class Producer {
     await promise
   }
 
-  /** @returns false when the buffer is full. Errors go to `onSettled`, after this call has returned. */
-  #take(record: ProducerRecord, onSettled: OnSettled): boolean {
+  /** @returns false if the buffer is full. Errors are passed to `onSettled` asynchronously. */
+  #append(record: ProducerRecord, onSettled: OnSettled): boolean {
     try {
       this.#sender.loop.wake()
-      if (!this.#intake.take(record, onSettled)) return false
+      if (!this.#appender.append(record, onSettled)) return false
     } catch (thrown) {
       settleLater(onSettled, toVltavaError(thrown))
     }

@@ -4,12 +4,12 @@ import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId } from '..
 import type { Receipt, ReceiptReplica } from '../common/records.ts'
 import { formatToken, type Mark, tokenTopic } from '../common/token.ts'
 
-/** Where the first record of an acknowledged batch stands. */
-export interface BatchPlace {
+/** The acknowledgement of a batch, with the offset of its first record. */
+export interface BatchAck {
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
   /** Absent with acks 0. */
-  readonly answer?:
+  readonly details?:
     | {
         readonly clusterId: ClusterId
         readonly topicId: TopicId
@@ -18,43 +18,43 @@ export interface BatchPlace {
     | undefined
 }
 
-export interface AcknowledgedBatch extends BatchPlace {
+export interface AcknowledgedBatch extends BatchAck {
   readonly topic: string
   readonly partition: PartitionIndex
 }
 
-/** Users compare the five own fields. The rest is shared by the batch, and computed when it is asked for. */
+/** Only five fields are own properties, since users compare receipts. The rest is shared by the batch and computed on demand. */
 export class BatchReceipt implements Receipt {
-  // `declare` keeps each field from being set to undefined first; there is one receipt for each record.
+  // `declare` avoids initializing each field to undefined first, which matters with one receipt per record.
   declare readonly topic: string
   declare readonly partition: PartitionIndex
   declare readonly offset: Offset
   declare readonly leaderEpoch: LeaderEpoch
   declare readonly timestampMs: number
-  readonly #answer: BatchPlace['answer']
+  readonly #details: BatchAck['details']
 
-  /** @param index of the record in its batch. */
+  /** @param index the record's index in its batch */
   constructor(batch: AcknowledgedBatch, index: number, timestampMs: number) {
     this.topic = batch.topic
     this.partition = batch.partition
     this.offset = batch.offset < 0 ? -1 : batch.offset + index
     this.leaderEpoch = batch.leaderEpoch
     this.timestampMs = timestampMs
-    this.#answer = batch.answer
+    this.#details = batch.details
   }
 
   /** @throws VltavaError INVALID_ARGUMENT with acks 0. */
   static markOf(receipt: Receipt): Mark {
     assert(receipt instanceof BatchReceipt, 'receipts come from a producer')
-    const answer = receipt.#answer
-    if (answer === undefined)
+    const details = receipt.#details
+    if (details === undefined)
       throw new VltavaError(
         'INVALID_ARGUMENT',
         'A receipt of acks 0 has no token, since no broker answered; use acks 1 or "all".',
       )
     const { topic: name, partition, leaderEpoch, offset } = receipt
     return {
-      topic: tokenTopic(answer.clusterId, { name, topicId: answer.topicId }),
+      topic: tokenTopic(details.clusterId, { name, topicId: details.topicId }),
       partition,
       leaderEpoch,
       offset: offset + 1,
@@ -62,7 +62,7 @@ export class BatchReceipt implements Receipt {
   }
 
   get replicas(): readonly ReceiptReplica[] {
-    return this.#answer?.replicas.map(({ id, flushed }) => ({ id, flushed })) ?? []
+    return this.#details?.replicas.map(({ id, flushed }) => ({ id, flushed })) ?? []
   }
 
   get token(): string {

@@ -1,5 +1,4 @@
-// Sends the batches of the accumulator to the leaders of their partitions. Each run of the loop looks at every partition
-// that may send a batch; batch-outcomes.ts handles the answers.
+// Drains batches from the accumulator and sends them to the partition leaders. batch-outcomes.ts handles the responses.
 
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -18,31 +17,31 @@ import { Throttles } from './throttles.ts'
 import type { Attempt, PartitionQueue } from './topic-queue.ts'
 
 /**
- * How long a replaced leader may still answer. A broker that is alive answers within this time; one that is cut off would
- * use up the whole request timeout. The old leader can no longer commit the batch, so without idempotence a retry at the
- * new one risks a duplicate only where the batch was committed just before.
+ * How long to wait for a response from a deposed leader. A live broker responds within this time; a partitioned one would use up
+ * the whole request timeout. The old leader can no longer commit, so even without idempotence a retry creates a duplicate only if
+ * the batch was committed just before the leader change.
  */
 const REPLACED_LEADER_GRACE_MS = 500
 
-/** With acks 0 no answer limits the bytes in flight, so the socket's own buffer does. */
-const UNANSWERED_BUFFER_MAX_BYTES = 8 * 1024 * 1024
+/** With acks 0 there are no responses to limit the bytes in flight, so the socket buffer is limited instead. */
+const NO_ACK_BUFFER_MAX_BYTES = 8 * 1024 * 1024
 
 export interface SenderOptions extends BatchOutcomesOptions {
   readonly connections: Connections
 }
 
-/** The batches for one broker in one pass: at most one of each partition. */
+/** The batches for one broker in one pass: at most one per partition. */
 interface Dispatch {
   readonly broker: BrokerView
   readonly connection: Connection
   readonly batches: SentBatch[]
-  /** The bytes that the link has room for. More would wait in buffers, with heartbeats and fetches behind them. */
-  readonly linkRoomBytes: number
+  /** Free bytes in the link's upload window. More would queue in buffers and delay heartbeats and fetches. */
+  readonly linkCapacityBytes: number
   bytes: number
 }
 
 export class Sender {
-  /** Sends at the end of the turn in which it is woken, so that all records of one turn share their batches. */
+  /** Runs in a microtask, so that records sent synchronously share batches. */
   readonly loop: WorkLoop
   readonly #options: SenderOptions
   readonly #ids: ProducerIds
@@ -53,14 +52,14 @@ export class Sender {
   readonly #inFlight = new InFlightRequests()
   /** With acks 0: connections whose socket buffer is too full. */
   readonly #draining = new Set<Connection>()
-  /** Attempts in flight to replaced leaders, and when to give up on each. */
+  /** Attempts in flight to deposed leaders, and when each times out. */
   readonly #atReplacedLeader = new Map<Attempt, number>()
 
   constructor(options: SenderOptions) {
     const { environment, connections, metadata } = options
     this.#options = options
     this.#ids = new ProducerIds(environment, options.options, (broker, error) => {
-      if (error !== null) this.#notReached(broker, error)
+      if (error !== null) this.#onBrokerError(broker, error)
       this.loop.wake()
     })
     this.#throttles = new Throttles(environment, this.#wake)
@@ -71,38 +70,38 @@ export class Sender {
       connections,
       metadata,
       run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
-      onDialFailed: (broker, error) => this.#notReached(broker, error),
+      onDialFailed: (broker, error) => this.#onBrokerError(broker, error),
     })
   }
 
-  /** Stops, and fails all batches that are left. */
+  /** Stops, and fails all remaining batches. */
   close(error: VltavaError): void {
     this.loop.close()
     this.#throttles.close()
-    for (const queue of [...this.#options.accumulator.active]) this.#outcomes.giveUpAll(queue, error)
+    for (const queue of [...this.#options.accumulator.active]) this.#outcomes.failAll(queue, error)
   }
 
   #run(nowMs: number, metadataUpdated: boolean): void {
-    const { accumulator, intake, options } = this.#options
-    intake.endTurn()
-    this.#deadlines.excuseFreeze(nowMs)
-    if (metadataUpdated || nowMs >= intake.nextDeadlineMs) {
-      intake.advance(nowMs)
+    const { accumulator, appender, options } = this.#options
+    appender.resetClockCache()
+    this.#deadlines.extendForPause(nowMs)
+    if (metadataUpdated || nowMs >= appender.nextDeadlineMs) {
+      appender.advance(nowMs)
       this.#followNewLeaders(nowMs)
     }
-    this.#giveUpOnReplacedLeaders(nowMs)
+    this.#expireAtReplacedLeaders(nowMs)
     for (const queue of accumulator.expired(nowMs)) this.#throttles.postpone(queue, options.deliveryTimeoutMs)
     this.#outcomes.expire(nowMs)
     let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextEndMs(nowMs))
     for (const untilMs of this.#atReplacedLeader.values()) dueMs = Math.min(dueMs, untilMs)
     dueMs = Math.min(dueMs, this.#deadlines.planNextRun(nowMs))
-    this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeadlineMs, intake.nextDeadlineMs))
+    this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeadlineMs, appender.nextDeadlineMs))
   }
 
-  /** Sends what can be sent now. @returns when the next batch is due that waits for time; infinite when none does. */
+  /** Sends all ready batches. @returns when the next lingering or backed-off batch is due; Infinity if there is none */
   #sendAll(nowMs: number): number {
     const { accumulator } = this.#options
-    // Each pass makes requests of its own, so the batches of a partition leave in their order.
+    // Each pass sends its own requests, so a partition's batches go out in order.
     for (let queues = [...accumulator.pending]; queues.length > 0; ) {
       const dispatches = new Map<NodeId, Dispatch>()
       const isDue = (queue: PartitionQueue): boolean =>
@@ -115,14 +114,14 @@ export class Sender {
     }
     let earliestMs = Number.POSITIVE_INFINITY
     for (const queue of accumulator.pending) {
-      // A batch that is due but unsent waits for an event, which wakes the loop.
+      // A batch that is due but unsent is waiting for an event, which will wake the loop.
       const dueMs = accumulator.dueMs(queue)
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }
     return earliestMs
   }
 
-  /** Adds the next batch of the queue to the dispatch for its leader. @returns false when the batch cannot go now. */
+  /** Adds the queue's next batch to the dispatch for its leader. @returns false if it cannot be sent now */
   #route(queue: PartitionQueue, dispatches: Map<NodeId, Dispatch>, nowMs: number): boolean {
     const { accumulator, connections, options } = this.#options
     const broker =
@@ -135,12 +134,12 @@ export class Sender {
         if (queue.attempts.length === 0) this.loop.dial(broker)
         return false
       }
-      const linkRoomBytes = connection.link?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
-      dispatch = { broker, connection, batches: [], linkRoomBytes, bytes: 0 }
+      const linkCapacityBytes = connection.link?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
+      dispatch = { broker, connection, batches: [], linkCapacityBytes, bytes: 0 }
       dispatches.set(broker.brokerId, dispatch)
     }
     this.#throttles.postpone(queue, options.deliveryTimeoutMs)
-    const quotaBytes = this.#throttles.roomBytes(dispatch.connection, nowMs)
+    const quotaBytes = this.#throttles.allowedBytes(dispatch.connection, nowMs)
     if (quotaBytes === 0) return false
     if (!this.#fitsLink(dispatch)) {
       const link = dispatch.connection.link!
@@ -148,20 +147,20 @@ export class Sender {
       link.onUploadCapacity(this.#wake)
       return false
     }
-    if (!this.#hasRoom(dispatch, quotaBytes)) {
+    if (!this.#hasCapacity(dispatch, quotaBytes)) {
       if (options.acks === 0) this.#wakeOnceDrained(dispatch.connection)
       return false
     }
     if (!this.#stampNext(queue, dispatch, nowMs)) return false
     const { leaderEpoch } = queue.view!
-    const attempt = accumulator.take(queue, leaderEpoch)
+    const attempt = accumulator.startAttempt(queue, leaderEpoch)
     const bytes = attempt.batch.bytes()
     dispatch.batches.push({ attempt, bytes, topicId: queue.topic.view!.topicId, leaderEpoch })
     dispatch.bytes += bytes.length
     return true
   }
 
-  /** The leader for the first batch. Without one, the queue pauses or its batches fail. */
+  /** The leader for the first batch. If there is none, the queue backs off or its batches fail. */
   #findLeader(queue: PartitionQueue, nowMs: number): BrokerView | null {
     const { metadata } = this.#options
     const { topic, partition } = queue
@@ -173,7 +172,7 @@ export class Sender {
     metadata.refreshIfOld(view, nowMs)
     if (queue.view === null) {
       const partitionsCount = view.partitions.length
-      this.#outcomes.giveUpAll(queue, noSuchPartition(name, { partition, partitionsCount }))
+      this.#outcomes.failAll(queue, noSuchPartition(name, { partition, partitionsCount }))
       return null
     }
     const broker = leaderOf(metadata.view, view, partition)
@@ -185,7 +184,7 @@ export class Sender {
     return null
   }
 
-  /** The leader that has the batches in flight; null when it leads no longer. */
+  /** The leader that the in-flight batches were sent to; null if the leader has changed since. */
   #sameLeader({ topic, partition, view, retry }: PartitionQueue, nowMs: number): BrokerView | null {
     const { metadata } = this.#options
     if (topic.view === null || view?.leaderEpoch !== retry.triedEpoch) return null
@@ -193,36 +192,39 @@ export class Sender {
     return leaderOf(metadata.view, topic.view, partition)
   }
 
-  /** Gives the next batch its sequence numbers, where they count. @returns whether it may go. */
+  /** Assigns the next batch its sequence number, if idempotence is in use. @returns whether the batch may be sent */
   #stampNext(queue: PartitionQueue, { broker, connection }: Dispatch, nowMs: number): boolean {
     const { sequence, batches, attempts } = queue
     if (!this.#ids.isUsedOn(connection)) return attempts.length === 0
     if (attempts.length === 0) {
       const expired = sequence.expiryError(batches[0]!, nowMs)
       if (expired !== null) {
-        this.#outcomes.giveUp(queue, expired)
+        this.#outcomes.failFirst(queue, expired)
         this.loop.wake()
         return false
       }
       if (sequence.mustRestart(batches[0]!, nowMs)) {
-        const grant = this.#ids.nextEpoch(broker, connection)
-        if (grant === null) return false
-        sequence.restart(grant, batches)
+        const identity = this.#ids.nextEpoch(broker, connection)
+        if (identity === null) return false
+        sequence.restart(identity, batches)
       }
     }
     sequence.stamp(batches[attempts.length]!, nowMs)
     return true
   }
 
-  /** One request of each producer always fits, so that a busy producer cannot shut out another one of the same client. */
-  #fitsLink({ broker, bytes, linkRoomBytes }: Dispatch): boolean {
-    if (bytes < linkRoomBytes) return true
+  /**
+   * Each producer may always have one request in flight, so that a busy producer cannot starve another one of the same client.
+   */
+  #fitsLink({ broker, bytes, linkCapacityBytes }: Dispatch): boolean {
+    if (bytes < linkCapacityBytes) return true
     return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
   }
 
-  #hasRoom({ broker, connection, bytes }: Dispatch, quotaBytes: number): boolean {
-    if (this.#options.options.acks !== 0) return this.#inFlight.hasRoom(broker.brokerId, bytes, quotaBytes)
-    return connection.bufferedBytes + bytes < UNANSWERED_BUFFER_MAX_BYTES
+  #hasCapacity({ broker, connection, bytes }: Dispatch, quotaBytes: number): boolean {
+    if (this.#options.options.acks !== 0)
+      return this.#inFlight.hasCapacity(broker.brokerId, bytes, quotaBytes)
+    return connection.bufferedBytes + bytes < NO_ACK_BUFFER_MAX_BYTES
   }
 
   #wakeOnceDrained(connection: Connection): void {
@@ -242,16 +244,16 @@ export class Sender {
     const { acks, maxRequestBytes, requestTimeoutMs } = this.#options.options
     for (const batches of planRequests(all, maxRequestBytes)) {
       let bytes = 0
-      let leftMs = 0
+      let remainingMs = 0
       for (const sent of batches) {
         bytes += sent.bytes.length
-        leftMs = Math.max(leftMs, sent.attempt.batch.deadlineMs - nowMs)
+        remainingMs = Math.max(remainingMs, sent.attempt.batch.deadlineMs - nowMs)
       }
-      const timeoutMs = Math.max(1, Math.ceil(Math.min(requestTimeoutMs, leftMs)))
+      const timeoutMs = Math.max(1, Math.ceil(Math.min(requestTimeoutMs, remainingMs)))
       const body = produceBody(batches, acks, timeoutMs)
       const payload = batches.map((batch) => batch.bytes)
       if (acks === 0) {
-        this.#sendUnanswered(batches, () => connection.notify(produce, body, payload))
+        this.#sendWithoutAck(batches, () => connection.notify(produce, body, payload))
         continue
       }
       this.#inFlight.sent(broker.brokerId, bytes)
@@ -264,8 +266,8 @@ export class Sender {
           this.#deadlines.restart(attempt.queue, connection.link!.uploadProgressAtMs)
       }
       connection.request(produce, body, { payload, timeoutMs, onUploadProgress }).then(
-        ({ body: answer }) => {
-          this.#outcomes.answered(batches, answer.partitions)
+        ({ body: response }) => {
+          this.#outcomes.handleResponse(batches, response.partitions)
           ended()
         },
         (error: unknown) => {
@@ -276,12 +278,12 @@ export class Sender {
     }
   }
 
-  /** With acks 0 a batch counts as sent once the socket has taken it. */
-  #sendUnanswered(batches: readonly SentBatch[], notify: () => boolean): void {
+  /** With acks 0 a batch is complete once it is passed to the socket. */
+  #sendWithoutAck(batches: readonly SentBatch[], notify: () => boolean): void {
     try {
       if (!notify())
         throw new VltavaError('CONNECTION_FAILED', 'The connection closed before the batch was sent.')
-      for (const { attempt } of batches) this.#outcomes.ended(attempt, { offset: -1, leaderEpoch: -1 })
+      for (const { attempt } of batches) this.#outcomes.attemptEnded(attempt, { offset: -1, leaderEpoch: -1 })
     } catch (error) {
       this.#outcomes.requestFailed(batches, toVltavaError(error))
     }
@@ -289,27 +291,27 @@ export class Sender {
   }
 
   #topicIsMissing(queue: PartitionQueue, nowMs: number): void {
-    const { intake } = this.#options
+    const { appender } = this.#options
     const { topic } = queue
-    const error = intake.missingTopicError(topic, nowMs)
+    const error = appender.missingTopicError(topic, nowMs)
     if (error === null) {
       const detail = `Topic "${topic.name}" is not known at the moment.`
       this.#outcomes.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
       return
     }
-    this.#outcomes.giveUpAll(queue, error)
-    intake.giveUpWaiting(topic, error)
+    this.#outcomes.failAll(queue, error)
+    appender.failWaiting(topic, error)
   }
 
-  #notReached(broker: BrokerView, error: VltavaError): void {
+  #onBrokerError(broker: BrokerView, error: VltavaError): void {
     const name = `broker ${broker.brokerId} (${broker.url})`
-    const isRefused = isAuthenticationError(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
-    // A copy: the callback of a failed record may send again.
+    const isDenied = isAuthenticationError(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
+    // Iterate over a copy: the callback of a failed record may send again.
     for (const queue of [...this.#options.accumulator.pending]) {
       const { view, attempts } = queue
       if (attempts.length > 0) continue
-      if (view?.leader === broker.brokerId && isRefused) {
-        this.#outcomes.giveUpAll(queue, error)
+      if (view?.leader === broker.brokerId && isDenied) {
+        this.#outcomes.failAll(queue, error)
       } else if (view?.leader === broker.brokerId) {
         queue.retry.tried(view.leaderEpoch)
         this.#outcomes.couldNotSend(queue, error, name)
@@ -320,7 +322,9 @@ export class Sender {
     }
   }
 
-  /** Dials the other replicas of a partition without a reachable leader, so that its error names all missing brokers. */
+  /**
+   * Connects to the other replicas of a partition without a reachable leader, so that its error can list all unreachable brokers.
+   */
   #probeReplicas(partition: PartitionView): void {
     const { connections, metadata } = this.#options
     for (const id of partition.replicas) {
@@ -330,7 +334,7 @@ export class Sender {
     }
   }
 
-  /** Where a partition has a new leader, ends the pause after a failure and limits the wait for the old leader. */
+  /** For partitions with a new leader: cancels the backoff, and limits the wait for the old leader's responses. */
   #followNewLeaders(nowMs: number): void {
     for (const queue of this.#options.accumulator.active) {
       const { attempts, retry, view } = queue
@@ -344,13 +348,13 @@ export class Sender {
     }
   }
 
-  #giveUpOnReplacedLeaders(nowMs: number): void {
+  #expireAtReplacedLeaders(nowMs: number): void {
     for (const [attempt, untilMs] of this.#atReplacedLeader) {
       if (attempt.outcome === null && untilMs > nowMs) continue
       this.#atReplacedLeader.delete(attempt)
       if (attempt.outcome !== null) continue
       const detail = `The leader of epoch ${attempt.queue.retry.triedEpoch} was replaced while the request was in flight, and did not answer.`
-      this.#outcomes.ended(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
+      this.#outcomes.attemptEnded(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
     }
   }
 }

@@ -1,21 +1,22 @@
-// Obeys the throttle times of brokers. Records then wait in the buffer of the producer, where they hold back the application.
+// Honors the throttle times of brokers. Records then stay in the producer's buffer, which applies backpressure to the
+// application.
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { Connection } from '../../net/connection.ts'
 import { produce } from '../../protocol/produce.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { PartitionQueue } from './topic-queue.ts'
 
-/** For this long after a throttle time, only so much goes to that broker at once. More would wait there, and be refused. */
-const CAUTION_MS = 1_000
-const CAUTION_BYTES = 1024 * 1024
+/** For this long after a throttle time ends, bytes in flight are capped. More would queue at the broker and be rejected. */
+const COOLDOWN_MS = 1_000
+const COOLDOWN_BYTES = 1024 * 1024
 
-/** A refusal for the quota, and its effect on the batches behind. */
+/** A quota rejection, and the sequence error that it causes for the following batches. */
 const THROTTLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'SERVER_BUSY',
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
 ])
 
-interface Watched {
+interface ThrottleState {
   untilMs: number
   readonly stop: () => void
 }
@@ -23,21 +24,21 @@ interface Watched {
 export class Throttles {
   readonly #environment: ClientEnvironment
   readonly #onChange: () => void
-  readonly #watched = new Map<Connection, Watched>()
+  readonly #watched = new Map<Connection, ThrottleState>()
 
   constructor(environment: ClientEnvironment, onChange: () => void) {
     this.#environment = environment
     this.#onChange = onChange
   }
 
-  /** The bytes that may be under way to this broker; 0 during a throttle time. */
-  roomBytes(connection: Connection, nowMs: number): number {
+  /** The maximum bytes in flight on this connection; 0 while it is throttled. */
+  allowedBytes(connection: Connection, nowMs: number): number {
     const { untilMs } = this.#watched.get(connection) ?? this.#watch(connection)
     if (nowMs < untilMs) return 0
-    return nowMs < untilMs + CAUTION_MS ? CAUTION_BYTES : Number.POSITIVE_INFINITY
+    return nowMs < untilMs + COOLDOWN_MS ? COOLDOWN_BYTES : Number.POSITIVE_INFINITY
   }
 
-  /** When the next throttle time ends; infinite without one. */
+  /** When the next throttle time ends; Infinity if there is none. */
   nextEndMs(nowMs: number): number {
     let endMs = Number.POSITIVE_INFINITY
     for (const { untilMs } of this.#watched.values()) if (untilMs > nowMs) endMs = Math.min(endMs, untilMs)
@@ -45,8 +46,8 @@ export class Throttles {
   }
 
   /**
-   * Starts the delivery timeout of a queue anew at the end of the last throttle time, unless it has other trouble. A full buffer
-   * takes five minutes at 100 KiB/s, so a quota would otherwise fail most of its records.
+   * Restarts a queue's delivery timeout from the end of the last throttle time, unless it has had an unrelated error. A full
+   * buffer takes five minutes at 100 KiB/s, so a quota would otherwise fail most of its records.
    */
   postpone({ batches }: PartitionQueue, deliveryTimeoutMs: number): void {
     let deadlineMs = Number.NEGATIVE_INFINITY
@@ -62,25 +63,25 @@ export class Throttles {
     for (const { stop } of this.#watched.values()) stop()
   }
 
-  #watch(connection: Connection): Watched {
+  #watch(connection: Connection): ThrottleState {
     const { clock, log } = this.#environment
     const stopListening = connection.onThrottle((apiKey, throttleMs) => {
       if (apiKey !== produce.key) return
       const nowMs = clock.monotonicMs()
-      if (nowMs >= watched.untilMs + CAUTION_MS)
+      if (nowMs >= watched.untilMs + COOLDOWN_MS)
         log.info('producer-throttled', { remoteAddress: connection.remoteAddress, throttleMs })
       watched.untilMs = nowMs + throttleMs
       this.#onChange()
     })
     const stopWaiting = connection.onClose(() => {
-      if (this.roomBytes(connection, clock.monotonicMs()) === 0) this.#onChange()
+      if (this.allowedBytes(connection, clock.monotonicMs()) === 0) this.#onChange()
       this.#watched.delete(connection)
     })
     const stop = (): void => {
       stopListening()
       stopWaiting()
     }
-    const watched: Watched = { untilMs: Number.NEGATIVE_INFINITY, stop }
+    const watched: ThrottleState = { untilMs: Number.NEGATIVE_INFINITY, stop }
     this.#watched.set(connection, watched)
     return watched
   }

@@ -11,17 +11,17 @@ import type { Mark } from '../common/token.ts'
 import { PartitionSequence } from './partition-sequence.ts'
 import { StickyPartitioner } from './partitioner.ts'
 import type { ProducerBatch } from './producer-batch.ts'
-import type { BatchPlace } from './receipt.ts'
+import type { BatchAck } from './receipt.ts'
 
-/** A record that the producer has accepted, encoded. */
-export interface TakenRecord {
+/** An accepted and encoded record. */
+export interface PendingRecord {
   readonly record: RecordInput
-  /** The bytes that the record takes in the buffer. */
+  /** Bytes counted against the producer's buffer. */
   readonly recordBytes: number
   /** null: the partitioner chooses. */
   readonly partition: PartitionIndex | null
   readonly dependsOn?: readonly Mark[] | undefined
-  readonly takenAtMs: number
+  readonly enqueuedAtMs: number
   readonly onSettled: OnSettled
 }
 
@@ -29,13 +29,13 @@ export interface TakenRecord {
 export interface Attempt {
   readonly queue: PartitionQueue
   readonly batch: ProducerBatch
-  /** Whether it began while an earlier batch of the queue was in flight. */
+  /** Whether it was sent while an earlier batch of the queue was in flight. */
   readonly isPipelined: boolean
-  /** null while it is in flight. */
-  outcome: BatchPlace | VltavaError | null
+  /** null while in flight. */
+  outcome: BatchAck | VltavaError | null
 }
 
-/** The batches of one partition, the oldest first. Written by the accumulator. */
+/** The batches of one partition, oldest first. Only the accumulator modifies it. */
 export class PartitionQueue {
   readonly topic: TopicQueue
   readonly partition: PartitionIndex
@@ -43,13 +43,13 @@ export class PartitionQueue {
   readonly retry = new LeaderRetry()
   readonly sequence = new PartitionSequence()
   /**
-   * The attempts of the first batches, in their order, and all in the leader epoch `retry.triedEpoch`. Answers come in any order;
-   * an attempt stays until its batch is settled or put back. The answer to one that has left is stale.
+   * The attempts for the first batches, in order and all in leader epoch `retry.triedEpoch`. Responses arrive in any order. An
+   * attempt stays until its batch is settled or re-enqueued; a response after that is stale.
    */
   readonly attempts: Attempt[] = []
-  /** Bytes of all batches, as the buffer counts them. */
+  /** Bytes of all batches, as counted against the producer's buffer. */
   bufferedBytes = 0
-  /** Bytes of the batch that was sent last: the next one will likely be as large. */
+  /** The size of the last batch sent, as an estimate for the next one. */
   lastBatchBytes = 0
 
   constructor(topic: TopicQueue, partition: PartitionIndex) {
@@ -66,8 +66,8 @@ export class PartitionQueue {
 export class TopicQueue {
   readonly name: string
   readonly sticky = new StickyPartitioner()
-  #waiting: TakenRecord[] = []
-  #afterPlaced: (() => void)[] = []
+  #waiting: PendingRecord[] = []
+  #afterDrained: (() => void)[] = []
   #view: TopicView | null = null
   #batchMaxBytes = 0
   readonly #queues: (PartitionQueue | undefined)[] = []
@@ -81,47 +81,47 @@ export class TopicQueue {
     return this.#view
   }
 
-  /** The most bytes that the topic and `maxRequestBytes` allow in one batch. */
+  /** The maximum batch size that the topic and `maxRequestBytes` allow. */
   get batchMaxBytes(): number {
     return this.#batchMaxBytes
   }
 
-  /** Records without a partition yet, in order. Their bytes are copies. */
-  get waiting(): readonly TakenRecord[] {
+  /** Records that are waiting for metadata, in order. Their bytes are copies. */
+  get waiting(): readonly PendingRecord[] {
     return this.#waiting
   }
 
-  wait(record: TakenRecord): void {
+  wait(record: PendingRecord): void {
     this.#waiting.push(record)
   }
 
-  /** Counts the waiting records as taken this much later, but not later than now. */
+  /** Shifts the enqueue time of the waiting records by `delayMs`, but not beyond now. */
   postponeWaiting(delayMs: number, nowMs: number): void {
     this.#waiting = this.#waiting.map((one) => ({
       ...one,
-      takenAtMs: Math.min(one.takenAtMs + delayMs, nowMs),
+      enqueuedAtMs: Math.min(one.enqueuedAtMs + delayMs, nowMs),
     }))
   }
 
-  /** Empties `waiting`: the function places each record or gives it up. */
-  placeWaiting(place: (record: TakenRecord) => void): void {
+  /** Empties `waiting`, passing each record to a function that appends or fails it. */
+  drainWaiting(handle: (record: PendingRecord) => void): void {
     const waiting = this.#waiting
     this.#waiting = []
-    for (const record of waiting) place(record)
-    const callbacks = this.#afterPlaced
-    this.#afterPlaced = []
+    for (const record of waiting) handle(record)
+    const callbacks = this.#afterDrained
+    this.#afterDrained = []
     for (const callback of callbacks) callback()
   }
 
-  /** Calls back once the records that wait now have left `waiting`; at once when it is empty. */
-  whenPlaced(callback: () => void): void {
+  /** Calls back once the records now in `waiting` have been drained; immediately if it is empty. */
+  whenDrained(callback: () => void): void {
     if (this.#waiting.length === 0) callback()
-    else this.#afterPlaced.push(callback)
+    else this.#afterDrained.push(callback)
   }
 
   setView(view: TopicView | null, maxRequestBytes: number): void {
     this.#view = view
-    // A topic that allows less than an empty batch takes no record at all; the batch builder refuses each one.
+    // If the topic's limit is below the size of an empty batch, the batch builder rejects every record.
     const maxMessageBytes = view?.maxMessageBytes ?? 0
     this.#batchMaxBytes = Math.max(HEADER_BYTES, Math.min(maxMessageBytes, maxRequestBytes))
   }
@@ -134,8 +134,8 @@ export class TopicQueue {
     return queue
   }
 
-  /** The queue for the next record without a key. The topic must have a view. */
-  queueInTurn(random: Random): PartitionQueue {
+  /** The queue for the next keyless record. Requires topic metadata. */
+  stickyQueue(random: Random): PartitionQueue {
     const { partitions, available } = this.#view!
     const choice = { partitionsCount: partitions.length, available, loadBytes: this.loadBytes, random }
     return this.queue(this.sticky.partition(choice))

@@ -1,5 +1,5 @@
-// Warns about fields of a record that the producer ignores, such as a misspelled `partiton`. They cannot be refused, because
-// programs written for earlier releases may pass them.
+// Warns about record fields that the producer ignores, such as a misspelled `partiton`. They cannot be rejected, because programs
+// written for earlier releases may pass them.
 import { editDistance } from '../../base/edit-distance.ts'
 import type { Log } from '../../base/log.ts'
 import { showValue } from '../common/options.ts'
@@ -15,9 +15,9 @@ const FIELDS: readonly (keyof ProducerRecord)[] = [
   'dependsOn',
 ]
 
-/** A record that is spread from user data can have any number of different fields. */
+/** Bounds the warnings: records spread from user data can have any number of different fields. */
 const WARNINGS_MAX = 16
-/** The most edits by which a name still counts as a misspelling; enough for kafkajs's `timestamp`. */
+/** The maximum edit distance of a misspelling; enough for kafkajs's `timestamp`. */
 const MISSPELLING_DISTANCE_MAX = 2
 
 export class UnknownFields {

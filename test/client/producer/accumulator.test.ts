@@ -5,7 +5,7 @@ import type { OnSettled } from '../../../src/client/common/records.ts'
 import { Accumulator } from '../../../src/client/producer/accumulator.ts'
 import {
   type PartitionQueue,
-  type TakenRecord,
+  type PendingRecord,
   TopicQueue,
 } from '../../../src/client/producer/topic-queue.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -25,9 +25,9 @@ const OPTIONS = {
   deliveryTimeoutMs: 10_000,
 }
 
-function taken(value: string, takenAtMs = 0, onSettled: OnSettled = () => {}): TakenRecord {
-  const record = { key: null, value: cpu.encodeUtf8(value), timestampMs: takenAtMs }
-  return { record, recordBytes: recordSizeBytes(record), partition: null, takenAtMs, onSettled }
+function taken(value: string, enqueuedAtMs = 0, onSettled: OnSettled = () => {}): PendingRecord {
+  const record = { key: null, value: cpu.encodeUtf8(value), timestampMs: enqueuedAtMs }
+  return { record, recordBytes: recordSizeBytes(record), partition: null, enqueuedAtMs, onSettled }
 }
 
 function newQueue(partition = 0): PartitionQueue {
@@ -97,17 +97,20 @@ describe('accumulator', () => {
     const accumulator = new Accumulator(OPTIONS)
     const queue = newQueue()
     accumulator.append(queue, taken('a'))
-    const attempt = accumulator.take(queue, 4)
+    const attempt = accumulator.startAttempt(queue, 4)
     const { batch } = attempt
     expect([queue.attempts.length, queue.retry.triedEpoch, accumulator.inFlightRecords]).toEqual([1, 4, 1])
     expect([accumulator.pending.has(queue), accumulator.active.has(queue)]).toEqual([false, true])
     accumulator.append(queue, taken('b'))
-    expect(() => accumulator.take(queue, 4)).toThrowError(/only a pending queue/)
+    expect(() => accumulator.startAttempt(queue, 4)).toThrowError(/only a pending queue/)
     const bytes = batch.bytes()
-    expect([accumulator.end(attempt, LOST), accumulator.end(attempt, LOST)]).toEqual([true, false])
-    accumulator.putBack(queue, 70)
+    expect([accumulator.endAttempt(attempt, LOST), accumulator.endAttempt(attempt, LOST)]).toEqual([
+      true,
+      false,
+    ])
+    accumulator.reenqueue(queue, 70)
     expect([queue.attempts.length, accumulator.dueMs(queue), accumulator.inFlightRecords]).toEqual([0, 70, 0])
-    expect(accumulator.take(queue, 5).batch).toBe(batch)
+    expect(accumulator.startAttempt(queue, 5).batch).toBe(batch)
     expect([batch.bytes() === bytes, batch.history.attempts]).toEqual([true, 2])
     expect(valuesOf(bytes)).toEqual(['a'])
   })
@@ -137,7 +140,7 @@ describe('accumulator', () => {
     const accumulator = new Accumulator(OPTIONS)
     const queue = newQueue()
     accumulator.append(queue, taken('a'))
-    accumulator.take(queue, 0)
+    accumulator.startAttempt(queue, 0)
     accumulator.append(queue, taken('b'))
     accumulator.remove(queue)
     expect([accumulator.bufferedRecords, accumulator.pending.has(queue), queue.attempts.length]).toEqual([
@@ -167,7 +170,7 @@ describe('accumulator', () => {
     accumulator.append(queue, taken('a', 5))
     queue.batches[0]!.isSealed = true
     expect(accumulator.dueMs(queue)).toBe(0)
-    accumulator.putBack(queue, 9)
+    accumulator.reenqueue(queue, 9)
     expect(accumulator.dueMs(queue)).toBe(9)
   })
 
@@ -187,13 +190,11 @@ describe('accumulator', () => {
   it('reserve: counts like a record, without a batch', () => {
     const accumulator = new Accumulator({ ...OPTIONS, bufferBytes: 1_000 })
     accumulator.reserve(900)
-    expect([accumulator.hasRoom(100), accumulator.hasRoom(101), accumulator.bufferedRecords]).toEqual([
-      true,
-      false,
-      1,
-    ])
+    expect([accumulator.hasCapacity(100), accumulator.hasCapacity(101), accumulator.bufferedRecords]).toEqual(
+      [true, false, 1],
+    )
     accumulator.unreserve(900)
-    expect([accumulator.hasRoom(1_000), accumulator.bufferedRecords]).toEqual([true, 0])
+    expect([accumulator.hasCapacity(1_000), accumulator.bufferedRecords]).toEqual([true, 0])
   })
 
   it('any sequence of steps: order kept, each record settled once with its offset, and the counts agree', () => {
@@ -234,10 +235,10 @@ describe('accumulator', () => {
             }
             accumulator.append(queue, taken(value, 0, onSettled))
           } else if (kind === 'take' && queue.attempts.length === 0 && queue.batches.length > 0) {
-            accumulator.take(queue, 0)
+            accumulator.startAttempt(queue, 0)
           } else if (kind === 'back' && queue.attempts.length !== 0) {
-            accumulator.end(queue.attempts[0]!, LOST)
-            accumulator.putBack(queue, 1)
+            accumulator.endAttempt(queue.attempts[0]!, LOST)
+            accumulator.reenqueue(queue, 1)
           } else if ((kind === 'ok' || kind === 'fail') && queue.attempts.length !== 0) {
             settle(queue, kind === 'ok')
           }
@@ -255,7 +256,7 @@ describe('accumulator', () => {
         }
         for (const queue of queues) {
           while (queue.batches.length > 0) {
-            if (queue.attempts.length === 0) accumulator.take(queue, 0)
+            if (queue.attempts.length === 0) accumulator.startAttempt(queue, 0)
             settle(queue, true)
           }
         }

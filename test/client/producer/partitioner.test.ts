@@ -58,9 +58,9 @@ describe('sticky partitioner', () => {
     for (let turn = 0; turn < 100; turn++) {
       const partition = sticky.partition(choice)
       for (let i = 0; i < 3; i++) expect(sticky.partition(choice)).toBe(partition)
-      sticky.endTurn((partition + 1) % 4)
+      sticky.switchFrom((partition + 1) % 4)
       expect(sticky.partition(choice)).toBe(partition)
-      sticky.endTurn(partition)
+      sticky.switchFrom(partition)
       seen.add(partition)
     }
     expect(seen.size).toBe(4)
@@ -73,7 +73,7 @@ describe('sticky partitioner', () => {
       for (let turn = 0; turn < 50; turn++) {
         const partition = sticky.partition({ partitionsCount: 3, available, loadBytes: even, random })
         seen.add(partition)
-        sticky.endTurn(partition)
+        sticky.switchFrom(partition)
       }
       return seen
     }
@@ -88,7 +88,7 @@ describe('sticky partitioner', () => {
       const loadBytes = (partition: number): number => (partition === 0 ? 1_000 : 0)
       const partition = sticky.partition({ partitionsCount: 2, available: [0, 1], loadBytes, random })
       counts[partition]!++
-      sticky.endTurn(partition)
+      sticky.switchFrom(partition)
     }
     // Partition 0 only where both draws fell on it.
     expect(counts[0]).toBeGreaterThan(150)

@@ -1,5 +1,5 @@
-// Accepts records: encodes them, chooses their partitions and appends them to the accumulator. Records of a topic without
-// metadata wait in its TopicQueue, until the sender calls `advance` after new metadata or a deadline.
+// Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
+// TopicQueue until the sender calls `advance`, after a metadata update or a deadline.
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
@@ -17,10 +17,10 @@ import type { Accumulator } from './accumulator.ts'
 import { partitionForKey } from './partitioner.ts'
 import { callSettled } from './producer-batch.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
-import { type TakenRecord, TopicQueue } from './topic-queue.ts'
+import { type PendingRecord, TopicQueue } from './topic-queue.ts'
 import { UnknownFields } from './unknown-fields.ts'
 
-export interface RecordIntakeOptions {
+export interface RecordAppenderOptions {
   readonly clock: Clock
   readonly cpu: Cpu
   readonly log: Log
@@ -29,103 +29,102 @@ export interface RecordIntakeOptions {
   readonly options: ResolvedProducerOptions
 }
 
-export class RecordIntake {
-  readonly #options: RecordIntakeOptions
+export class RecordAppender {
+  readonly #options: RecordAppenderOptions
   readonly #topics = new Map<string, TopicQueue>()
   /** Topics with records that wait for metadata. */
   readonly #unresolved = new Set<TopicQueue>()
   readonly #unknownFields: UnknownFields
-  /** The longest a record waits for metadata. */
+  /** How long a record may wait for metadata. */
   readonly #waitMs: number
-  /** The clocks at the last record; NaN before the first record of a turn. */
+  /** Clock readings cached from the last record; NaN forces a new reading. */
   #wallMs = Number.NaN
   #monotonicMs = 0
-  #refusedBytes = 0
+  #rejectedBytes = 0
 
-  constructor(options: RecordIntakeOptions) {
+  constructor(options: RecordAppenderOptions) {
     this.#options = options
     this.#unknownFields = new UnknownFields(options.log)
     this.#waitMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
   }
 
   /**
-   * Takes the record, unless the buffer is full.
-   * @returns false when the buffer is full; the record was not taken then.
-   * @throws VltavaError INVALID_TOPIC, INVALID_ARGUMENT, RECORD_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION for a partition
-   *   that the topic does not have; the record was not taken then.
+   * @returns false if the buffer is full, in which case the record is not accepted
+   * @throws VltavaError INVALID_TOPIC, INVALID_ARGUMENT, RECORD_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION (nonexistent partition)
    */
-  take(given: ProducerRecord, onSettled: OnSettled): boolean {
+  append(input: ProducerRecord, onSettled: OnSettled): boolean {
     const { accumulator, metadata, options } = this.#options
     this.#readClocks()
-    const { dependsOn = null } = objectGiven(given, 'a record')
-    this.#unknownFields.check(given)
+    const { dependsOn = null } = objectGiven(input, 'a record')
+    this.#unknownFields.check(input)
     const marks = dependsOn === null ? undefined : parseToken(dependsOn)
-    const record = marks === undefined ? this.#encode(given) : this.#dependingOn(marks, this.#encode(given))
+    const record =
+      marks === undefined ? this.#encode(input) : this.#withDependsOnHeader(marks, this.#encode(input))
     const recordBytes = recordSizeBytes(record)
-    if (!accumulator.hasRoom(recordBytes)) {
+    if (!accumulator.hasCapacity(recordBytes)) {
       const { bufferBytes } = options
-      if (recordBytes > bufferBytes) throw largerThanBuffer(given.topic, { recordBytes, bufferBytes })
-      this.#refusedBytes = recordBytes
+      if (recordBytes > bufferBytes) throw exceedsBufferError(input.topic, { recordBytes, bufferBytes })
+      this.#rejectedBytes = recordBytes
       return false
     }
-    this.#refusedBytes = 0
-    const topic = this.#topics.get(given.topic) ?? this.#newTopic(given.topic)
-    const taken = {
+    this.#rejectedBytes = 0
+    const topic = this.#topics.get(input.topic) ?? this.#newTopic(input.topic)
+    const entry = {
       record,
       recordBytes,
-      partition: given.partition ?? null,
+      partition: input.partition ?? null,
       dependsOn: marks,
-      takenAtMs: this.#monotonicMs,
+      enqueuedAtMs: this.#monotonicMs,
       onSettled,
     }
     if (topic.view !== null && topic.waiting.length === 0) {
-      this.#place(topic, topic.view, taken)
+      this.#partitionAndAppend(topic, topic.view, entry)
       return true
     }
-    taken.record = ownBytes(record, given)
-    topic.wait(taken)
+    entry.record = copyCallerBytes(record, input)
+    topic.wait(entry)
     this.#unresolved.add(topic)
     accumulator.reserve(recordBytes)
     metadata.requestRefresh()
     return true
   }
 
-  /** The bytes of the last record, if the buffer had no room for it; else 0. */
-  get refusedBytes(): number {
-    return this.#refusedBytes
+  /** The size of the last record if it did not fit into the buffer; otherwise 0. */
+  get rejectedBytes(): number {
+    return this.#rejectedBytes
   }
 
-  /** The next record reads the monotonic clock, also where a test has frozen the wall clock. */
-  endTurn(): void {
+  /** Makes the next record read the monotonic clock again, even if a test has frozen the wall clock. */
+  resetClockCache(): void {
     this.#wallMs = Number.NaN
   }
 
-  /** Applies the newest metadata, and places or gives up the records that waited for it. */
+  /** Applies the latest metadata, and appends or fails the records that were waiting for it. */
   advance(nowMs: number): void {
     const { metadata, options } = this.#options
     for (const topic of this.#topics.values()) {
       topic.setView(metadata.view.topic(topic.name), options.maxRequestBytes)
     }
-    // A copy, because the callback of a failed record may send another one to the same topic.
+    // Iterate over a copy: the callback of a failed record may send another one to the same topic.
     for (const topic of [...this.#unresolved]) {
       const { view } = topic
       if (view !== null) {
         this.#unresolved.delete(topic)
-        topic.placeWaiting((record) => this.#placeOrGiveUp(topic, view, record))
+        topic.drainWaiting((record) => this.#appendOrFail(topic, view, record))
         continue
       }
       const error = this.missingTopicError(topic, nowMs)
-      if (error !== null) this.giveUpWaiting(topic, error)
+      if (error !== null) this.failWaiting(topic, error)
       else this.#expire(topic, nowMs)
     }
     if (this.#unresolved.size > 0) metadata.requestRefresh()
   }
 
-  /** When the first waiting record expires; infinite while none waits. */
+  /** When the first waiting record expires; Infinity if there is none. */
   get nextDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const { waiting } of this.#unresolved) {
-      earliestMs = Math.min(earliestMs, waiting[0]!.takenAtMs + this.#waitMs)
+      earliestMs = Math.min(earliestMs, waiting[0]!.enqueuedAtMs + this.#waitMs)
     }
     return earliestMs
   }
@@ -139,10 +138,10 @@ export class RecordIntake {
     return unknownTopicError(topic.name, { unknown, nowMs, waitMs })
   }
 
-  /** Fails the records of the topic that wait for metadata, and forgets the topic if no record is left. */
-  giveUpWaiting(topic: TopicQueue, error: VltavaError): void {
+  /** Fails the topic's records that are waiting for metadata, and drops the topic if it has no records left. */
+  failWaiting(topic: TopicQueue, error: VltavaError): void {
     this.#unresolved.delete(topic)
-    topic.placeWaiting(({ recordBytes, onSettled }) => {
+    topic.drainWaiting(({ recordBytes, onSettled }) => {
       this.#options.accumulator.unreserve(recordBytes)
       callSettled(onSettled, error, null)
     })
@@ -153,7 +152,7 @@ export class RecordIntake {
 
   /** Fails all records that wait for metadata. */
   close(error: VltavaError): void {
-    for (const topic of [...this.#unresolved]) this.giveUpWaiting(topic, error)
+    for (const topic of [...this.#unresolved]) this.failWaiting(topic, error)
     for (const name of this.#topics.keys()) this.#options.metadata.leave(name)
     this.#topics.clear()
   }
@@ -184,17 +183,17 @@ export class RecordIntake {
     return topic
   }
 
-  #place(topic: TopicQueue, view: TopicView, taken: TakenRecord): void {
+  #partitionAndAppend(topic: TopicQueue, view: TopicView, entry: PendingRecord): void {
     const { accumulator, metadata, options } = this.#options
     const partitionsCount = view.partitions.length
-    const { record, dependsOn } = taken
+    const { record, dependsOn } = entry
     if (dependsOn !== undefined) requireCluster(dependsOn, metadata.view.clusterId!)
     if (view.isCompacted && record.key === null) {
-      // No request goes out that would show whether this setting is outdated, so refresh it for the next record.
+      // No request is sent that would reveal a stale cleanup.policy, so refresh it for the next record.
       metadata.requestRefresh()
-      throw withoutKey(topic.name)
+      throw missingKeyError(topic.name)
     }
-    let { partition } = taken
+    let { partition } = entry
     if (partition !== null) {
       if (partition >= partitionsCount) {
         metadata.requestRefresh()
@@ -204,32 +203,32 @@ export class RecordIntake {
       partition = partitionForKey(record.key, partitionsCount)
     }
     try {
-      if (partition === null) accumulator.appendInTurn(topic, taken)
-      else accumulator.append(topic.queue(partition), taken)
+      if (partition === null) accumulator.appendSticky(topic, entry)
+      else accumulator.append(topic.queue(partition), entry)
     } catch (thrown) {
-      // The topic may allow larger records by now; refresh the limit for the next record.
+      // The topic's size limit may have been raised; refresh it for the next record.
       if (topic.batchMaxBytes < options.maxRequestBytes) metadata.requestRefresh()
       throw withTopicName(topic.name, thrown)
     }
   }
 
-  #placeOrGiveUp(topic: TopicQueue, view: TopicView, taken: TakenRecord): void {
-    this.#options.accumulator.unreserve(taken.recordBytes)
+  #appendOrFail(topic: TopicQueue, view: TopicView, entry: PendingRecord): void {
+    this.#options.accumulator.unreserve(entry.recordBytes)
     try {
-      this.#place(topic, view, taken)
+      this.#partitionAndAppend(topic, view, entry)
     } catch (thrown) {
-      callSettled(taken.onSettled, toVltavaError(thrown), null)
+      callSettled(entry.onSettled, toVltavaError(thrown), null)
     }
   }
 
-  /** Fails the records of the topic if the first has waited for too long. */
+  /** Fails the topic's waiting records if the oldest has timed out. */
   #expire(topic: TopicQueue, nowMs: number): void {
     const { metadata, options } = this.#options
-    if (topic.waiting[0]!.takenAtMs + this.#waitMs > nowMs) return
+    if (topic.waiting[0]!.enqueuedAtMs + this.#waitMs > nowMs) return
     const last = metadata.lastFailure
     const why = last === null ? 'no broker answered' : `the last error was ${last.code}: ${last.message}`
     const setting = options.maxBlockMs <= options.deliveryTimeoutMs ? 'maxBlockMs' : 'deliveryTimeoutMs'
-    this.giveUpWaiting(
+    this.failWaiting(
       topic,
       new VltavaError(
         'DELIVERY_TIMEOUT',
@@ -240,9 +239,9 @@ export class RecordIntake {
     )
   }
 
-  #encode(given: ProducerRecord): RecordInput {
+  #encode(input: ProducerRecord): RecordInput {
     const { cpu } = this.#options
-    const { key = null, value, headers, partition, timestampMs = this.#wallMs } = given
+    const { key = null, value, headers, partition, timestampMs = this.#wallMs } = input
     if (partition !== undefined && !(Number.isSafeInteger(partition) && partition >= 0)) {
       throw invalid('partition', 'an integer from 0', partition)
     }
@@ -254,7 +253,7 @@ export class RecordIntake {
     }
   }
 
-  #dependingOn(marks: readonly Mark[], record: RecordInput): RecordInput {
+  #withDependsOnHeader(marks: readonly Mark[], record: RecordInput): RecordInput {
     const header = { key: DEPENDS_ON_HEADER, value: this.#options.cpu.encodeUtf8(formatToken(marks)) }
     return { ...record, headers: [...(record.headers ?? []), header] }
   }
@@ -282,23 +281,23 @@ function invalid(name: string, allowed: string, value: unknown): VltavaError {
   )
 }
 
-/** Copies the bytes that the caller gave, because it may use them again while the record waits. */
-function ownBytes(record: RecordInput, given: ProducerRecord): RecordInput {
+/** Copies the caller's buffers, which may be reused while the record waits. */
+function copyCallerBytes(record: RecordInput, input: ProducerRecord): RecordInput {
   const { key, value, headers, timestampMs } = record
   return {
-    key: key === given.key ? copyOf(key) : key,
-    value: value === given.value ? copyOf(value) : value,
-    headers: headers?.map((header) => ({ key: header.key, value: copyOf(header.value) })),
+    key: key === input.key ? copyBytes(key) : key,
+    value: value === input.value ? copyBytes(value) : value,
+    headers: headers?.map((header) => ({ key: header.key, value: copyBytes(header.value) })),
     timestampMs,
   }
 }
 
-/** Not slice(): that of a Buffer is a view. */
-function copyOf(bytes: Uint8Array | null): Uint8Array | null {
+/** Avoids slice(), which returns a view for a Buffer. */
+function copyBytes(bytes: Uint8Array | null): Uint8Array | null {
   return bytes === null ? null : new Uint8Array(bytes)
 }
 
-function largerThanBuffer(
+function exceedsBufferError(
   topic: string,
   sizes: { readonly recordBytes: number; readonly bufferBytes: number },
 ): VltavaError {
@@ -309,8 +308,8 @@ function largerThanBuffer(
   )
 }
 
-/** Checked here, because the broker would refuse the whole batch. */
-function withoutKey(topic: string): VltavaError {
+/** Checked in the client, because the broker would reject the whole batch. */
+function missingKeyError(topic: string): VltavaError {
   return new VltavaError(
     'INVALID_RECORD',
     `Topic "${topic}" is compacted (cleanup.policy), which keeps the last record of each key: give the record a key.`,

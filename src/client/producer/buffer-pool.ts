@@ -1,0 +1,26 @@
+// Reuses the buffers of acknowledged batches, because V8 runs a full GC for every few megabytes of new buffers.
+
+/** Holds buffers of one size, and never more than were in use at one time. */
+export class BufferPool {
+  readonly #sizeBytes: number
+  readonly #free: Uint8Array[] = []
+
+  constructor(sizeBytes: number) {
+    this.#sizeBytes = sizeBytes
+  }
+
+  /** @returns undefined if the batch would not fit, or would leave at least half of the buffer empty */
+  take(expectedBytes: number): Uint8Array | undefined {
+    if (2 * expectedBytes <= this.#sizeBytes || expectedBytes > this.#sizeBytes) return undefined
+    return this.#free.pop() ?? new Uint8Array(this.#sizeBytes)
+  }
+
+  /** @param buffer from `take`; no socket may still reference it */
+  release(buffer: Uint8Array): void {
+    this.#free.push(buffer)
+  }
+
+  clear(): void {
+    this.#free.length = 0
+  }
+}
