@@ -46,6 +46,7 @@ export type {
   BrokerListing,
   BrokerOptions,
   Drained,
+  Drained as DrainResult,
   DrainOptions,
 } from './admin/broker-admin.ts'
 export type {
@@ -60,8 +61,14 @@ export type {
   GroupMember,
   GroupPartition,
   GroupVerdict,
+  GroupVerdict as GroupHealthStatus,
 } from './admin/group-description.ts'
-export type { PositionReset, ResetGroupOptions, ResetTarget } from './admin/group-reset.ts'
+export type {
+  PositionReset,
+  PositionReset as OffsetReset,
+  ResetGroupOptions,
+  ResetTarget,
+} from './admin/group-reset.ts'
 export type { Permissions, PermissionsOptions } from './admin/permissions.ts'
 export type {
   QuorumAdmin,
@@ -71,7 +78,12 @@ export type {
   VoterOptions,
 } from './admin/quorum-admin.ts'
 export type { QuotaAdmin, QuotaChanges, QuotaTarget } from './admin/quota-admin.ts'
-export type { OngoingReassignment, ReassignmentStarted, WantedReplicas } from './admin/reassign-calls.ts'
+export type {
+  OngoingReassignment,
+  ReassignmentStarted,
+  WantedReplicas,
+  WantedReplicas as NewPartitionReassignment,
+} from './admin/reassign-calls.ts'
 export type { CreatedToken, CreateTokenOptions, TokenAdmin, TokenScope } from './admin/token-admin.ts'
 export type { UserAdmin, UserOptions } from './admin/user-admin.ts'
 export type { Client } from './client.ts'
@@ -82,9 +94,11 @@ export type { CreateClientOptions } from './common/client-options.ts'
 export type {
   ConsumerRecord,
   OnSettled,
+  OnSettled as DeliveryCallback,
   ProducerHeader,
   ProducerRecord,
   Receipt,
+  Receipt as RecordMetadata,
   ReceiptReplica,
 } from './common/records.ts'
 export type { ClientTls } from './common/tls-option.ts'

@@ -1,4 +1,4 @@
-// Common to the calls about users, rules and quotas.
+// Helpers shared by the user, ACL and quota admins.
 import { VltavaError } from '../../model/errors.ts'
 import { customOption, type Option } from '../common/options.ts'
 
@@ -13,19 +13,19 @@ export function optionalText(charactersMax: number): Option<string | null> {
 }
 
 /** @throws VltavaError INVALID_ARGUMENT unless the problem is null */
-export function refuseIf(problem: string | null, call: string): void {
+export function throwIfProblem(problem: string | null, call: string): void {
   if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)
 }
 
 export async function allPages<Entry>(
-  ask: (
+  fetchPage: (
     after: string | null,
   ) => Promise<{ readonly entries: readonly Entry[]; readonly next: string | null }>,
 ): Promise<readonly Entry[]> {
-  let page = await ask(null)
+  let page = await fetchPage(null)
   const all = [...page.entries]
   while (page.next !== null) {
-    page = await ask(page.next)
+    page = await fetchPage(page.next)
     all.push(...page.entries)
   }
   return all

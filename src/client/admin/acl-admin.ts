@@ -18,44 +18,44 @@ import {
 import { createAcls, deleteAcls, describeAcls } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { choiceOption, type Given, type Option, resolveOptions } from '../common/options.ts'
-import { allPages, optionalText, REQUIRED_TEXT, refuseIf } from './access-calls.ts'
+import { allPages, optionalText, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
-import { askController, changeOnce } from './controller-requests.ts'
+import { sendMutation, sendToController } from './controller-requests.ts'
 
 const required = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
 
-const RULE_FIELDS = {
+const ACL_FIELDS = {
   principal: REQUIRED_TEXT,
   operation: required(choiceOption(ACL_OPERATIONS, 'read')),
   resource: required(choiceOption(ACL_RESOURCES, 'topic')),
-  /** A name or a prefix; `*` stands for all. The cluster needs none. */
+  /** The resource name or prefix; `*` matches all. Not needed for the cluster resource. */
   name: optionalText(TOPIC_NAME_MAX_CHARACTERS),
   /** Default `literal`. */
   pattern: choiceOption(ACL_PATTERNS, 'literal'),
   /** Default `allow`. */
   permission: choiceOption(ACL_PERMISSIONS, 'allow'),
-  /** An IP address. Default: all. */
+  /** The client IP address that the ACL applies to. Default: any. */
   host: optionalText(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
 const FILTER_FIELDS = {
   principal: optionalText(PRINCIPAL_MAX_CHARACTERS),
-  /** `all` finds only the rules for `all`. */
+  /** `all` matches only ACLs for the operation `all`. */
   operation: choiceOption([...ACL_OPERATIONS, null], null),
   resource: choiceOption([...ACL_RESOURCES, null], null),
   name: optionalText(TOPIC_NAME_MAX_CHARACTERS),
-  /** `match` finds all rules that bind the resource of this name: by the name, by a prefix, or by `*`. */
+  /** `match` selects all ACLs that apply to the named resource: literal, prefixed or `*`. */
   pattern: choiceOption([...ACL_PATTERNS, 'match', null], null),
   permission: choiceOption([...ACL_PERMISSIONS, null], null),
   host: optionalText(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
-export type NewAcl = Given<typeof RULE_FIELDS> & Pick<Acl, 'principal' | 'operation' | 'resource'>
+export type NewAcl = Given<typeof ACL_FIELDS> & Pick<Acl, 'principal' | 'operation' | 'resource'>
 
-/** Finds the rules that have these values. A field that is left out finds any. */
+/** Matches ACLs with these values. An omitted field matches any value. */
 export type AclFilter = Given<typeof FILTER_FIELDS>
 
-/** Calls about rules: `client.admin.acls`. A change waits, up to 2 s, until it holds on every serving broker. */
+/** Manages ACLs: `client.admin.acls`. A change waits up to 2 s until it is in effect on every live broker. */
 export class AclAdmin {
   readonly #context: ClientContext
 
@@ -64,68 +64,68 @@ export class AclAdmin {
   }
 
   /**
-   * Adds all of the rules, or none. A rule that exists already is no error.
-   * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change the rules afterwards
+   * Adds ACLs atomically. An ACL that already exists is not an error.
+   * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change ACLs afterwards
    */
   async add(rules: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
     const { calls } = this.#context
-    const acls = listGiven(rules, 'acls.add').map(ruleOf)
+    const acls = toCheckedList(rules, 'acls.add').map(resolveAcl)
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.add'))
-    await changeOnce(calls, { api: createAcls, request: { acls }, deadlineMs })
+    await sendMutation(calls, { api: createAcls, request: { acls }, deadlineMs })
   }
 
-  /** The rules that the filter finds, sorted by resource. */
-  async list(wanted: AclFilter = {}, options: TimeoutOptions = {}): Promise<readonly Acl[]> {
+  /** Lists the ACLs that match the filter, sorted by resource. */
+  async list(match: AclFilter = {}, options: TimeoutOptions = {}): Promise<readonly Acl[]> {
     const { calls } = this.#context
-    const filter = resolveOptions(FILTER_FIELDS, wanted, 'acls.list')
+    const filter = resolveOptions(FILTER_FIELDS, match, 'acls.list')
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.list'))
     return allPages((after) =>
-      askController(calls, { api: describeAcls, request: { filter, after }, deadlineMs }),
+      sendToController(calls, { api: describeAcls, request: { filter, after }, deadlineMs }),
     )
   }
 
   /**
-   * Removes the rules that one of the filters finds. A rule from `list` is a filter for itself.
-   * @returns the removed rules, without those of an attempt whose answer was lost
-   * @throws VltavaError INVALID_ARGUMENT for an empty filter; POLICY_VIOLATION if no user could change the rules afterwards
+   * Removes the ACLs that match any of the filters. An ACL from `list` can be passed as a filter for itself.
+   * @returns the removed ACLs, except those removed by an attempt whose response was lost
+   * @throws VltavaError INVALID_ARGUMENT for an empty filter; POLICY_VIOLATION if no user could change ACLs afterwards
    */
   async remove(
-    wanted: AclFilter | readonly AclFilter[],
+    match: AclFilter | readonly AclFilter[],
     options: TimeoutOptions = {},
   ): Promise<readonly Acl[]> {
     const { calls } = this.#context
-    const filters = listGiven(wanted, 'acls.remove').map(removalOf)
+    const filters = toCheckedList(match, 'acls.remove').map(resolveRemovalFilter)
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.remove'))
-    return (await changeOnce(calls, { api: deleteAcls, request: { filters }, deadlineMs })).removed.flat()
+    return (await sendMutation(calls, { api: deleteAcls, request: { filters }, deadlineMs })).removed.flat()
   }
 }
 
-function listGiven<T>(given: T | readonly T[], call: string): readonly T[] {
-  const all: readonly T[] = Array.isArray(given) ? given : [given as T]
-  refuseIf(
+function toCheckedList<T>(input: T | readonly T[], call: string): readonly T[] {
+  const all: readonly T[] = Array.isArray(input) ? input : [input as T]
+  throwIfProblem(
     all.length > ACLS_PER_CHANGE_MAX ? `takes ${ACLS_PER_CHANGE_MAX} at once, got ${all.length}.` : null,
     call,
   )
   return all
 }
 
-function ruleOf(given: NewAcl): Acl {
-  const { name, host, ...rest } = resolveOptions(RULE_FIELDS, given, 'acls.add')
+function resolveAcl(input: NewAcl): Acl {
+  const { name, host, ...rest } = resolveOptions(ACL_FIELDS, input, 'acls.add')
   const acl = {
     ...rest,
     name: name ?? (rest.resource === 'cluster' ? CLUSTER_RESOURCE_NAME : ''),
     host: host ?? ACL_WILDCARD,
   }
-  refuseIf(aclProblem(acl), 'acls.add')
+  throwIfProblem(aclProblem(acl), 'acls.add')
   return acl
 }
 
-/** `{ principal: undefined }` is a mistake far more often than the wish to remove every rule. */
-function removalOf(given: AclFilter): AclQuery {
-  const filter = resolveOptions(FILTER_FIELDS, given, 'acls.remove')
-  const findsAll = Object.values({ ...filter, pattern: null }).every((value) => value === null)
-  refuseIf(
-    findsAll ? 'the filter names nothing. To remove all rules, pass the result of acls.list().' : null,
+/** Rejects an empty filter: `{ principal: undefined }` is far more likely a mistake than a request to remove every ACL. */
+function resolveRemovalFilter(input: AclFilter): AclQuery {
+  const filter = resolveOptions(FILTER_FIELDS, input, 'acls.remove')
+  const matchesAll = Object.values({ ...filter, pattern: null }).every((value) => value === null)
+  throwIfProblem(
+    matchesAll ? 'the filter names nothing. To remove all rules, pass the result of acls.list().' : null,
     'acls.remove',
   )
   return filter

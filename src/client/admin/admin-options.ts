@@ -1,4 +1,3 @@
-// The options of the admin calls, with their checks.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -20,7 +19,7 @@ import {
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1
 
-/** Milliseconds one admin call may take, all attempts included. */
+/** Timeout of an admin call, including retries. 100 to 300,000 ms, default 30,000. */
 const timeoutMs = integerOption({ min: 100, max: 300_000, fallback: 30_000 })
 
 const isConfigs = (value: unknown): boolean =>
@@ -29,9 +28,9 @@ const isConfigs = (value: unknown): boolean =>
   Object.values(value).every((text) => typeof text === 'string')
 
 const CREATE_TOPIC_OPTIONS = {
-  /** How many partitions. The cluster allows 1 to 10,000. Default 1. */
+  /** The number of partitions, 1 to 10,000. Default 1. */
   partitions: integerOption({ min: INT32_MIN, max: INT32_MAX, fallback: 1 }),
-  /** Replicas of each partition, at most one for each broker. Default (null): 3, or the number of brokers if less. */
+  /** Replicas per partition, at most one per broker. Default (null): 3, or the number of brokers if there are fewer. */
   replicationFactor: customOption<number | null>({
     fallback: null,
     allowed: `an integer from ${INT32_MIN} to ${INT32_MAX}, or null`,
@@ -39,20 +38,20 @@ const CREATE_TOPIC_OPTIONS = {
       value === null ||
       (Number.isInteger(value) && (value as number) >= INT32_MIN && (value as number) <= INT32_MAX),
   }),
-  /** Asynchronous replicas of each partition, beside those of the replication factor. Default 0. */
+  /** Asynchronous replicas per partition, in addition to the replication factor. Default 0. */
   observers: integerOption({ min: 0, max: INT32_MAX, fallback: 0 }),
   /**
-   * Whether to accept an existing topic of this name, whatever its partitions and settings; the call then returns that one.
-   * Default false: TOPIC_ALREADY_EXISTS.
+   * If true, an existing topic of this name is returned, whatever its partitions and configs. Default false: the call fails with
+   * TOPIC_ALREADY_EXISTS.
    */
   ifNotExists: booleanOption(false),
-  /** Settings of the topic by Kafka's names, such as `{ 'segment.bytes': '67108864' }`. Default: none. */
+  /** Topic configs by their Kafka names, such as `{ 'segment.bytes': '67108864' }`. Default: none. */
   configs: customOption<Readonly<Record<string, string>>>({
     fallback: {},
     allowed: 'an object of text values',
     check: isConfigs,
   }),
-  /** Milliseconds for the whole call. 100 to 300,000, default 30,000. */
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   timeoutMs,
 } as const
 
@@ -63,8 +62,8 @@ export type CreateTopicOptions = Given<typeof CREATE_TOPIC_OPTIONS> & {
   readonly name: string
 }
 
-export function resolveCreateTopic(given: CreateTopicOptions) {
-  const { name, ...rest } = objectGiven(given, CREATE_TOPIC)
+export function resolveCreateTopic(input: CreateTopicOptions) {
+  const { name, ...rest } = objectGiven(input, CREATE_TOPIC)
   if (typeof name !== 'string') {
     throw new VltavaError('INVALID_ARGUMENT', `createTopic: the name must be text, got ${showValue(name)}.`)
   }
@@ -75,9 +74,9 @@ export const TIMEOUT_OPTIONS = { timeoutMs } as const
 
 export type TimeoutOptions = Given<typeof TIMEOUT_OPTIONS>
 
-/** @param call names the call in errors. */
-export function resolveTimeoutMs(given: TimeoutOptions, call: string): number {
-  return resolveOptions(TIMEOUT_OPTIONS, given, call).timeoutMs
+/** @param call the call's name for error messages */
+export function resolveTimeoutMs(input: TimeoutOptions, call: string): number {
+  return resolveOptions(TIMEOUT_OPTIONS, input, call).timeoutMs
 }
 
 const LIST_TOPICS_OPTIONS = {
@@ -88,13 +87,13 @@ const LIST_TOPICS_OPTIONS = {
 
 export type ListTopicsOptions = Given<typeof LIST_TOPICS_OPTIONS>
 
-export function resolveListTopics(given: ListTopicsOptions) {
-  return resolveOptions(LIST_TOPICS_OPTIONS, given, 'listTopics')
+export function resolveListTopics(input: ListTopicsOptions) {
+  return resolveOptions(LIST_TOPICS_OPTIONS, input, 'listTopics')
 }
 
 /**
- * The replica to elect: the first one of each partition, one that is in sync, or, for a partition without a leader, one that may
- * lack acknowledged records (`replica` null: the first that is alive).
+ * Which replica to elect. `preferred`: the first of each partition. `replica`: the given in-sync one. `unclean`: for a leaderless
+ * partition, one that may lack acknowledged records (with `replica` null, the first live one).
  */
 export type LeaderElection =
   | { readonly kind: 'preferred' }
@@ -110,8 +109,7 @@ const isElection = (value: unknown): boolean => {
     : kind === 'unclean' && replica === null
 }
 
-/** The partitions of a topic that a call is about; null: all. */
-const somePartitions = customOption<readonly PartitionIndex[] | null>({
+const partitionsOption = customOption<readonly PartitionIndex[] | null>({
   fallback: null,
   allowed: 'a list of partition numbers from 0, or null for all',
   check: (value) => value === null || (Array.isArray(value) && value.every(isNatural)),
@@ -124,9 +122,9 @@ const ELECT_LEADERS_OPTIONS = {
       '{ kind: "preferred" }, { kind: "replica", replica } or { kind: "unclean", replica } with a broker id or null',
     check: isElection,
   }),
-  /** Which partitions. Default (null): all. */
-  partitions: somePartitions,
-  /** Milliseconds for the whole call. 100 to 300,000, default 30,000. */
+  /** The partitions to elect leaders for. Default (null): all. */
+  partitions: partitionsOption,
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   timeoutMs,
 } as const
 
@@ -134,13 +132,15 @@ const ELECT_LEADERS = { call: 'electLeaders', required: ['topic'] } as const
 
 export type ElectLeadersOptions = Given<typeof ELECT_LEADERS_OPTIONS> & { readonly topic: string }
 
-export function resolveElectLeaders(given: ElectLeadersOptions) {
-  const { topic, ...rest } = objectGiven(given, ELECT_LEADERS)
+export function resolveElectLeaders(input: ElectLeadersOptions) {
+  const { topic, ...rest } = objectGiven(input, ELECT_LEADERS)
   topicGiven(topic, 'electLeaders')
   return { topic, ...resolveOptions(ELECT_LEADERS_OPTIONS, rest, ELECT_LEADERS) }
 }
 
-/** `'beginning'`: the log start offset. `'end'`: the high watermark. A time: the first record at or after it. */
+/**
+ * `'beginning'`: the log start offset. `'end'`: the high watermark. `{ timestampMs }`: the first record at or after that time.
+ */
 export type OffsetAt = 'beginning' | 'end' | { readonly timestampMs: number }
 
 const isOffsetAt = (value: unknown): boolean => {
@@ -155,9 +155,9 @@ const LIST_OFFSETS_OPTIONS = {
     allowed: '"beginning", "end" or { timestampMs: t }',
     check: isOffsetAt,
   }),
-  /** Which partitions. Default (null): all. */
-  partitions: somePartitions,
-  /** Milliseconds for the whole call. 100 to 300,000, default 30,000. */
+  /** The partitions to query. Default (null): all. */
+  partitions: partitionsOption,
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   timeoutMs,
 } as const
 
@@ -165,23 +165,23 @@ const LIST_OFFSETS = { call: 'listOffsets', required: ['topic'] } as const
 
 export type ListOffsetsOptions = Given<typeof LIST_OFFSETS_OPTIONS> & { readonly topic: string }
 
-export function resolveListOffsets(given: ListOffsetsOptions) {
-  const { topic, ...rest } = objectGiven(given, LIST_OFFSETS)
+export function resolveListOffsets(input: ListOffsetsOptions) {
+  const { topic, ...rest } = objectGiven(input, LIST_OFFSETS)
   topicGiven(topic, 'listOffsets')
   return { topic, ...resolveOptions(LIST_OFFSETS_OPTIONS, rest, LIST_OFFSETS) }
 }
 
 const READ_METADATA_LOG_OPTIONS = {
-  /** The first metadata offset wanted. Default 0: from the start of the log on. */
+  /** The first metadata offset to read. Default 0: the start of the log. */
   fromOffset: integerOption({ min: 0, max: Number.MAX_SAFE_INTEGER, fallback: 0 }),
-  /** Milliseconds for the whole call. 100 to 300,000, default 30,000. */
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   timeoutMs,
 } as const
 
 export type ReadMetadataLogOptions = Given<typeof READ_METADATA_LOG_OPTIONS>
 
-export function resolveReadMetadataLog(given: ReadMetadataLogOptions) {
-  return resolveOptions(READ_METADATA_LOG_OPTIONS, given, 'readMetadataLog')
+export function resolveReadMetadataLog(input: ReadMetadataLogOptions) {
+  return resolveOptions(READ_METADATA_LOG_OPTIONS, input, 'readMetadataLog')
 }
 
 export type DeleteRecordsOptions = TimeoutOptions & {
@@ -193,8 +193,8 @@ export type DeleteRecordsOptions = TimeoutOptions & {
 
 const DELETE_RECORDS = { call: 'deleteRecords', required: ['topic', 'partition', 'before'] } as const
 
-export function resolveDeleteRecords(given: DeleteRecordsOptions) {
-  const { topic, partition, before, ...rest } = objectGiven(given, DELETE_RECORDS)
+export function resolveDeleteRecords(input: DeleteRecordsOptions) {
+  const { topic, partition, before, ...rest } = objectGiven(input, DELETE_RECORDS)
   topicGiven(topic, 'deleteRecords')
   requireNatural(partition, 'deleteRecords: the partition')
   if (before !== 'end' && !isNatural(before)) {
@@ -209,22 +209,22 @@ export interface ReplicaRoleOptions {
   readonly partition: PartitionIndex
   /** The broker that hosts the replica. */
   readonly broker: NodeId
-  /** Milliseconds for the whole call. 100 to 300,000, default 30,000. */
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   readonly timeoutMs?: number
 }
 
 type RoleRequest = RequestOf<typeof changeReplicaRole>
 
-export function resolveReplicaRole(given: ReplicaRoleOptions, role: RoleRequest['role']): RoleRequest {
+export function resolveReplicaRole(input: ReplicaRoleOptions, role: RoleRequest['role']): RoleRequest {
   const call = role === 'voter' ? 'promoteReplica' : 'demoteReplica'
-  const { topic, partition, broker, ...rest } = objectGiven(given, call)
+  const { topic, partition, broker, ...rest } = objectGiven(input, call)
   topicGiven(topic, call)
   requireNatural(partition, `${call}: the partition`)
   requireNatural(broker, `${call}: the broker`)
   return { topic, partition, brokerId: broker, role, timeoutMs: resolveTimeoutMs(rest, call) }
 }
 
-export function specOf(at: OffsetAt): OffsetSpec {
+export function offsetSpecAt(at: OffsetAt): OffsetSpec {
   if (at === 'beginning') return { type: 'earliest' }
   if (at === 'end') return { type: 'latest' }
   return { type: 'timestamp', timestampMs: at.timestampMs }

@@ -1,5 +1,4 @@
-// The room of the admin calls: topics, offsets and the cluster here, brokers in broker-admin.ts, the controller quorum in
-// quorum-admin.ts, groups in group-admin.ts. The other files hold the options and requests of these calls.
+// The admin client. Calls about topics, offsets and the cluster are here; the other `*-admin.ts` files have the rest.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type {
@@ -32,6 +31,7 @@ import {
   type ElectLeadersOptions,
   type ListOffsetsOptions,
   type ListTopicsOptions,
+  offsetSpecAt,
   type ReadMetadataLogOptions,
   type ReplicaRoleOptions,
   resolveCreateTopic,
@@ -42,28 +42,27 @@ import {
   resolveReadMetadataLog,
   resolveReplicaRole,
   resolveTimeoutMs,
-  specOf,
   type TimeoutOptions,
 } from './admin-options.ts'
 import { BrokerAdmin } from './broker-admin.ts'
 import {
   type AlterConfigsOptions,
   type ConfigDescription,
-  describeConfigsOf,
+  fetchConfigs,
   resolveAlterConfigs,
 } from './config-calls.ts'
-import { askController, changeOnce, whenVisible } from './controller-requests.ts'
-import { deleteRecordsOf } from './delete-records.ts'
+import { awaitPropagation, sendMutation, sendToController } from './controller-requests.ts'
+import { deletePartitionRecords } from './delete-records.ts'
 import { GroupAdmin } from './group-admin.ts'
-import { freshestMetadata, type MaybeStale, readFreshest, staleMark } from './metadata-freshness.ts'
-import { type Permissions, type PermissionsOptions, permissionsOf } from './permissions.ts'
+import { freshestMetadata, type MaybeStale, readFreshest, staleFlag } from './metadata-freshness.ts'
+import { fetchPermissions, type Permissions, type PermissionsOptions } from './permissions.ts'
 import { QuorumAdmin } from './quorum-admin.ts'
 import { QuotaAdmin } from './quota-admin.ts'
 import {
-  checkWantedReplicas,
+  checkReassignments,
   type OngoingReassignment,
   type ReassignmentStarted,
-  startedOf,
+  toReassignmentResults,
   type WantedReplicas,
 } from './reassign-calls.ts'
 import { type ReplicaState, replicaStates } from './replica-calls.ts'
@@ -71,7 +70,7 @@ import { SurveyAdmin } from './survey-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { UserAdmin } from './user-admin.ts'
 
-/** The most bytes of metadata in one answer. */
+/** Maximum bytes per metadata log read. */
 const METADATA_READ_BYTES = 1024 * 1024
 
 export interface ClusterDescription extends MaybeStale {
@@ -79,7 +78,7 @@ export interface ClusterDescription extends MaybeStale {
   /** null while there is no active controller. */
   readonly controllerId: NodeId | null
   readonly brokers: readonly BrokerView[]
-  /** Present only with `isStale`, when `fenced: false` says nothing: the unfenced brokers that answered this client. */
+  /** Present only with `isStale`, when `fenced` is unreliable: the unfenced brokers that responded to this client. */
   readonly reachableBrokers?: readonly NodeId[]
 }
 
@@ -90,19 +89,19 @@ export interface TopicListing extends MaybeStale {
 }
 
 export interface PartitionDescription extends PartitionView {
-  /** Offsets are null if the partition has no leader, or its leader did not answer. */
+  /** Offsets are null if the partition has no leader, or its leader did not respond. */
   readonly logStartOffset: Offset | null
   readonly highWatermark: Offset | null
   /** The log end offset of the leader. */
   readonly logEndOffset: Offset | null
-  /** The leader first; empty if there is none, or it did not answer. */
+  /** The leader comes first. Empty if there is no leader, or it did not respond. */
   readonly replicaStates: readonly ReplicaState[]
 }
 
 export interface TopicDescription extends MaybeStale {
   readonly name: string
   readonly id: TopicId
-  /** The settings that were given for the topic. */
+  /** The topic's config overrides, without defaults. */
   readonly configs: Readonly<Record<string, string>>
   readonly partitions: readonly PartitionDescription[]
 }
@@ -130,9 +129,9 @@ export interface LeaderElected {
   /** The leader after the call; null when there is none. */
   readonly leader: NodeId | null
   readonly leaderEpoch: LeaderEpoch
-  /** Whether it was elected uncleanly: acknowledged records may be lost. */
+  /** Whether the election was unclean, so that acknowledged records may be lost. */
   readonly unclean: boolean
-  /** Why nothing changed; null when the wanted replica leads. */
+  /** Why the election failed; null if the requested replica is the leader. */
   readonly error: VltavaError | null
 }
 
@@ -141,26 +140,26 @@ export type { LeaderElection } from './admin-options.ts'
 export type { PartitionOffsets, ReplicaState }
 
 /**
- * Calls about topics, offsets and the cluster. Each call is retried until it has an answer or times out, and throws
- * BOOTSTRAP_UNREACHABLE if no broker was ever reached. Made by the client: `client.admin`.
+ * Manages topics, offsets and the cluster: `client.admin`. Each call is retried until it gets a response or times out, and throws
+ * BOOTSTRAP_UNREACHABLE if no broker was ever reached.
  */
 export class Admin {
   readonly #context: ClientContext
-  /** Calls about the controller quorum. */
+  /** Manages the controller quorum. */
   readonly quorum: QuorumAdmin
-  /** The summaries that the console shows. */
+  /** Cluster summaries for the console. */
   readonly surveys: SurveyAdmin
-  /** Makes short-lived tokens with a part of this client's rights. */
+  /** Creates short-lived tokens with a subset of this client's permissions. */
   readonly tokens: TokenAdmin
-  /** Calls about brokers, such as removing one. */
+  /** Lists, configures and decommissions brokers. */
   readonly brokers: BrokerAdmin
-  /** Calls about users with passwords. */
+  /** Manages SCRAM users. */
   readonly users: UserAdmin
-  /** Calls about the rules that say who may do what. */
+  /** Manages ACLs. */
   readonly acls: AclAdmin
-  /** Calls about quotas. */
+  /** Manages client quotas. */
   readonly quotas: QuotaAdmin
-  /** Calls about consumer groups. */
+  /** Manages consumer groups and their committed offsets. */
   readonly groups: GroupAdmin
 
   constructor(context: ClientContext) {
@@ -176,9 +175,9 @@ export class Admin {
   }
 
   /**
-   * Creates a topic and waits, up to 5 s, until every broker that answers knows it and its leaders.
-   * @throws VltavaError TOPIC_ALREADY_EXISTS (not `definite` if an attempt of this call had no answer and may have
-   *   created it), INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT
+   * Creates a topic, and waits up to 5 s until every reachable broker knows it and its leaders.
+   * @throws VltavaError TOPIC_ALREADY_EXISTS (not `definite` if an earlier attempt of this call may have created it),
+   * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT
    */
   async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
     const { timeoutMs, ifNotExists, configs, ...topic } = resolveCreateTopic(options)
@@ -187,14 +186,14 @@ export class Admin {
     const deadlineMs = calls.deadlineMs(timeoutMs)
     const settings = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
     try {
-      const { metadataOffset, ...created } = await changeOnce(calls, {
+      const { metadataOffset, ...created } = await sendMutation(calls, {
         api: createTopic,
         request: { ...topic, configs: settings },
         deadlineMs,
-        doneBefore: 'TOPIC_ALREADY_EXISTS',
+        alreadyDoneError: 'TOPIC_ALREADY_EXISTS',
       })
       metadata.topicChanged(name)
-      await whenVisible(this.#context, { metadataOffset, deadlineMs, ledTopic: name })
+      await awaitPropagation(this.#context, { metadataOffset, deadlineMs, awaitLeadersOf: name })
       const { topicId, partitions, replicationFactor } = created
       return { topicId, partitions, replicationFactor }
     } catch (error) {
@@ -207,10 +206,10 @@ export class Admin {
   }
 
   /**
-   * Adds partitions to a topic until it has `partitions`, and waits, up to 5 s, until every broker that answers knows
-   * them. Records of a key may go to another partition from then on. A topic that has as many already does not change.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_PARTITIONS (also for fewer than there are),
-   *   INVALID_REPLICATION_FACTOR, INVALID_ARGUMENT
+   * Increases a topic's partition count to `partitions`, and waits up to 5 s until every reachable broker knows them. Keys may
+   * then map to different partitions. Does nothing if the topic already has that many.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_PARTITIONS (also for a decrease),
+   * INVALID_REPLICATION_FACTOR, INVALID_ARGUMENT
    */
   async createPartitions(topic: string, partitions: number, options: TimeoutOptions = {}): Promise<void> {
     if (typeof topic !== 'string' || !Number.isInteger(partitions)) {
@@ -220,37 +219,39 @@ export class Admin {
       )
     }
     const deadlineMs = this.#deadlineMs(options, 'createPartitions')
-    const { metadataOffset } = await this.#askController(createPartitions, { topic, partitions }, deadlineMs)
+    const { metadataOffset } = await this.#sendToController(
+      createPartitions,
+      { topic, partitions },
+      deadlineMs,
+    )
     this.#context.metadata.topicChanged(topic)
-    await whenVisible(this.#context, { metadataOffset, deadlineMs, ledTopic: topic })
+    await awaitPropagation(this.#context, { metadataOffset, deadlineMs, awaitLeadersOf: topic })
   }
 
   /**
-   * Deletes a topic with all its records, and waits, up to 5 s, until every broker that answers has applied that.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION (not `definite` if an attempt of this call had no answer and may have
-   *   deleted it), INVALID_TOPIC
+   * Deletes a topic with all its records, and waits up to 5 s until every reachable broker has applied the deletion.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION (not `definite` if an earlier attempt may have deleted it), INVALID_TOPIC
    */
   async deleteTopic(name: string, options: TimeoutOptions = {}): Promise<void> {
     const deadlineMs = this.#deadlineMs(options, 'deleteTopic')
-    const { metadataOffset } = await changeOnce(this.#context.calls, {
+    const { metadataOffset } = await sendMutation(this.#context.calls, {
       api: deleteTopic,
       request: { name: topicGiven(name, 'deleteTopic') },
       deadlineMs,
-      doneBefore: 'UNKNOWN_TOPIC_OR_PARTITION',
+      alreadyDoneError: 'UNKNOWN_TOPIC_OR_PARTITION',
     })
     this.#context.metadata.topicChanged(name)
-    await whenVisible(this.#context, { metadataOffset, deadlineMs })
+    await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
   }
 
   /**
-   * Elects leaders for partitions of a topic; by default the preferred leader of each partition. The result of each partition
-   * holds its error.
+   * Elects leaders for partitions of a topic, by default the preferred ones. Per-partition errors are returned in the results.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async electLeaders(options: ElectLeadersOptions): Promise<readonly LeaderElected[]> {
     const { topic, partitions, election, timeoutMs } = resolveElectLeaders(options)
     const replica = election.kind === 'preferred' ? null : election.replica
-    const { partitions: results } = await this.#askController(
+    const { partitions: results } = await this.#sendToController(
       electLeaders,
       { topic, partitions, election: election.kind, replica },
       this.#context.calls.deadlineMs(timeoutMs),
@@ -262,102 +263,93 @@ export class Admin {
   }
 
   /**
-   * Changes all named settings of a topic or, when it throws, none. Waits, up to 5 s, until every broker that answers has applied
-   * the change.
+   * Changes topic configs atomically, and waits up to 5 s until every reachable broker has applied the change.
    * @throws VltavaError INVALID_CONFIG, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async alterConfigs(options: AlterConfigsOptions): Promise<void> {
     const { timeoutMs, ...change } = resolveAlterConfigs(options)
     const deadlineMs = this.#context.calls.deadlineMs(timeoutMs)
-    const { metadataOffset } = await this.#askController(alterConfigs, change, deadlineMs)
-    if (!change.validateOnly) await whenVisible(this.#context, { metadataOffset, deadlineMs })
+    const { metadataOffset } = await this.#sendToController(alterConfigs, change, deadlineMs)
+    if (!change.validateOnly) await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
   }
 
-  /**
-   * Every setting of a topic, including defaults, sorted by name.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION
-   */
+  /** Lists all configs of a topic, including defaults, sorted by name. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
   async describeConfigs(topic: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
     const deadlineMs = this.#deadlineMs(options, 'describeConfigs')
     const resource = { resource: 'topic', name: topicGiven(topic, 'describeConfigs') } as const
-    return describeConfigsOf(this.#context.calls, resource, deadlineMs)
+    return fetchConfigs(this.#context.calls, resource, deadlineMs)
   }
 
   /**
-   * Reads a part of the committed metadata log. It holds every change of leaders, ISRs and brokers with its cause;
-   * `vltava explain` shows it in words.
-   * @param options `fromOffset`: the first metadata offset to read; default 0, the start of the log. Old parts are in
-   *   snapshots and cannot be read.
-   * @returns some entries, or none behind the end. Each is a batch of metadata records as msgpack; null for a change of
-   *   controller.
+   * Reads part of the committed metadata log, which records every change of leaders, ISRs and brokers with its cause. `vltava
+   * explain` shows it in readable form.
+   * @param options `fromOffset`: the first metadata offset to read, default 0. Entries replaced by a snapshot cannot be read.
+   * @returns a page of entries, empty past the end. Each is a msgpack batch of metadata records, or null for a controller change.
    * @throws VltavaError INVALID_ARGUMENT
    */
   async readMetadataLog(options: ReadMetadataLogOptions = {}): Promise<MetadataLogPart> {
     const { fromOffset, timeoutMs } = resolveReadMetadataLog(options)
     const request = { fromOffset, maxBytes: METADATA_READ_BYTES }
     const { calls } = this.#context
-    const part = await this.#askController(readMetadataLog, request, calls.deadlineMs(timeoutMs))
+    const part = await this.#sendToController(readMetadataLog, request, calls.deadlineMs(timeoutMs))
     calls.view.told(part.endOffset)
     return part
   }
 
   /**
-   * Makes an observer of a partition a voter, which joins the ISR once it has caught up. Does nothing to a voter.
-   * @throws VltavaError INVALID_REQUEST when the broker hosts no replica, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC,
-   *   INVALID_ARGUMENT
+   * Promotes an observer replica to a voter, which joins the ISR once it has caught up. Does nothing if it is already a voter.
+   * @throws VltavaError INVALID_REQUEST if the broker has no replica, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async promoteReplica(options: ReplicaRoleOptions): Promise<void> {
     await this.#changeRole(resolveReplicaRole(options, 'voter'))
   }
 
   /**
-   * Makes a voter of a partition an observer: it leaves the ISR and gets records asynchronously, so that producers do
-   * not wait for it. Does nothing to an observer.
-   * @throws VltavaError INVALID_REQUEST when the broker leads or hosts no replica, POLICY_VIOLATION when too few would
-   *   stay in sync, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
+   * Demotes a voter replica to an observer: it leaves the ISR and replicates asynchronously, so producers do not wait for it.
+   * Does nothing if it is already an observer.
+   * @throws VltavaError INVALID_REQUEST if the broker is the leader or has no replica, POLICY_VIOLATION if the ISR would become
+   * too small, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async demoteReplica(options: ReplicaRoleOptions): Promise<void> {
     await this.#changeRole(resolveReplicaRole(options, 'observer'))
   }
 
   /**
-   * Starts to move the replicas of partitions; `replicas: null` cancels a move. A partition keeps its old replicas beside the new
-   * ones until all new ones are in sync; `listReassignments` shows the moves in progress. The result of each partition holds its
-   * error.
+   * Starts partition reassignments; `replicas: null` cancels one. A partition keeps its old replicas until all new ones are in
+   * sync; `listReassignments` shows the progress. Per-partition errors are returned in the results.
    * @throws VltavaError INVALID_ARGUMENT
    */
   async reassignPartitions(
     partitions: readonly WantedReplicas[],
     options: TimeoutOptions = {},
   ): Promise<readonly ReassignmentStarted[]> {
-    checkWantedReplicas(partitions)
+    checkReassignments(partitions)
     const deadlineMs = this.#deadlineMs(options, 'reassignPartitions')
-    return startedOf(await this.#askController(alterPartitionReassignments, { partitions }, deadlineMs))
+    return toReassignmentResults(
+      await this.#sendToController(alterPartitionReassignments, { partitions }, deadlineMs),
+    )
   }
 
-  /** The partitions whose replicas are moving, 10,000 at most. */
+  /** Lists the reassignments in progress, at most 10,000. */
   async listReassignments(options: TimeoutOptions = {}): Promise<readonly OngoingReassignment[]> {
     const deadlineMs = this.#deadlineMs(options, 'listReassignments')
-    return (await this.#askController(listPartitionReassignments, {}, deadlineMs)).partitions
+    return (await this.#sendToController(listPartitionReassignments, {}, deadlineMs)).partitions
   }
 
-  /** The topics, sorted by name; the internal one only with `internal`. */
+  /** Lists the topics, sorted by name. `__consumer_offsets` is included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
     const { calls } = this.#context
     const { internal, timeoutMs } = resolveListTopics(options)
     const metadata = await freshestMetadata(this.#context, null, calls.deadlineMs(timeoutMs))
     const listings = metadata.topics.flatMap(({ error, name, topicId, partitions }) =>
       error === null && topicId !== null && (internal || name !== OFFSETS_TOPIC)
-        ? [{ ...staleMark(metadata), name, id: topicId, partitions }]
+        ? [{ ...staleFlag(metadata), name, id: topicId, partitions }]
         : [],
     )
     return listings.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /**
-   * A topic with the offsets and replicas of its partitions.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION
-   */
+  /** Describes a topic with the offsets and replicas of its partitions. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
   async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
     const { calls } = this.#context
     const deadlineMs = this.#deadlineMs(options, 'describeTopic')
@@ -368,32 +360,32 @@ export class Admin {
     }
     let snapshot = await readFreshest(this.#context, read, deadlineMs)
     let offsets = await this.#endOffsets(snapshot)
-    if ([...offsets.values()].some(isOutdated)) {
+    if ([...offsets.values()].some(needsMetadataRefresh)) {
       snapshot = await readFreshest(this.#context, read, deadlineMs)
       offsets = await this.#endOffsets(snapshot)
     }
     const { topic } = snapshot
-    const answerFor = (partition: PartitionIndex): PartitionOffsets | null => {
-      const answer = offsets.get(partition)
-      return answer === undefined || answer instanceof VltavaError ? null : answer
+    const offsetsFor = (partition: PartitionIndex): PartitionOffsets | null => {
+      const response = offsets.get(partition)
+      return response === undefined || response instanceof VltavaError ? null : response
     }
     const states = await replicaStates(
       this.#context.connections,
       snapshot,
-      (partition) => answerFor(partition) !== null,
+      (partition) => offsetsFor(partition) !== null,
     )
     const partitions = topic.partitions.map((view): PartitionDescription => {
-      const answer = answerFor(view.partition)
+      const response = offsetsFor(view.partition)
       return {
         ...view,
         replicaStates: states.get(view.partition) ?? [],
-        logStartOffset: answer?.logStartOffset ?? null,
-        highWatermark: answer?.highWatermark ?? null,
-        logEndOffset: answer?.logEndOffset ?? null,
+        logStartOffset: response?.logStartOffset ?? null,
+        highWatermark: response?.highWatermark ?? null,
+        logEndOffset: response?.logEndOffset ?? null,
       }
     })
     const configs = Object.fromEntries(topic.configs)
-    return { ...staleMark(snapshot), name: topic.name, id: topic.topicId, configs, partitions }
+    return { ...staleFlag(snapshot), name: topic.name, id: topic.topicId, configs, partitions }
   }
 
   /** Describes several topics, in the order of the names. */
@@ -408,12 +400,12 @@ export class Admin {
     return Promise.all(names.map((name) => this.describeTopic(name, options)))
   }
 
-  /** The principal of this client, and its allowed operations on the cluster and on the named topics and groups. */
+  /** Returns this client's principal and its allowed operations on the cluster and on the named topics and groups. */
   permissions(options: PermissionsOptions = {}): Promise<Permissions> {
-    return permissionsOf(this.#context.calls, options)
+    return fetchPermissions(this.#context.calls, options)
   }
 
-  /** The cluster and its brokers. */
+  /** Returns the cluster id, the active controller and the brokers. */
   async describeCluster(options: TimeoutOptions = {}): Promise<ClusterDescription> {
     const deadlineMs = this.#deadlineMs(options, 'describeCluster')
     const { clusterId, controllerId, brokers, reachableBrokers } = await freshestMetadata(
@@ -426,8 +418,8 @@ export class Admin {
   }
 
   /**
-   * Offsets of a topic, by partition.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; LEADER_NOT_AVAILABLE and other errors of a leader after `timeoutMs`
+   * Looks up offsets of a topic, by partition.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; LEADER_NOT_AVAILABLE and other retriable errors after `timeoutMs`
    */
   async listOffsets(options: ListOffsetsOptions): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
     const { topic: name, at, partitions, timeoutMs } = resolveListOffsets(options)
@@ -440,53 +432,55 @@ export class Admin {
         for (const partition of wanted) {
           if (partition >= partitionsCount) throw noSuchPartition(name, { partition, partitionsCount })
         }
-        return new Map(wanted.map((partition) => [partition, specOf(at)]))
+        return new Map(wanted.map((partition) => [partition, offsetSpecAt(at)]))
       },
     })
   }
 
   /**
-   * Deletes the records of a partition below an offset, for good, and waits until no in-sync replica holds them. Calling it
-   * again with the same offset is harmless.
-   * @returns the new log start offset.
-   * @throws VltavaError OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a topic that is only
-   *   compacted, REQUEST_TIMED_OUT when a replica has not deleted them in time (it will), UNKNOWN_TOPIC_OR_PARTITION
+   * Permanently deletes a partition's records below an offset, and waits until all in-sync replicas have done so. Repeating the
+   * call with the same offset is harmless.
+   * @returns the new log start offset
+   * @throws VltavaError OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a compact-only topic,
+   * REQUEST_TIMED_OUT if a replica has not deleted them yet (it will), UNKNOWN_TOPIC_OR_PARTITION
    */
   async deleteRecords(options: DeleteRecordsOptions): Promise<{ readonly logStartOffset: Offset }> {
     const { timeoutMs, ...deletion } = resolveDeleteRecords(options)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
-    return { logStartOffset: await deleteRecordsOf(calls, { ...deletion, deadlineMs }) }
+    return { logStartOffset: await deletePartitionRecords(calls, { ...deletion, deadlineMs }) }
   }
 
   #deadlineMs(options: TimeoutOptions, call: string): number {
     return this.#context.calls.deadlineMs(resolveTimeoutMs(options, call))
   }
 
-  #askController<Request extends { readonly timeoutMs: number }, Response>(
+  #sendToController<Request extends { readonly timeoutMs: number }, Response>(
     api: Api<Request, Response>,
     request: Omit<Request, 'timeoutMs'>,
     deadlineMs: number,
   ): Promise<Response> {
-    return askController(this.#context.calls, { api, request, deadlineMs })
+    return sendToController(this.#context.calls, { api, request, deadlineMs })
   }
 
   async #changeRole({ timeoutMs, ...request }: ReturnType<typeof resolveReplicaRole>): Promise<void> {
     const deadlineMs = this.#context.calls.deadlineMs(timeoutMs)
-    const { metadataOffset } = await this.#askController(changeReplicaRole, request, deadlineMs)
-    await whenVisible(this.#context, { metadataOffset, deadlineMs })
+    const { metadataOffset } = await this.#sendToController(changeReplicaRole, request, deadlineMs)
+    await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
   }
 
   async #endOffsets(
     snapshot: TopicSnapshot,
   ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets | VltavaError>> {
-    const queries = snapshot.topic.partitions.map(({ partition }) => [partition, specOf('end')] as const)
+    const queries = snapshot.topic.partitions.map(
+      ({ partition }) => [partition, offsetSpecAt('end')] as const,
+    )
     return this.#context.calls.offsets(snapshot, new Map(queries))
   }
 }
 
-/** Whether fresh metadata may help at once: the broker answered that it does not lead. */
-function isOutdated(result: PartitionOffsets | VltavaError): boolean {
+/** Whether an immediate metadata refresh may help, as when the broker is no longer the leader. */
+function needsMetadataRefresh(result: PartitionOffsets | VltavaError): boolean {
   return (
     result instanceof VltavaError &&
     retryAction(result) === 'refresh' &&

@@ -1,4 +1,4 @@
-// The calls about settings of topics and brokers: their options, and the request for descriptions.
+// Options and requests for topic and broker configs.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -9,34 +9,34 @@ import { resolveTimeoutMs } from './admin-options.ts'
 
 export interface AlterConfigsOptions {
   readonly topic: string
-  /** Settings by Kafka's names. Default: none. */
+  /** Configs to set, by their Kafka names. Default: none. */
   readonly set?: Readonly<Record<string, string>>
-  /** Names of settings to reset to their defaults. Default: none. */
+  /** Names of configs to reset to their defaults. Default: none. */
   readonly delete?: readonly string[]
-  /** Whether to check the change without making it. Default false. */
+  /** Validates the change without applying it. Default false. */
   readonly validateOnly?: boolean
-  /** Milliseconds for the whole call. 100 to 300,000, default 30,000. */
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   readonly timeoutMs?: number
 }
 
 export interface AlterBrokerConfigsOptions extends Omit<AlterConfigsOptions, 'topic'> {
-  /** The id of the broker; null for all brokers without a value of their own. */
+  /** The broker id, or null for the cluster-wide default that applies to brokers without their own value. */
   readonly broker: NodeId | null
 }
 
-/** The present value of a setting of a topic or a broker. */
+/** A topic or broker config and its current value. */
 export interface ConfigDescription {
   readonly name: string
   readonly value: string
-  /** Whether the value is the default because none was set. */
+  /** Whether the config is unset, so that the default applies. */
   readonly isDefault: boolean
   readonly defaultValue: string
-  /** The allowed values, in words. */
+  /** A description of the allowed values. */
   readonly allowed: string
   readonly doc: string
   /**
-   * Where the value comes from; later sources win: `default`, `topic`, `node` (given when the broker was started),
-   * `all-brokers` and `broker` (changed while it runs, for all brokers or for this one).
+   * Where the value comes from, in increasing precedence: `default`, `topic`, `node` (the broker's startup config), `all-brokers`
+   * (dynamic, cluster-wide) and `broker` (dynamic, for this broker).
    */
   readonly source: 'default' | 'topic' | 'node' | 'all-brokers' | 'broker'
   /** Whether a change applies without a restart. */
@@ -48,8 +48,8 @@ type AlterRequest = RequestOf<typeof alterConfigs>
 type ResolvedAlter = Omit<AlterRequest, 'timeoutMs'> & { readonly timeoutMs: number }
 
 /** @throws VltavaError INVALID_ARGUMENT */
-export function resolveAlterConfigs(given: AlterConfigsOptions): ResolvedAlter {
-  const { topic, ...change } = objectGiven(given, 'alterConfigs')
+export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlter {
+  const { topic, ...change } = objectGiven(input, 'alterConfigs')
   return {
     resource: 'topic',
     name: topicGiven(topic, 'alterConfigs'),
@@ -58,14 +58,14 @@ export function resolveAlterConfigs(given: AlterConfigsOptions): ResolvedAlter {
 }
 
 /** @throws VltavaError INVALID_ARGUMENT */
-export function resolveAlterBrokerConfigs(given: AlterBrokerConfigsOptions): ResolvedAlter {
-  const { broker, ...change } = objectGiven(given, 'brokers.alterConfigs')
-  const name = brokerNameOf('brokers.alterConfigs', broker)
+export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): ResolvedAlter {
+  const { broker, ...change } = objectGiven(input, 'brokers.alterConfigs')
+  const name = brokerResourceName('brokers.alterConfigs', broker)
   return { resource: 'broker', name, ...resolveChange('brokers.alterConfigs', change) }
 }
 
-/** The name of the broker as a resource; empty for all brokers. @throws VltavaError INVALID_ARGUMENT */
-export function brokerNameOf(call: string, broker: NodeId | null): string {
+/** The config resource name of a broker; empty for the cluster-wide default. @throws VltavaError INVALID_ARGUMENT */
+export function brokerResourceName(call: string, broker: NodeId | null): string {
   if (broker === null) return ''
   if (isNatural(broker)) return String(broker)
   throw new VltavaError(
@@ -76,9 +76,9 @@ export function brokerNameOf(call: string, broker: NodeId | null): string {
 
 function resolveChange(
   call: string,
-  given: Omit<AlterConfigsOptions, 'topic'>,
+  input: Omit<AlterConfigsOptions, 'topic'>,
 ): Pick<ResolvedAlter, 'changes' | 'validateOnly' | 'timeoutMs'> {
-  const { set = {}, delete: deleted = [], validateOnly = false, ...rest } = given
+  const { set = {}, delete: deleted = [], validateOnly = false, ...rest } = input
   const isText = (value: unknown): boolean => typeof value === 'string'
   const problem =
     typeof set !== 'object' || set === null || !Object.values(set).every(isText)
@@ -97,16 +97,16 @@ function resolveChange(
   return { changes, validateOnly, timeoutMs }
 }
 
-/** Asks any broker. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
-export async function describeConfigsOf(
+/** Queries any broker. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
+export async function fetchConfigs(
   calls: ClusterCalls,
   body: RequestOf<typeof describeConfigs>,
   deadlineMs: number,
 ): Promise<readonly ConfigDescription[]> {
   const { configs } = await calls.ask(async (connection, timeoutMs) => {
-    const answer = (await connection.request(describeConfigs, body, { timeoutMs })).body
-    calls.view.requireCurrent(answer)
-    return answer
+    const response = (await connection.request(describeConfigs, body, { timeoutMs })).body
+    calls.view.requireCurrent(response)
+    return response
   }, deadlineMs)
   return configs
 }

@@ -1,4 +1,4 @@
-// Requests that a broker forwards to the active controller, and the wait until the brokers have applied a change.
+// Sends requests to the active controller through a broker, and waits for changes to propagate to the brokers.
 import { ERRORS, type ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
@@ -9,8 +9,8 @@ import type { ClusterCalls } from '../cluster/cluster-calls.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 
-/** How long a change may take to reach the brokers before the call returns without them. */
-const VISIBLE_WAIT_MS = 5_000
+/** How long a call waits for its change to reach the brokers before it returns anyway. */
+const PROPAGATION_WAIT_MS = 5_000
 
 export interface ControllerRequest<Request extends { readonly timeoutMs: number }, Response> {
   readonly api: Api<Request, Response>
@@ -19,11 +19,11 @@ export interface ControllerRequest<Request extends { readonly timeoutMs: number 
 }
 
 /**
- * Sends the request through any broker, again and again until it is answered. The brokers may apply later what the controller
- * has answered, so this client accepts no older metadata from then on.
- * @param onFailure called for each failed attempt.
+ * Sends the request through any broker, with retries. Brokers may lag behind the controller, so the client afterwards rejects
+ * metadata older than the response.
+ * @param onFailure called for each failed attempt
  */
-export function askController<Request extends { readonly timeoutMs: number }, Response>(
+export function sendToController<Request extends { readonly timeoutMs: number }, Response>(
   calls: ClusterCalls,
   { api, request, deadlineMs }: ControllerRequest<Request, Response>,
   onFailure: (error: VltavaError) => void = () => {},
@@ -31,9 +31,9 @@ export function askController<Request extends { readonly timeoutMs: number }, Re
   return calls.ask(async (connection, timeoutMs) => {
     const body = { ...request, timeoutMs: brokerTimeoutMs(timeoutMs) } as Request
     try {
-      const answer = (await connection.request(api, body, { timeoutMs })).body
-      if (tellsOffset(answer)) calls.view.told(answer.metadataOffset)
-      return answer
+      const response = (await connection.request(api, body, { timeoutMs })).body
+      if (hasMetadataOffset(response)) calls.view.told(response.metadataOffset)
+      return response
     } catch (error) {
       onFailure(toVltavaError(error))
       throw error
@@ -41,31 +41,31 @@ export function askController<Request extends { readonly timeoutMs: number }, Re
   }, deadlineMs)
 }
 
-function tellsOffset(answer: unknown): answer is { readonly metadataOffset: MetadataOffset } {
-  return typeof answer === 'object' && answer !== null && 'metadataOffset' in answer
+function hasMetadataOffset(response: unknown): response is { readonly metadataOffset: MetadataOffset } {
+  return typeof response === 'object' && response !== null && 'metadataOffset' in response
 }
 
 /**
- * Requests a change of the cluster. An attempt without an answer may have made the change, so the next one may find it made.
- * @param change `doneBefore`: the error of a second attempt when the first one succeeded; absent if it succeeds too.
- * @throws VltavaError not `definite` if an attempt had no answer.
+ * Sends a mutating request. An attempt without a response may have applied the change, so a retry can find it already done.
+ * @param change `alreadyDoneError`: the error of a retry after a successful attempt; absent if the request is idempotent
+ * @throws VltavaError not `definite` if an attempt got no response
  */
-export async function changeOnce<Request extends { readonly timeoutMs: number }, Response>(
+export async function sendMutation<Request extends { readonly timeoutMs: number }, Response>(
   calls: ClusterCalls,
-  change: ControllerRequest<Request, Response> & { readonly doneBefore?: ErrorName },
+  change: ControllerRequest<Request, Response> & { readonly alreadyDoneError?: ErrorName },
 ): Promise<Response> {
-  const { doneBefore, ...asked } = change
+  const { alreadyDoneError, ...request } = change
   let maybeDone = false
   const onFailure = (error: VltavaError): void => {
     if (!error.definite) maybeDone = true
   }
   try {
-    return await askController(calls, asked, onFailure)
+    return await sendToController(calls, request, onFailure)
   } catch (thrown) {
     const error = toVltavaError(thrown)
     if (!maybeDone) throw error
     const detail =
-      error.code === doneBefore
+      error.code === alreadyDoneError
         ? `${error.message} An earlier attempt of this call was not answered, so it may have been this call's doing.`
         : `${error.message} The outcome is unknown: an attempt was not answered, and may have been carried out.`
     throw new VltavaError(error.code, detail, { definite: false, retriable: error.retriable, cause: error })
@@ -73,27 +73,27 @@ export async function changeOnce<Request extends { readonly timeoutMs: number },
 }
 
 /**
- * Waits, up to 5 s, until every broker that answers has applied the change. The change is made, so no error fails the call.
- * @param change `ledTopic`: a topic of which every partition must have a leader as well.
+ * Waits up to 5 s until every reachable broker has applied the change. Ignores errors, since the change is already committed.
+ * @param change `awaitLeadersOf`: a topic whose partitions must also all have a leader
  */
-export async function whenVisible(
+export async function awaitPropagation(
   { calls, connections }: ClientContext,
   change: {
     readonly metadataOffset: MetadataOffset
     readonly deadlineMs: number
-    readonly ledTopic?: string
+    readonly awaitLeadersOf?: string
   },
 ): Promise<void> {
-  const { metadataOffset, ledTopic } = change
-  const deadlineMs = Math.min(change.deadlineMs, calls.deadlineMs(VISIBLE_WAIT_MS))
-  const topics = ledTopic === undefined ? [] : [ledTopic]
+  const { metadataOffset, awaitLeadersOf } = change
+  const deadlineMs = Math.min(change.deadlineMs, calls.deadlineMs(PROPAGATION_WAIT_MS))
+  const topics = awaitLeadersOf === undefined ? [] : [awaitLeadersOf]
   const isVisibleAt = async (broker: BrokerView, timeoutMs: number): Promise<boolean> => {
     const connection = await connections.dial(broker)
-    const answer = (await connection.request(clusterMetadata, { topics }, { timeoutMs })).body
-    if (answer.metadataOffset < metadataOffset) return false
-    if (ledTopic === undefined) return true
-    const topic = answer.topics.find(({ name }) => name === ledTopic)
-    // The right to create a topic does not include the right to see it.
+    const response = (await connection.request(clusterMetadata, { topics }, { timeoutMs })).body
+    if (response.metadataOffset < metadataOffset) return false
+    if (awaitLeadersOf === undefined) return true
+    const topic = response.topics.find(({ name }) => name === awaitLeadersOf)
+    // Permission to create a topic does not imply permission to describe it.
     if (topic?.error?.code === ERRORS.TOPIC_AUTHORIZATION_FAILED.code) return true
     return topic?.error === null && topic.partitions.every(({ leader }) => leader !== null)
   }

@@ -1,4 +1,4 @@
-// Deletes records of one partition: its leader answers once no in-sync replica holds them.
+// Deletes records of one partition. The leader responds once all in-sync replicas have deleted them.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
@@ -15,12 +15,13 @@ export interface RecordsDeletion {
 }
 
 /** @returns the new log start offset. */
-export async function deleteRecordsOf(
+export async function deletePartitionRecords(
   calls: ClusterCalls,
   { topic, partition, before, deadlineMs }: RecordsDeletion,
 ): Promise<Offset> {
-  // "end" is resolved once: a second attempt must not delete records that arrived meanwhile.
-  const beforeOffset = before === 'end' ? await endOf(calls, { topic, partition, deadlineMs }) : before
+  // Resolve "end" only once: a retry must not delete records that arrived in the meantime.
+  const beforeOffset =
+    before === 'end' ? await fetchHighWatermark(calls, { topic, partition, deadlineMs }) : before
   return calls.sendToLeader({
     topic,
     partition,
@@ -29,16 +30,16 @@ export async function deleteRecordsOf(
       const target = { topicId, partition, currentLeaderEpoch: leaderEpoch, beforeOffset }
       const body = { partitions: [target], timeoutMs: brokerTimeoutMs(timeoutMs) }
       const { partitions } = (await connection.request(deleteRecords, body, { timeoutMs })).body
-      const [answer] = partitions
-      if (answer === undefined)
+      const [response] = partitions
+      if (response === undefined)
         throw new VltavaError('PROTOCOL_VIOLATION', 'The answer is about no partition.')
-      if (answer.error !== null) throw errorOfWire(answer.error)
-      return answer.logStartOffset
+      if (response.error !== null) throw errorOfWire(response.error)
+      return response.logStartOffset
     },
   })
 }
 
-async function endOf(
+async function fetchHighWatermark(
   calls: ClusterCalls,
   { topic, partition, deadlineMs }: Omit<RecordsDeletion, 'before'>,
 ): Promise<Offset> {

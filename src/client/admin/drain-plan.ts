@@ -1,16 +1,15 @@
-// Plans where the replicas of a broker go when it is drained. Pure.
+// Plans the reassignments that drain a broker; no I/O.
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
 export interface DrainInput {
-  /** The broker that is drained. */
+  /** The broker to drain. */
   readonly broker: NodeId
   readonly brokers: readonly {
     readonly brokerId: NodeId
     readonly fenced: boolean
-    /** null: none. Racks count only if every broker that may get replicas has one. */
+    /** Racks are considered only if every candidate broker has one. */
     readonly rack: string | null
-    /** Whether it gets no new replicas. */
     readonly cordoned: boolean
   }[]
   readonly topics: readonly {
@@ -23,47 +22,47 @@ export interface DrainInput {
   readonly ongoing: readonly OngoingReassignment[]
 }
 
-/** A partition whose replica cannot move. */
+/** A partition whose replica cannot be moved. */
 export interface StuckPartition {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** Why, and the remedy. */
+  /** The cause and the remedy. */
   readonly reason: string
 }
 
 export interface DrainPlan {
-  /** The new replica takes the place of the broker in the list, and so its rank among the preferred leaders. */
+  /**
+   * The reassignments to start. Each new replica takes the drained broker's position in the list, and so its leader preference.
+   */
   readonly moves: readonly WantedReplicas[]
-  /** How many partitions are moving away from the broker already. */
+  /** The number of reassignments off the broker that are already in progress. */
   readonly underWay: number
   readonly stuck: readonly StuckPartition[]
 }
 
 /**
- * Each replica goes to a broker that is alive, not cordoned, and has no replica of the partition. If all of these have
- * racks, only brokers in the rack with the fewest other replicas of the partition are considered, so that the partition
- * stays in as many racks as possible. Among these the broker with the fewest replicas wins, planned ones included, then
- * the lowest id.
+ * Each replica goes to a live, uncordoned broker that has no replica of the partition. The order of preference: fewest other
+ * replicas of the partition in the same rack (if all candidates have racks), fewest replicas including planned ones, lowest id.
  */
 export function drainPlan(input: DrainInput): DrainPlan {
   const { broker, topics } = input
-  const load = loadOf(input)
-  const rackOf = racksOf(input)
-  const ongoing = new Map(input.ongoing.map((move) => [nameOf(move.topic, move.partition), move]))
+  const load = countReplicas(input)
+  const rackOf = racksByBroker(input)
+  const ongoing = new Map(input.ongoing.map((move) => [partitionName(move.topic, move.partition), move]))
   const moves: WantedReplicas[] = []
   const stuck: StuckPartition[] = []
   let underWay = 0
   for (const { name: topic, partitions } of topics) {
     for (const { partition, replicas } of partitions) {
       if (!replicas.includes(broker)) continue
-      const move = ongoing.get(nameOf(topic, partition))
+      const move = ongoing.get(partitionName(topic, partition))
       if (move !== undefined && !move.target.includes(broker)) {
         underWay++
         continue
       }
-      const target = move === undefined ? bestOf(load, { broker, replicas, rackOf }) : null
+      const target = move === undefined ? pickTarget(load, { broker, replicas, rackOf }) : null
       if (target === null) {
-        stuck.push({ topic, partition, reason: reasonOf(move, replicas) })
+        stuck.push({ topic, partition, reason: stuckReason(move, replicas) })
         continue
       }
       load.set(target, load.get(target)! + 1)
@@ -77,12 +76,12 @@ export function drainPlan(input: DrainInput): DrainPlan {
   return { moves, underWay, stuck }
 }
 
-function nameOf(topic: string, partition: PartitionIndex): string {
+function partitionName(topic: string, partition: PartitionIndex): string {
   return `${topic}/${partition}`
 }
 
-/** The replicas of each broker that may get more, by number. */
-function loadOf({ broker, brokers, topics }: DrainInput): Map<NodeId, number> {
+/** The replica count of each candidate broker. */
+function countReplicas({ broker, brokers, topics }: DrainInput): Map<NodeId, number> {
   const open = brokers.filter(({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== broker)
   const load = new Map(open.map(({ brokerId }) => [brokerId, 0]))
   for (const replica of topics.flatMap(({ partitions }) => partitions.flatMap(({ replicas }) => replicas))) {
@@ -92,15 +91,15 @@ function loadOf({ broker, brokers, topics }: DrainInput): Map<NodeId, number> {
   return load
 }
 
-/** The rack of each broker; empty if racks do not count. */
-function racksOf({ broker, brokers }: DrainInput): ReadonlyMap<NodeId, string | null> {
+/** The rack of each broker; empty if a candidate has no rack. */
+function racksByBroker({ broker, brokers }: DrainInput): ReadonlyMap<NodeId, string | null> {
   const isKnown = brokers.every(
     ({ brokerId, fenced, cordoned, rack }) => fenced || cordoned || brokerId === broker || rack !== null,
   )
   return new Map(isKnown ? brokers.map(({ brokerId, rack }) => [brokerId, rack]) : [])
 }
 
-function bestOf(
+function pickTarget(
   load: ReadonlyMap<NodeId, number>,
   moved: {
     readonly broker: NodeId
@@ -122,7 +121,7 @@ function bestOf(
   return first?.brokerId ?? null
 }
 
-function reasonOf(move: OngoingReassignment | undefined, replicas: readonly NodeId[]): string {
+function stuckReason(move: OngoingReassignment | undefined, replicas: readonly NodeId[]): string {
   return move === undefined
     ? `no other broker is alive and not cordoned that has none of its ${replicas.length} replicas; start one, or ask for fewer replicas`
     : `it moves to [${move.target.join(', ')}] already; wait for the end or cancel it`

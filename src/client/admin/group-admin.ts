@@ -11,7 +11,12 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_ATTEMPT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
 import { showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
-import { descriptionOf, type GroupAnswer, type GroupDescription, type Lags } from './group-description.ts'
+import {
+  type DescribeGroupResponse,
+  descriptionOf,
+  type GroupDescription,
+  type Lags,
+} from './group-description.ts'
 import {
   type PlannedReset,
   type PositionReset,
@@ -19,18 +24,18 @@ import {
   type ResetGroupOptions,
   resolveReset,
 } from './group-reset.ts'
-import { freshestMetadata, type MaybeStale, staleMark } from './metadata-freshness.ts'
+import { freshestMetadata, type MaybeStale, staleFlag } from './metadata-freshness.ts'
 
 export interface GroupListing extends MaybeStale {
   readonly group: string
-  /** `reconciling`: a partition is on its way to another member. */
   readonly kind: GroupKind
+  /** `reconciling`: a partition is moving to another member. */
   readonly state: GroupState
   /** The number of members. */
   readonly members: number
 }
 
-/** Calls about consumer groups: `client.admin.groups`. */
+/** Manages consumer groups: `client.admin.groups`. */
 export class GroupAdmin {
   readonly #context: ClientContext
 
@@ -38,23 +43,23 @@ export class GroupAdmin {
     this.#context = context
   }
 
-  /** All groups, sorted by name. @throws VltavaError of a coordinator after `timeoutMs`: the list is never partial. */
+  /** Lists all groups, sorted by name. @throws VltavaError if a coordinator fails until `timeoutMs`; the list is never partial */
   async list(options: TimeoutOptions = {}): Promise<readonly GroupListing[]> {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'groups.list'))
     const metadata = await freshestMetadata(this.#context, [OFFSETS_TOPIC], deadlineMs)
-    const answers = (metadata.topics[0]?.partitions ?? []).map(({ partition }) =>
+    const responses = (metadata.topics[0]?.partitions ?? []).map(({ partition }) =>
       calls.sendToLeader({
         topic: OFFSETS_TOPIC,
         partition,
         deadlineMs,
         request: (connection, { timeoutMs }) =>
-          sending(listGroups, { partition })(connection, Math.min(timeoutMs, COORDINATOR_ATTEMPT_MS)),
+          requestSender(listGroups, { partition })(connection, Math.min(timeoutMs, COORDINATOR_ATTEMPT_MS)),
       }),
     )
-    const listed = await Promise.all(answers)
-    // An election may have ended while the call waited for a coordinator.
-    const mark = staleMark({ controllerId: metadata.controllerId ?? calls.view.controllerId })
+    const listed = await Promise.all(responses)
+    // A controller may have been elected while the call waited for a coordinator.
+    const mark = staleFlag({ controllerId: metadata.controllerId ?? calls.view.controllerId })
     return listed
       .flatMap(({ groups }) =>
         groups.map(({ groupId, kind, state, members }) => ({
@@ -68,36 +73,40 @@ export class GroupAdmin {
       .toSorted((a, b) => (a.group < b.group ? -1 : 1))
   }
 
-  /** The members, positions and lags of a group, with verdicts. @throws VltavaError GROUP_ID_NOT_FOUND, INVALID_GROUP_ID */
+  /** Describes a group's members, committed offsets, lag and health. @throws VltavaError GROUP_ID_NOT_FOUND, INVALID_GROUP_ID */
   async describe(group: string, options: TimeoutOptions = {}): Promise<GroupDescription> {
     const coordinator = this.#coordinator(group, 'groups.describe')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
-    const answer = await coordinator.ask(sending(describeGroup, { groupId: group }), deadlineMs)
-    const { places, ...staleness } = await this.#places(answer, deadlineMs)
+    const response = await coordinator.ask(requestSender(describeGroup, { groupId: group }), deadlineMs)
+    const { places, ...staleness } = await this.#groupPartitions(response, deadlineMs)
     const lags: Lags[] = []
     for (let at = 0; at < places.length; at += PARTITIONS_PER_REQUEST_MAX) {
       const positions = places.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
       lags.push(
-        (await coordinator.ask(sending(measureLag, { relay: true, positions, skipsAges: false }), deadlineMs))
-          .lags,
+        (
+          await coordinator.ask(
+            requestSender(measureLag, { relay: true, positions, skipsAges: false }),
+            deadlineMs,
+          )
+        ).lags,
       )
     }
-    const parts = { group, coordinator: coordinator.brokerId!, answer, places, lags: lags.flat() }
+    const parts = { group, coordinator: coordinator.brokerId!, answer: response, places, lags: lags.flat() }
     return { ...staleness, ...descriptionOf(parts) }
   }
 
   /**
-   * Moves the positions of a group that has no members. In a topic with positions, a partition without one is read from its
-   * beginning.
+   * Resets the committed offsets of a group without members. If only some partitions of a topic have a committed offset, the
+   * others are consumed from the beginning.
    * @throws VltavaError NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, OFFSET_OUT_OF_RANGE and UNKNOWN_TOPIC_OR_PARTITION, all also in a
-   *   dry run; INVALID_GROUP_ID, INVALID_ARGUMENT
+   * dry run; INVALID_GROUP_ID, INVALID_ARGUMENT
    */
   async reset(options: ResetGroupOptions): Promise<readonly PositionReset[]> {
     const { group, to, topics, dryRun, timeoutMs } = resolveReset(options)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
     const { members, positions: stored } = await this.#coordinator(group, 'groups.reset')
-      .ask(sending(describeGroup, { groupId: group }), deadlineMs)
+      .ask(requestSender(describeGroup, { groupId: group }), deadlineMs)
       .catch((error: unknown) => {
         if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
         return { members: [], positions: [] }
@@ -113,22 +122,24 @@ export class GroupAdmin {
         `Group "${group}" has no positions. Name the topics to reset.`,
       )
     const plan = await planReset(calls, { to, chosen, stored, deadlineMs })
-    if (!dryRun) await this.#store(group, plan, deadlineMs)
+    if (!dryRun) await this.#commitOffsets(group, plan, deadlineMs)
     return plan.map(({ topicId: _topicId, ...reset }) => reset)
   }
 
   /**
-   * Deletes a group that has no members, with its positions.
+   * Deletes a group without members, and its committed offsets.
    * @throws VltavaError NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_GROUP_ID
    */
   async delete(group: string, options: TimeoutOptions = {}): Promise<void> {
     const coordinator = this.#coordinator(group, 'groups.delete')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.delete'))
-    // This tells a wrong name from a group that an attempt without an answer has deleted.
-    await coordinator.ask(sending(describeGroup, { groupId: group }), deadlineMs)
-    await coordinator.ask(sending(deleteGroup, { groupId: group }), deadlineMs).catch((error: unknown) => {
-      if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
-    })
+    // Check that the group exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
+    await coordinator.ask(requestSender(describeGroup, { groupId: group }), deadlineMs)
+    await coordinator
+      .ask(requestSender(deleteGroup, { groupId: group }), deadlineMs)
+      .catch((error: unknown) => {
+        if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
+      })
   }
 
   #coordinator(group: string, call: string): Coordinator {
@@ -137,25 +148,25 @@ export class GroupAdmin {
     throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
   }
 
-  async #places(
-    answer: GroupAnswer,
+  async #groupPartitions(
+    response: DescribeGroupResponse,
     deadlineMs: number,
   ): Promise<MaybeStale & { readonly places: readonly GroupPlace[] }> {
-    const names = [...topicsOfGroup(answer).values()]
+    const names = [...topicsOfGroup(response).values()]
     const metadata = await freshestMetadata(
       this.#context,
       names.length > TOPICS_PER_REQUEST_MAX ? null : names,
       deadlineMs,
     )
     const counts = new Map(metadata.topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
-    // The broker that told the metadata may be behind the coordinator.
-    for (const { topicId, partition } of answer.positions)
+    // The broker that supplied the metadata may lag behind the coordinator.
+    for (const { topicId, partition } of response.positions)
       counts.set(topicId, Math.max(counts.get(topicId) ?? 0, partition + 1))
-    return { ...staleMark(metadata), places: placesOfGroup(answer, (topicId) => counts.get(topicId) ?? 0) }
+    return { ...staleFlag(metadata), places: placesOfGroup(response, (topicId) => counts.get(topicId) ?? 0) }
   }
 
-  /** The request has absolute offsets, so a repeated attempt does not move a position twice. */
-  async #store(groupId: string, plan: readonly PlannedReset[], deadlineMs: number): Promise<void> {
+  /** The offsets are absolute, so retries are idempotent. */
+  async #commitOffsets(groupId: string, plan: readonly PlannedReset[], deadlineMs: number): Promise<void> {
     const positions = plan.map(({ topicId, partition, position }) => ({
       topicId,
       partition,
@@ -163,7 +174,7 @@ export class GroupAdmin {
       leaderEpoch: -1,
       rewind: true,
     }))
-    const commit = sending(commitPositions, { groupId, member: null, initial: false, positions })
+    const commit = requestSender(commitPositions, { groupId, member: null, initial: false, positions })
     await new Coordinator(this.#context, groupId, { create: true }).ask(async (connection, timeoutMs) => {
       const errors = (await commit(connection, timeoutMs)).positions.flatMap(({ error }) => error ?? [])
       if (errors[0] === undefined) return
@@ -174,7 +185,7 @@ export class GroupAdmin {
   }
 }
 
-function sending<Request, Response>(
+function requestSender<Request, Response>(
   api: Api<Request, Response>,
   body: NoInfer<Request>,
 ): CoordinatorRequest<Response> {

@@ -1,4 +1,4 @@
-// Turns the answers about a group into its description, with a verdict for each partition. Pure.
+// Builds a group description, with a health verdict for each partition, from the coordinator's responses; no I/O.
 import {
   countsForLag,
   GROUP_VERDICTS,
@@ -14,14 +14,17 @@ import type { describeGroup } from '../../protocol/groups/group-admin.ts'
 import type { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
-/** Twice the interval in which Kafka's clients commit by default. */
+/** Twice Kafka's default auto.commit.interval.ms. */
 const BEHIND_MS = 10_000
 const STALLED_MS = 30_000
 
 /**
- * `ok`: no record has waited for 10 s. `catching up`: one has, and the lag is not known to grow. `falling behind`: one has, and
- * the lag grows. `stalled`: a record has waited for 30 s without a commit, or the partition cannot be read. `stopped`: no
- * connected member reads.
+ * The health of a group or one of its partitions:
+ * - `ok`: no record has waited for 10 s.
+ * - `catching up`: a record has waited for 10 s, but the lag is not known to grow.
+ * - `falling behind`: a record has waited for 10 s, and the lag grows.
+ * - `stalled`: a record has waited for 30 s without a commit, or the partition cannot be read.
+ * - `stopped`: no connected member consumes it.
  */
 export type GroupVerdict = (typeof GROUP_VERDICTS)[number]
 
@@ -32,9 +35,9 @@ export interface GroupMember {
   readonly clientId: string
   readonly host: string
   readonly rack: string | null
-  /** The subscription. */
+  /** The subscribed topics. */
   readonly topics: readonly string[]
-  /** False while the coordinator waits for the member to come back. */
+  /** False while the coordinator waits for the member to reconnect. */
   readonly isConnected: boolean
   readonly assignment: readonly { readonly topic: string; readonly partition: PartitionIndex }[]
 }
@@ -42,27 +45,27 @@ export interface GroupMember {
 export interface GroupPartition {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** null: no member holds the partition. */
+  /** The member that the partition is assigned to; null if it is unassigned. */
   readonly memberId: string | null
-  /** The next offset to process; null if none is stored. The lag then counts from the log start; in a classic group it is null. */
+  /** The committed offset, or null. Without one, lag is measured from the log start; in a classic group it is null. */
   readonly position: Offset | null
   readonly committedAtMs: number | null
-  /** The offsets and lags are null if no leader answered. */
+  /** The offsets and lags are null if no leader responded. */
   readonly logStartOffset: Offset | null
   readonly highWatermark: Offset | null
-  /** Offsets that wait. After a compaction they hold fewer records. */
+  /** The lag in offsets. A compacted topic has fewer records than that. */
   readonly lag: number | null
-  /** The age of the first waiting record, by its timestamp; also null if the leader cannot tell it. */
+  /** The age of the first unprocessed record, by its timestamp; also null if the leader cannot determine it. */
   readonly lagSeconds: number | null
   /**
-   * Offsets per second by which the lag grew in the last 30 s; negative while it shrinks. null until the coordinator has seen a
-   * lag for 5 to 10 s, and in a group without members.
+   * Lag growth in offsets per second over the last 30 s; negative while it shrinks. null until the coordinator has observed a lag
+   * for 5 to 10 s, and in a group without members.
    */
   readonly lagGrowthPerSecond: number | null
-  /** Whether the group has members, and none of them reads this topic any more. Its lag then is no part of the group's. */
+  /** Whether the group has members, but none subscribes to this topic any more. Its lag is then excluded from the group's. */
   readonly isFormerTopic: boolean
   readonly verdict: GroupVerdict
-  /** The cause of `stalled` or `stopped` in words; else null. */
+  /** An explanation for `stalled` or `stopped`; otherwise null. */
   readonly reason: string | null
 }
 
@@ -71,34 +74,34 @@ export interface GroupDescription extends MaybeStale {
   readonly kind: GroupKind
   readonly state: GroupState
   /**
-   * The worst verdict in the topics that members subscribe to; `stopped` without a connected member. Between `catching up` and
-   * `falling behind`, the trend of the total lag decides.
+   * The worst verdict among the subscribed topics, or `stopped` without a connected member. The trend of the total lag decides
+   * between `catching up` and `falling behind`.
    */
   readonly verdict: GroupVerdict
   /** The broker that coordinates the group. */
   readonly coordinator: NodeId
   readonly groupEpoch: number
-  /** `uniform` or `range`; in a classic group, the choice of its members. */
+  /** `uniform` or `range`; in a classic group, the protocol that its members chose. */
   readonly assignor: string
-  /** The sum over all partitions but those of former topics; null if one is unknown. */
+  /** The total lag, excluding former topics; null if the lag of a partition is unknown. */
   readonly lag: number | null
-  /** The largest of the same partitions. */
+  /** The maximum `lagSeconds` of the same partitions. */
   readonly lagSeconds: number | null
   /** The sum over the partitions whose trend is known; null if there is none. */
   readonly lagGrowthPerSecond: number | null
   /** Sorted by id. */
   readonly members: readonly GroupMember[]
-  /** Sorted by topic and number. */
+  /** Sorted by topic and partition. */
   readonly partitions: readonly GroupPartition[]
 }
 
-export type GroupAnswer = ResponseOf<typeof describeGroup>
+export type DescribeGroupResponse = ResponseOf<typeof describeGroup>
 export type Lags = ResponseOf<typeof measureLag>['lags']
 
 interface DescriptionParts {
   readonly group: string
   readonly coordinator: NodeId
-  readonly answer: GroupAnswer
+  readonly answer: DescribeGroupResponse
   readonly places: readonly GroupPlace[]
   readonly lags: Lags
 }
@@ -106,10 +109,10 @@ interface DescriptionParts {
 export function descriptionOf(parts: DescriptionParts): GroupDescription {
   const { group, coordinator } = parts
   const { kind, state, groupEpoch, assignor, members } = parts.answer
-  const partitions = partitionsOf(parts)
+  const partitions = describePartitions(parts)
   const read = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
   const counted = read.filter((one) => countsForLag(kind, one))
-  // If none counts, the total is unknown too.
+  // If no partition has a countable lag, the total is unknown too.
   const summed = counted.length > 0 ? counted : read
   const growths = summed.flatMap(({ lagGrowthPerSecond }) => lagGrowthPerSecond ?? [])
   const growth = growths.length === 0 ? null : Number(growths.reduce((sum, one) => sum + one).toPrecision(3))
@@ -117,20 +120,20 @@ export function descriptionOf(parts: DescriptionParts): GroupDescription {
     group,
     kind,
     state,
-    verdict: groupVerdictOf(members, partitions, growth),
+    verdict: groupVerdict(members, partitions, growth),
     coordinator,
     groupEpoch,
     assignor,
     lag: sumOfLags(summed.map(({ lag }) => lag)),
     lagSeconds: largestLag(summed.map(({ lagSeconds }) => lagSeconds)),
     lagGrowthPerSecond: growth,
-    members: members.map(memberOf).toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
+    members: members.map(describeMember).toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
     partitions,
   }
 }
 
-function groupVerdictOf(
-  members: GroupAnswer['members'],
+function groupVerdict(
+  members: DescribeGroupResponse['members'],
   partitions: readonly GroupPartition[],
   lagGrowthPerSecond: number | null,
 ): GroupVerdict {
@@ -140,7 +143,7 @@ function groupVerdictOf(
     partitions.filter(({ topic }) => subscribed.has(topic)).map(({ verdict }) => verdict),
   )
   const worst = GROUP_VERDICTS.findLast((verdict) => verdicts.has(verdict)) ?? 'ok'
-  // A member works on its partitions in turns, so the lag of one may grow while that of the group shrinks.
+  // A member alternates between its partitions, so one partition's lag may grow while the group's shrinks.
   return worst === 'catching up' || worst === 'falling behind' ? verdictByTrend(lagGrowthPerSecond) : worst
 }
 
@@ -148,8 +151,8 @@ function verdictByTrend(lagGrowthPerSecond: number | null): GroupVerdict {
   return (lagGrowthPerSecond ?? 0) > 0 ? 'falling behind' : 'catching up'
 }
 
-function partitionsOf({ answer, places, lags }: DescriptionParts): readonly GroupPartition[] {
-  const { kind, members, nowMs, lagTrends } = answer
+function describePartitions({ answer: response, places, lags }: DescriptionParts): readonly GroupPartition[] {
+  const { kind, members, nowMs, lagTrends } = response
   const owners = new Map(
     members.flatMap((member) =>
       member.assignment.flatMap(({ topicId, partitions }) =>
@@ -159,7 +162,7 @@ function partitionsOf({ answer, places, lags }: DescriptionParts): readonly Grou
   )
   const subscribed = new Set(members.flatMap(({ topics }) => topics))
   const hasReaders = members.some(({ isConnected }) => isConnected)
-  const isFormer = isFormerTopicOf(answer)
+  const isFormer = isFormerTopicOf(response)
   const trends = new Map(
     lagTrends.map(({ topicId, partition, growthPerSecond }) => [
       partitionKey(topicId, partition),
@@ -173,10 +176,11 @@ function partitionsOf({ answer, places, lags }: DescriptionParts): readonly Grou
     const { logStartOffset = null, highWatermark = null } = measured ?? {}
     const { lag = null, lagMs = null } = (counts ? measured : null) ?? {}
     const position = committedAtMs === null ? null : offset
-    // A partition on its way to another member has no owner for a moment.
+    // A partition has no owner for a moment while it moves to another member.
     const isRead = owner?.isConnected ?? (hasReaders && subscribed.has(topic))
-    // A new owner does not start this time anew, or a worker that crashes at one record again and again would never be stalled.
-    const stillMs = nowMs - (committedAtMs ?? owner?.assignedAtMs ?? nowMs)
+    // Reassignment does not reset this timer; otherwise a consumer that keeps crashing on one record would never count as
+    // stalled.
+    const sinceCommitMs = nowMs - (committedAtMs ?? owner?.assignedAtMs ?? nowMs)
     const isFormerTopic = isFormer(topic)
     const lagGrowthPerSecond = lag ? (trends.get(partitionKey(topicId, partition)) ?? null) : null
     return {
@@ -191,16 +195,24 @@ function partitionsOf({ answer, places, lags }: DescriptionParts): readonly Grou
       lagSeconds: lagMs === null ? null : lagMs / 1_000,
       lagGrowthPerSecond,
       isFormerTopic,
-      ...verdictOf({ isRead, isFormerTopic, counts, position, stillMs, measured, lagGrowthPerSecond }),
+      ...partitionVerdict({
+        isRead,
+        isFormerTopic,
+        counts,
+        position,
+        sinceCommitMs,
+        measured,
+        lagGrowthPerSecond,
+      }),
     }
   })
 }
 
-function memberOf({
+function describeMember({
   assignedAtMs: _assignedAtMs,
   assignment,
   ...member
-}: GroupAnswer['members'][number]): GroupMember {
+}: DescribeGroupResponse['members'][number]): GroupMember {
   return {
     ...member,
     assignment: assignment.flatMap(({ topic, partitions }) =>
@@ -209,25 +221,25 @@ function memberOf({
   }
 }
 
-function verdictOf(partition: {
+function partitionVerdict(partition: {
   readonly isRead: boolean
   readonly isFormerTopic: boolean
   readonly lagGrowthPerSecond: number | null
   readonly counts: boolean
   readonly position: Offset | null
-  readonly stillMs: number
+  readonly sinceCommitMs: number
   readonly measured: Lags[number]
 }): Pick<GroupPartition, 'verdict' | 'reason'> {
-  const { isRead, counts, position, stillMs, measured } = partition
+  const { isRead, counts, position, sinceCommitMs, measured } = partition
   if (partition.isFormerTopic) return { verdict: 'stopped', reason: 'no member subscribes to the topic' }
   if (!isRead) return { verdict: 'stopped', reason: 'no connected member reads it' }
   if (measured === null) return { verdict: 'stalled', reason: 'no leader answers' }
   if (!counts) return { verdict: 'ok', reason: null }
   if (position !== null && (position < measured.logStartOffset || position > measured.highWatermark))
     return { verdict: 'stalled', reason: 'the position is outside the log' }
-  // An old commit alone says nothing: a quiet partition needs none.
+  // An old commit alone is not a stall: an idle partition needs no commits.
   const waitedMs = measured.lagMs ?? Number.POSITIVE_INFINITY
-  if (Math.min(waitedMs, stillMs) >= STALLED_MS)
-    return { verdict: 'stalled', reason: `no commit for ${Math.round(stillMs / 1_000)} s` }
+  if (Math.min(waitedMs, sinceCommitMs) >= STALLED_MS)
+    return { verdict: 'stalled', reason: `no commit for ${Math.round(sinceCommitMs / 1_000)} s` }
   return { verdict: waitedMs < BEHIND_MS ? 'ok' : verdictByTrend(partition.lagGrowthPerSecond), reason: null }
 }

@@ -1,4 +1,4 @@
-// The options of a reset, and the positions that it leads to.
+// Validates and plans a reset of a group's committed offsets.
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupPlace } from '../../model/group-lag.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -22,7 +22,9 @@ import {
 } from '../common/options.ts'
 import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 
-/** As `from` of a consumer; an offset must lie within each log. `by` moves each position, at most to an end of its log. */
+/**
+ * Like a consumer's `from`; an absolute offset must lie within each log. `by` shifts each offset, clamped to the log's bounds.
+ */
 export type ResetTarget =
   | OffsetAt
   | Offset
@@ -30,21 +32,22 @@ export type ResetTarget =
   | { readonly last: number }
   | { readonly by: number }
 
-type Chosen = string | { readonly topic: string; readonly partition: PartitionIndex }
+type ResetSelector = string | { readonly topic: string; readonly partition: PartitionIndex }
 
 export interface PositionReset {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** null: no position was stored. */
+  /** The previously committed offset; null if there was none. */
   readonly before: Offset | null
+  /** The new committed offset. */
   readonly position: Offset
-  /** The lag at the new position. */
+  /** The lag at the new offset. */
   readonly lag: number
 }
 
 export type PlannedReset = PositionReset & { readonly topicId: TopicId }
 
-const isChosen = (value: Chosen | null | undefined): boolean =>
+const isSelector = (value: ResetSelector | null | undefined): boolean =>
   typeof value === 'string' || (typeof value?.topic === 'string' && isNatural(value.partition))
 
 const isShift = (to: unknown): to is { readonly by: number } =>
@@ -55,13 +58,15 @@ const isShift = (to: unknown): to is { readonly by: number } =>
   Object.keys(to).length === 1
 
 const RESET_OPTIONS = {
-  /** Whole topics or single partitions. With this option the group may be new. Default (null): all topics with positions. */
-  topics: customOption<readonly Chosen[] | null>({
+  /**
+   * Topics or single partitions to reset. If set, the group need not exist. Default (null): all topics with committed offsets.
+   */
+  topics: customOption<readonly ResetSelector[] | null>({
     fallback: null,
     allowed: 'a list of at least one name or { topic, partition }, or null for all',
-    check: (value) => value === null || (Array.isArray(value) && value.length > 0 && value.every(isChosen)),
+    check: (value) => value === null || (Array.isArray(value) && value.length > 0 && value.every(isSelector)),
   }),
-  /** Whether to tell the new positions without storing them. Default false. */
+  /** Returns the new offsets without committing them. Default false. */
   dryRun: booleanOption(false),
   ...TIMEOUT_OPTIONS,
 } as const
@@ -73,8 +78,8 @@ export type ResetGroupOptions = Given<typeof RESET_OPTIONS> & {
   readonly to: ResetTarget
 }
 
-export function resolveReset(given: ResetGroupOptions) {
-  const { group, to, ...rest } = objectGiven(given, RESET)
+export function resolveReset(input: ResetGroupOptions) {
+  const { group, to, ...rest } = objectGiven(input, RESET)
   if (isShift(to) || isStartPosition(to)) return { group, to, ...resolveOptions(RESET_OPTIONS, rest, RESET) }
   const allowed = '"beginning", "end", an offset, { timestampMs: t }, { last: n } or { by: n }'
   throw new VltavaError(
@@ -85,12 +90,12 @@ export function resolveReset(given: ResetGroupOptions) {
 
 interface Reset {
   readonly to: ResetTarget
-  readonly chosen: readonly Chosen[]
+  readonly chosen: readonly ResetSelector[]
   readonly stored: readonly GroupPlace[]
   readonly deadlineMs: number
 }
 
-/** Sorted by topic and partition. @throws VltavaError */
+/** @returns the new offsets, sorted by topic and partition. @throws VltavaError */
 export async function planReset(calls: ClusterCalls, reset: Reset): Promise<readonly PlannedReset[]> {
   const topics = new Set(reset.chosen.map((one) => (typeof one === 'string' ? one : one.topic)))
   const plan: PlannedReset[] = []
@@ -127,10 +132,10 @@ async function planTopic(calls: ClusterCalls, topic: string, reset: Reset): Prom
     const log = logs.get(partition)!
     const before = offsets.get(partition) ?? null
     const position = isShift(to)
-      ? within(log, (before ?? log.logStartOffset) + to.by)
+      ? clampToLog(log, (before ?? log.logStartOffset) + to.by)
       : startOffsetOf(to, log)
-    // Moving a mistyped offset to the end would skip records.
-    if (position !== within(log, position)) {
+    // Do not clamp: moving a mistyped offset to the end would skip records.
+    if (position !== clampToLog(log, position)) {
       const detail = `Partition ${partition} of topic "${topic}" has positions from ${log.logStartOffset} to ${log.highWatermark}, not ${position}. Nothing was reset; choose another offset, or single partitions.`
       throw new VltavaError('OFFSET_OUT_OF_RANGE', detail)
     }
@@ -138,6 +143,6 @@ async function planTopic(calls: ClusterCalls, topic: string, reset: Reset): Prom
   })
 }
 
-function within({ logStartOffset, highWatermark }: LogBounds, offset: number): Offset {
+function clampToLog({ logStartOffset, highWatermark }: LogBounds, offset: number): Offset {
   return Math.max(logStartOffset, Math.min(highWatermark, offset))
 }

@@ -1,5 +1,5 @@
-// A broker that has no contact with an active controller names none in its metadata. That metadata is stale: no broker has been
-// fenced and no leader elected in it since. The broker may just be cut off, so the others are asked before a result is marked.
+// A broker without contact to an active controller reports no controller id, and its metadata is stale: it reflects no later
+// fencing or elections. That broker may just be partitioned, so the others are probed before a result is marked as stale.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
@@ -7,29 +7,29 @@ import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 
-/** A dead machine refuses no connection, and must not hold up the result. */
+/** Connections to a dead host hang instead of failing, which must not delay the result. */
 const PROBE_TIMEOUT_MS = 2_000
 
 export interface MaybeStale {
   /**
-   * Present only while no broker that answers is in contact with an active controller. Brokers, leaders and in-sync replicas
-   * are then as last known, and writes have stopped wherever they need a broker that is down.
+   * Present only if no reachable broker is in contact with an active controller. Brokers, leaders and ISRs are then the last
+   * known ones, and writes that depend on a failed broker are blocked.
    */
   readonly isStale?: true
 }
 
 interface Freshness {
-  /** null: the metadata is stale. */
+  /** null if the metadata is stale. */
   readonly controllerId: NodeId | null
-  /** The brokers that answered, by id. Only asked for, and only complete, while the metadata is stale. */
+  /** The ids of the brokers that responded to the probe. Complete only if the metadata is stale. */
   readonly reachableBrokers: readonly NodeId[]
 }
 
-export function staleMark({ controllerId }: Pick<Freshness, 'controllerId'>): MaybeStale {
+export function staleFlag({ controllerId }: Pick<Freshness, 'controllerId'>): MaybeStale {
   return controllerId === null ? { isStale: true } : {}
 }
 
-/** Metadata from a broker that is in contact with the active controller, if there is one. @param topics null: all. */
+/** Fetches metadata, preferably from a broker in contact with the active controller. @param topics null for all topics */
 export function freshestMetadata(
   context: ClientContext,
   topics: readonly string[] | null,
@@ -38,7 +38,7 @@ export function freshestMetadata(
   return readFreshest(context, () => context.calls.metadata(topics, deadlineMs), deadlineMs)
 }
 
-/** Reads metadata; once more if it was stale and another broker has current metadata. */
+/** Reads metadata, and reads it again if it was stale and another broker's is current. */
 export async function readFreshest<T extends Pick<Freshness, 'controllerId'>>(
   context: ClientContext,
   read: () => Promise<T>,
@@ -52,9 +52,9 @@ export async function readFreshest<T extends Pick<Freshness, 'controllerId'>>(
 
 async function probeBrokers(context: ClientContext, deadlineMs: number): Promise<Freshness> {
   const { calls, connections, environment } = context
-  // Half of the time is left for the rest of the call.
-  const leftMs = deadlineMs - environment.clock.monotonicMs()
-  const timeoutMs = Math.max(1, Math.ceil(Math.min(PROBE_TIMEOUT_MS, leftMs / 2)))
+  // Leave at least half of the remaining time for the rest of the call.
+  const remainingMs = deadlineMs - environment.clock.monotonicMs()
+  const timeoutMs = Math.max(1, Math.ceil(Math.min(PROBE_TIMEOUT_MS, remainingMs / 2)))
   const reachable: NodeId[] = []
   let controllerId: NodeId | null = null
   const probe = async (broker: BrokerView): Promise<void> => {
@@ -62,7 +62,7 @@ async function probeBrokers(context: ClientContext, deadlineMs: number): Promise
     const { body } = await connection.request(clusterMetadata, { topics: [] }, { timeoutMs })
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
-    // From now on the client refuses older metadata.
+    // Makes the client reject older metadata from now on.
     calls.view.told(body.metadataOffset)
     controllerId = body.controllerId
   }

@@ -1,4 +1,3 @@
-// Asks a broker what this client may do.
 import { OPERATIONS_OF } from '../../access/operations.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -12,39 +11,42 @@ import { objectGiven, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 
 export interface PermissionsOptions extends TimeoutOptions {
-  /** At most 1,000 names each. They need not exist. */
+  /** The topics and groups to check, at most 1,000 each. They need not exist. */
   readonly topics?: readonly string[]
   readonly groups?: readonly string[]
 }
 
-/** Allowed operations; `all` is spelled out. */
+/** This client's allowed operations, with `all` expanded. */
 export interface Permissions {
-  /** `User:ANONYMOUS` without a login. */
+  /** `User:ANONYMOUS` for an unauthenticated client. */
   readonly principal: string
-  /** Whether rules or the scopes of a token bind this client. If not, it may do everything. */
+  /** Whether ACLs or token scopes restrict this client. If not, it may do everything. */
   readonly isEnforced: boolean
-  /** Whether the broker applies rules. Super users are free of them either way. */
+  /** Whether the broker enforces ACLs. Super users are always exempt. */
   readonly isAuthorizerOn: boolean
   readonly cluster: readonly AclOperation[]
-  /** Whether it may create a topic of some name. */
+  /** Whether this client may create at least some topics. */
   readonly mayCreateTopics: boolean
   readonly topics: ReadonlyMap<string, readonly AclOperation[]>
   readonly groups: ReadonlyMap<string, readonly AclOperation[]>
-  /** The topics that it may delete only through `delete` on the cluster, which does not allow `deleteRecords`. Absent if none. */
+  /** Topics that may be deleted only through `delete` on the cluster, which does not allow `deleteRecords`. Absent if none. */
   readonly deletableThroughCluster?: readonly string[]
 }
 
-export async function permissionsOf(calls: ClusterCalls, options: PermissionsOptions): Promise<Permissions> {
+export async function fetchPermissions(
+  calls: ClusterCalls,
+  options: PermissionsOptions,
+): Promise<Permissions> {
   const { topics = [], groups = [], ...rest } = objectGiven(options, 'permissions')
   const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, 'permissions'))
   const names = {
     topics: checkedNames('topics', topics).map(checkExistingTopicName),
     groups: checkedNames('groups', groups).map(checkGroupId),
   }
-  const { deletableThroughCluster, ...answer } = await calls.ask(async (connection, timeoutMs) => {
+  const { deletableThroughCluster, ...response } = await calls.ask(async (connection, timeoutMs) => {
     if (connection.knows(describePermissions))
       return (await connection.request(describePermissions, names, { timeoutMs })).body
-    // An older broker has no rules.
+    // Brokers without this API have no ACLs.
     return {
       principal: ANONYMOUS_PRINCIPAL,
       isEnforced: false,
@@ -57,10 +59,10 @@ export async function permissionsOf(calls: ClusterCalls, options: PermissionsOpt
     }
   }, deadlineMs)
   return {
-    ...answer,
+    ...response,
     ...(deletableThroughCluster.length > 0 && { deletableThroughCluster }),
-    topics: new Map(names.topics.map((name, i) => [name, answer.topics[i] ?? []])),
-    groups: new Map(names.groups.map((name, i) => [name, answer.groups[i] ?? []])),
+    topics: new Map(names.topics.map((name, i) => [name, response.topics[i] ?? []])),
+    groups: new Map(names.groups.map((name, i) => [name, response.groups[i] ?? []])),
   }
 }
 

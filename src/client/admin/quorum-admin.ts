@@ -1,51 +1,50 @@
-// The admin calls about the controller quorum.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { objectGiven, requireNatural, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
-import { askController, changeOnce } from './controller-requests.ts'
+import { sendMutation, sendToController } from './controller-requests.ts'
 
 /** `addVoter` and `removeVoter` have the same fields. */
 type VoterApi = typeof addVoter
 
-/** A controller: a voter or an observer of the quorum. */
+/** A controller: a voter or a learner of the quorum. */
 export interface QuorumMember {
   readonly nodeId: NodeId
   readonly directoryId: DirectoryId
-  /** Its advertised address; null while only the configured one is known. */
+  /** The advertised address; null while only the configured one is known. */
   readonly url: string | null
   readonly isVoter: boolean
-  /** The last metadata offset that is known to be on its disk. */
+  /** The last metadata offset that the member is known to have stored. */
   readonly endOffset: MetadataOffset
-  /** Milliseconds since it last answered; 0 for the leader, null for a voter that has never answered with this disk. */
+  /** Time since the member's last response; 0 for the leader, null for a voter that never responded with this directory. */
   readonly silentMs: number | null
-  /** Whether it follows closely, so that it can become a voter. */
+  /** Whether the member is caught up, which is required to become a voter. */
   readonly isCaughtUp: boolean
 }
 
 export interface QuorumDescription {
   /** The active controller, confirmed by a majority. */
   readonly leaderId: NodeId
-  /** The Raft term that it leads. */
+  /** The active controller's Raft term. */
   readonly term: number
   /** The last committed metadata offset. */
   readonly committedOffset: MetadataOffset
-  /** The voters, then the others, each by node id. */
+  /** Voters first, then learners, each sorted by node id. */
   readonly members: readonly QuorumMember[]
-  /** The version of the metadata that a node must be able to read; release 0.1.0 reads version 0. */
+  /** The metadata version that a node must support; release 0.1.0 supports version 0. */
   readonly metadataVersion: number
   /**
-   * Brokers and controllers of earlier releases; new forms of metadata wait until they are upgraded. null if the broker that
-   * answered or the active controller runs 0.1.0, which does not report it.
+   * Nodes on an older release, which block the upgrade of the metadata version. null if the responding broker or the active
+   * controller runs 0.1.0, which does not report this.
    */
   readonly heldBackBy: readonly NodeId[] | null
 }
 
 export interface VoterOptions extends TimeoutOptions {
   readonly nodeId: NodeId
-  /** The disk of that node. Default: for `addVoter` its present one, for `removeVoter` the one that votes. */
+  /** The node's data directory. Default: its current one for `addVoter`, its voting one for `removeVoter`. */
   readonly directoryId?: DirectoryId
 }
 
@@ -54,7 +53,7 @@ export interface TransferOptions extends TimeoutOptions {
   readonly nodeId: NodeId
 }
 
-/** Calls about the controllers of a cluster. Made by the client: `client.admin.quorum`. */
+/** Manages the controller quorum: `client.admin.quorum`. */
 export class QuorumAdmin {
   readonly #context: ClientContext
 
@@ -63,45 +62,45 @@ export class QuorumAdmin {
   }
 
   /**
-   * The members of the quorum and how far each one is. The answer shows every change that was acknowledged before the call.
-   * @throws VltavaError REQUEST_TIMED_OUT when there is no active controller, INVALID_ARGUMENT
+   * Describes the quorum's members and their progress. The result reflects every change acknowledged before the call.
+   * @throws VltavaError REQUEST_TIMED_OUT if there is no active controller, INVALID_ARGUMENT
    */
   async describe(options: TimeoutOptions = {}): Promise<QuorumDescription> {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'quorum.describe'))
-    return await askController(calls, { api: describeQuorum, request: {}, deadlineMs })
+    return await sendToController(calls, { api: describeQuorum, request: {}, deadlineMs })
   }
 
   /**
-   * Makes a controller that follows the quorum a voter, and waits until it has caught up. One voter can change at a time.
-   * @returns the voters after the change.
-   * @throws VltavaError DUPLICATE_VOTER (not `definite` where an attempt of this call may have done it), VOTER_NOT_READY when it
-   *   has not caught up in time, INVALID_REQUEST, INVALID_ARGUMENT
+   * Promotes a learner to a voter, waiting for it to catch up. Only one voter can change at a time.
+   * @returns the voters after the change
+   * @throws VltavaError DUPLICATE_VOTER (not `definite` if an earlier attempt of this call may have added it), VOTER_NOT_READY if
+   * it does not catch up in time, INVALID_REQUEST, INVALID_ARGUMENT
    */
   async addVoter(options: VoterOptions): Promise<readonly NodeId[]> {
     return await this.#changeVoters(
-      { api: addVoter, call: 'quorum.addVoter', doneBefore: 'DUPLICATE_VOTER' },
+      { api: addVoter, call: 'quorum.addVoter', alreadyDoneError: 'DUPLICATE_VOTER' },
       options,
     )
   }
 
   /**
-   * Takes the vote of a controller. It follows the quorum for as long as it runs.
-   * @returns the voters after the change.
-   * @throws VltavaError VOTER_NOT_FOUND (not `definite` where an attempt of this call may have done it), QUORUM_AT_RISK when too
-   *   few of the others answer, INVALID_REQUEST for the last voter, INVALID_ARGUMENT
+   * Demotes a voter to a learner, which keeps replicating the metadata log while it runs.
+   * @returns the voters after the change
+   * @throws VltavaError VOTER_NOT_FOUND (not `definite` if an earlier attempt of this call may have removed it), QUORUM_AT_RISK
+   * if too few other voters are reachable, INVALID_REQUEST for the last voter, INVALID_ARGUMENT
    */
   async removeVoter(options: VoterOptions): Promise<readonly NodeId[]> {
     return await this.#changeVoters(
-      { api: removeVoter, call: 'quorum.removeVoter', doneBefore: 'VOTER_NOT_FOUND' },
+      { api: removeVoter, call: 'quorum.removeVoter', alreadyDoneError: 'VOTER_NOT_FOUND' },
       options,
     )
   }
 
   /**
-   * Makes another voter the active controller. The present one stays if the other does not take over within an election timeout.
-   * @throws VltavaError VOTER_NOT_FOUND, VOTER_NOT_READY when it has not answered lately or lacks too much all the time,
-   *   ELECTION_NOT_NEEDED when it led before the call, REQUEST_TIMED_OUT, INVALID_ARGUMENT
+   * Makes another voter the active controller. The current one stays if the other does not take over within an election timeout.
+   * @throws VltavaError VOTER_NOT_FOUND, VOTER_NOT_READY if it is unresponsive or keeps lagging, ELECTION_NOT_NEEDED if it was
+   * already the active controller, REQUEST_TIMED_OUT, INVALID_ARGUMENT
    */
   async transferController(options: TransferOptions): Promise<void> {
     const call = 'quorum.transferController'
@@ -114,9 +113,9 @@ export class QuorumAdmin {
       failures++
     }
     try {
-      await askController(calls, { api: transferController, request: { nodeId }, deadlineMs }, onFailure)
+      await sendToController(calls, { api: transferController, request: { nodeId }, deadlineMs }, onFailure)
     } catch (thrown) {
-      // The voter leads by an earlier attempt of this call, which was not answered or was given up too soon.
+      // An earlier attempt that got no response or timed out has already made the voter the leader.
       const isDone = failures > 1 && toVltavaError(thrown).code === 'ELECTION_NOT_NEEDED'
       if (!isDone) throw thrown
     }
@@ -126,19 +125,19 @@ export class QuorumAdmin {
     change: {
       readonly api: VoterApi
       readonly call: string
-      /** The error of a second attempt when the first one succeeded. */
-      readonly doneBefore: 'DUPLICATE_VOTER' | 'VOTER_NOT_FOUND'
+      /** The error of a retry after a successful attempt. */
+      readonly alreadyDoneError: 'DUPLICATE_VOTER' | 'VOTER_NOT_FOUND'
     },
     options: VoterOptions,
   ): Promise<readonly NodeId[]> {
-    const { api, call, doneBefore } = change
+    const { api, call, alreadyDoneError } = change
     const { nodeId, directoryId = null, ...rest } = objectGiven(options, call)
     requireNatural(nodeId, `${call}: the node`)
     checkDirectoryId(directoryId, call)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, call))
     const request = { nodeId, directoryId }
-    const { voters } = await changeOnce(calls, { api, request, deadlineMs, doneBefore })
+    const { voters } = await sendMutation(calls, { api, request, deadlineMs, alreadyDoneError })
     return voters.map((voter) => voter.nodeId)
   }
 }

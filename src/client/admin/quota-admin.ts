@@ -9,12 +9,12 @@ import {
 import { alterQuotas, describeQuotas } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { customOption, type Given, resolveOptions } from '../common/options.ts'
-import { allPages, optionalText, refuseIf } from './access-calls.ts'
+import { allPages, optionalText, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
-import { askController, changeOnce } from './controller-requests.ts'
+import { sendMutation, sendToController } from './controller-requests.ts'
 
 const ENTITY_FIELDS = {
-  /** Without `User:`. */
+  /** The user name, without `User:`. */
   user: optionalText(PRINCIPAL_MAX_CHARACTERS),
   clientId: optionalText(PRINCIPAL_MAX_CHARACTERS),
   ip: optionalText(IP_ADDRESS_MAX_CHARACTERS),
@@ -29,13 +29,13 @@ const VALUE_FIELDS: Readonly<Record<string, typeof VALUE>> = Object.fromEntries(
   QUOTA_NAMES.map((name) => [name, VALUE]),
 )
 
-/** A user, a client id, both, or an address alone. `<default>` stands for each one that has no quota of its own. */
+/** The quota entity: a user, a client id, both, or only an IP address. `<default>` applies to those without their own quota. */
 export type QuotaTarget = Given<typeof ENTITY_FIELDS>
 
-/** null removes a quota; one that is left out stays. */
+/** null removes a quota; an omitted one stays unchanged. */
 export type QuotaChanges = { readonly [Name in QuotaName]?: number | null | undefined }
 
-/** Calls about quotas: `client.admin.quotas`. */
+/** Manages client quotas: `client.admin.quotas`. */
 export class QuotaAdmin {
   readonly #context: ClientContext
 
@@ -43,36 +43,36 @@ export class QuotaAdmin {
     this.#context = context
   }
 
-  /** Changes quotas and waits, up to 2 s, until they hold on every serving broker. @throws VltavaError INVALID_ARGUMENT */
+  /** Changes quotas, and waits up to 2 s until they are in effect on every live broker. @throws VltavaError INVALID_ARGUMENT */
   async set(target: QuotaTarget, changes: QuotaChanges, options: TimeoutOptions = {}): Promise<void> {
     const call = 'quotas.set'
     const entity = resolveOptions(ENTITY_FIELDS, target, call)
-    const given = resolveOptions(VALUE_FIELDS, changes, call)
+    const input = resolveOptions(VALUE_FIELDS, changes, call)
     const values = QUOTA_NAMES.flatMap((name) =>
-      typeof given[name] === 'number' ? [{ name, value: given[name] }] : [],
+      typeof input[name] === 'number' ? [{ name, value: input[name] }] : [],
     )
     const request = {
       entity,
       values,
-      removed: QUOTA_NAMES.filter((name) => given[name] === null),
+      removed: QUOTA_NAMES.filter((name) => input[name] === null),
       validateOnly: false,
     }
-    refuseIf(quotaChangeProblem(request), call)
+    throwIfProblem(quotaChangeProblem(request), call)
     const { calls } = this.#context
-    await changeOnce(calls, {
+    await sendMutation(calls, {
       api: alterQuotas,
       request,
       deadlineMs: calls.deadlineMs(resolveTimeoutMs(options, call)),
     })
   }
 
-  /** The stored quotas of the entities that have these parts. A default that binds them is an entity of its own. */
+  /** Lists the stored quotas of entities with these components. Defaults that apply to them are separate entities. */
   async describe(target: QuotaTarget = {}, options: TimeoutOptions = {}): Promise<readonly Quota[]> {
     const { calls } = this.#context
     const filter = resolveOptions(ENTITY_FIELDS, target, 'quotas.describe')
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'quotas.describe'))
     const quotas = await allPages((after) =>
-      askController(calls, { api: describeQuotas, request: { filter, after }, deadlineMs }),
+      sendToController(calls, { api: describeQuotas, request: { filter, after }, deadlineMs }),
     )
     return quotas.map(({ entity, values }) => ({ entity, values: quotaValuesOf(values) }))
   }

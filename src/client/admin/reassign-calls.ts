@@ -1,4 +1,4 @@
-// The calls about moves of replicas: what they take and return.
+// Types and validation for partition reassignments.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
@@ -9,7 +9,7 @@ import { isNatural } from '../common/options.ts'
 export interface WantedReplicas {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** The wanted replicas, the preferred leader first; null cancels the move in progress. */
+  /** The target replicas, the preferred leader first; null cancels the reassignment in progress. */
   readonly replicas: readonly NodeId[] | null
 }
 
@@ -17,34 +17,34 @@ export interface WantedReplicas {
 export interface ReassignmentStarted {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** Why nothing was changed; null if the move is in progress, complete or cancelled. */
+  /** Why nothing was changed; null if the reassignment is in progress, complete or cancelled. */
   readonly error: VltavaError | null
 }
 
-/** A partition whose replicas are being moved. */
+/** A reassignment in progress. */
 export interface OngoingReassignment {
   readonly topic: string
   readonly partition: PartitionIndex
   readonly leader: NodeId | null
   readonly isr: readonly NodeId[]
-  /** The replicas before the move, which cancelling restores. */
+  /** The replicas before the reassignment; cancelling restores them. */
   readonly original: readonly NodeId[]
-  /** The replicas after the move. It is complete when all of them, except observers, are in the ISR. */
+  /** The target replicas. The reassignment completes when all of them except observers are in the ISR. */
   readonly target: readonly NodeId[]
   /** The replicas that are observers. */
   readonly observers: readonly NodeId[]
 }
 
-export function startedOf(
-  answer: ResponseOf<typeof alterPartitionReassignments>,
+export function toReassignmentResults(
+  response: ResponseOf<typeof alterPartitionReassignments>,
 ): readonly ReassignmentStarted[] {
-  return answer.partitions.map(({ error, ...partition }) => {
+  return response.partitions.map(({ error, ...partition }) => {
     return { ...partition, error: error === null ? null : errorOfWire(error) }
   })
 }
 
-/** @throws VltavaError INVALID_ARGUMENT that names what is wrong. */
-export function checkWantedReplicas(partitions: readonly WantedReplicas[]): void {
+/** @throws VltavaError INVALID_ARGUMENT */
+export function checkReassignments(partitions: readonly WantedReplicas[]): void {
   const problem = !Array.isArray(partitions)
     ? 'the partitions must be a list'
     : partitions.some((wanted: unknown) => typeof wanted !== 'object' || wanted === null)

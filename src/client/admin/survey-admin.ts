@@ -7,7 +7,7 @@ import type { BrokerView } from '../cluster/cluster-view.ts'
 import { requireNatural, topicGiven } from '../common/options.ts'
 import type { GroupVerdict } from './group-description.ts'
 
-/** For each step. The next survey follows soon, so none waits long. */
+/** Timeout per request; short, because the console polls again soon. */
 const TIMEOUT_MS = 5_000
 
 export type BrokerFigures = ResponseOf<typeof surveyBroker>
@@ -15,7 +15,7 @@ export type TopicHealth = NonNullable<ResponseOf<typeof surveyTopics>['topics']>
 
 export interface TopicsSurvey {
   readonly metadataOffset: MetadataOffset
-  /** Sorted by name, with the internal one. */
+  /** Sorted by name, including the internal topic. */
   readonly topics: readonly TopicHealth[]
 }
 
@@ -27,13 +27,13 @@ export interface LagsSurvey extends Omit<WireLags, 'groups'> {
   })[]
 }
 
-/** The answer of one broker, or the reason why it gave none. */
-export interface Surveyed<Answer> extends BrokerView {
-  readonly answer: Answer | null
+/** One broker's response, or the error in its place. */
+export interface Surveyed<Response> extends BrokerView {
+  readonly answer: Response | null
   readonly error: VltavaError | null
 }
 
-/** The summaries that the console shows: `client.admin.surveys`. They follow its needs, and may change with any release. */
+/** Cluster summaries for the console: `client.admin.surveys`. Unstable: they may change in any release. */
 export class SurveyAdmin {
   readonly #context: ClientContext
 
@@ -42,10 +42,10 @@ export class SurveyAdmin {
   }
 
   brokers(): Promise<readonly Surveyed<BrokerFigures>[]> {
-    return this.#askEach(surveyBroker, {})
+    return this.#queryAll(surveyBroker, {})
   }
 
-  /** @param last comes back as it is while the metadata has not changed */
+  /** @param last the previous result, which is returned as is if the metadata has not changed */
   async topics(last: TopicsSurvey | null = null): Promise<TopicsSurvey> {
     const { calls } = this.#context
     const knownOffset =
@@ -61,27 +61,27 @@ export class SurveyAdmin {
     }, calls.deadlineMs(TIMEOUT_MS))
   }
 
-  /** The sizes of the partitions of a topic; with null, of all topics. */
+  /** The log sizes of a topic's partitions; with null, of all topics. */
   async logs(topic: string | null): Promise<readonly Surveyed<ResponseOf<typeof surveyLogs>>[]> {
-    return await this.#askEach(surveyLogs, {
+    return await this.#queryAll(surveyLogs, {
       topic: topic === null ? null : topicGiven(topic, 'surveys.logs'),
     })
   }
 
   async lags(): Promise<readonly Surveyed<LagsSurvey>[]> {
-    const brokers = await this.#askEach(surveyLags, {})
-    return brokers.map((broker) => ({ ...broker, answer: broker.answer && lagsSurveyOf(broker.answer) }))
+    const brokers = await this.#queryAll(surveyLags, {})
+    return brokers.map((broker) => ({ ...broker, answer: broker.answer && toLagsSurvey(broker.answer) }))
   }
 
-  async #askEach<Request, Answer>(
-    api: Api<Request, Answer>,
+  async #queryAll<Request, Response>(
+    api: Api<Request, Response>,
     request: Request,
-  ): Promise<readonly Surveyed<Answer>[]> {
+  ): Promise<readonly Surveyed<Response>[]> {
     const { calls, connections } = this.#context
     const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
-    const ask = async (broker: BrokerView): Promise<Surveyed<Answer>> => {
+    const query = async (broker: BrokerView): Promise<Surveyed<Response>> => {
       try {
-        // The dial to a dead machine would hold up every survey.
+        // Skip fenced brokers: connecting to a dead host would delay every survey.
         if (broker.fenced) throw new VltavaError('BROKER_FENCED')
         const connection = await connections.dial(broker)
         const { body } = await connection.request(api, request, { timeoutMs: TIMEOUT_MS })
@@ -90,11 +90,11 @@ export class SurveyAdmin {
         return { ...broker, answer: null, error: toVltavaError(error) }
       }
     }
-    return await Promise.all(brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(ask))
+    return await Promise.all(brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(query))
   }
 }
 
-function lagsSurveyOf(response: WireLags): LagsSurvey {
+function toLagsSurvey(response: WireLags): LagsSurvey {
   const groups = response.groups.map(({ isFallingBehind, ...group }) => ({
     ...group,
     verdict: isFallingBehind ? ('falling behind' as const) : group.verdict,

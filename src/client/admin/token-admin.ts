@@ -6,21 +6,21 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'
 
 export interface TokenScope extends Omit<Scope, 'isPrefix'> {
-  /** Whether all names count that begin with `name`. Default: false. */
+  /** Whether `name` is a prefix. Default false. */
   readonly isPrefix?: boolean | undefined
 }
 
 export interface CreateTokenOptions {
-  /** 1 to 64. The member of a group needs `read` on its group and on its topics. */
+  /** What the token may access: 1 to 64 scopes. A group consumer needs `read` on its group and on its topics. */
   readonly scopes: readonly TokenScope[]
-  /** 1,000 to 86,400,000, default 900,000. The token ends earlier if the login of this client does. */
+  /** 1,000 to 86,400,000 ms, default 900,000. Capped by the expiry of this client's own authentication. */
   readonly lifetimeMs?: number | undefined
-  /** Milliseconds for the call. 100 to 300,000, default 30,000. */
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   readonly timeoutMs?: number | undefined
 }
 
 export interface CreatedToken {
-  /** For `auth: { token }`, and for OAUTHBEARER of Kafka's clients. */
+  /** For `auth: { token }`, or for OAUTHBEARER in Kafka clients. */
   readonly token: string
   readonly principal: string
   /** Milliseconds since 1970. */
@@ -47,7 +47,7 @@ const SCOPE = {
   access: required<Scope['access']>('"read" or "write"', (value) => value === 'read' || value === 'write'),
 } as const
 
-/** Short-lived logins for programs that must not hold a password, such as pages in a browser. */
+/** Creates short-lived tokens for programs that must not hold a password, such as web pages: `client.admin.tokens`. */
 export class TokenAdmin {
   readonly #context: ClientContext
 
@@ -56,18 +56,19 @@ export class TokenAdmin {
   }
 
   /**
-   * Makes a token with those rights of this client that lie within the scopes. A new password of this user ends it.
-   * @throws VltavaError INVALID_ARGUMENT; CLUSTER_AUTHORIZATION_FAILED if this client is anonymous or holds such a token itself;
-   *   INVALID_REQUEST if the cluster takes no tokens
+   * Creates a token with this client's permissions, limited to the scopes. Changing the user's password invalidates it.
+   * @throws VltavaError INVALID_ARGUMENT; CLUSTER_AUTHORIZATION_FAILED if this client is anonymous or uses such a token itself;
+   * INVALID_REQUEST if the cluster does not accept tokens
    */
   async create(options: CreateTokenOptions): Promise<CreatedToken> {
-    const { scopes: given, lifetimeMs, timeoutMs } = resolveOptions(OPTIONS, options, CALL)
-    const scopes = given.map((scope, index) => resolveOptions(SCOPE, scope, `${CALL}: scopes[${index}]`))
+    const { scopes: input, lifetimeMs, timeoutMs } = resolveOptions(OPTIONS, options, CALL)
+    const scopes = input.map((scope, index) => resolveOptions(SCOPE, scope, `${CALL}: scopes[${index}]`))
     const problem = scopesProblem(scopes)
     if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${CALL}: ${problem}`)
     const { calls } = this.#context
     const { body } = await calls.ask(
-      (connection, leftMs) => connection.request(createToken, { scopes, lifetimeMs }, { timeoutMs: leftMs }),
+      (connection, remainingMs) =>
+        connection.request(createToken, { scopes, lifetimeMs }, { timeoutMs: remainingMs }),
       calls.deadlineMs(timeoutMs),
     )
     return body

@@ -10,9 +10,9 @@ import { alterUser, describeUsers } from '../../protocol/security/access-admin.t
 import type { ClientContext } from '../cluster/client-context.ts'
 import { makeScramCredential } from '../common/auth.ts'
 import { customOption, type Given, integerOption, type Option, resolveOptions } from '../common/options.ts'
-import { allPages, REQUIRED_TEXT, refuseIf } from './access-calls.ts'
+import { allPages, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
-import { askController, changeOnce } from './controller-requests.ts'
+import { sendMutation, sendToController } from './controller-requests.ts'
 
 const PASSWORD: Option<string> = {
   allowed: 'text that is not empty',
@@ -21,18 +21,18 @@ const PASSWORD: Option<string> = {
 }
 
 const USER_OPTIONS = {
-  /** Without `User:`. */
+  /** The user name, without `User:`. */
   name: REQUIRED_TEXT,
-  /** It never leaves the client. */
+  /** Hashed in the client; never sent to the broker. */
   password: PASSWORD,
-  /** The mechanisms with which the user can log in. Default: both. */
+  /** The SCRAM mechanisms with which the user can authenticate. Default: both. */
   mechanisms: customOption<readonly ScramMechanism[]>({
     fallback: SCRAM_MECHANISMS,
     allowed: `a list with ${SCRAM_MECHANISMS.join(', ')} or both`,
     check: (value) =>
       Array.isArray(value) && value.length > 0 && value.every((name) => SCRAM_MECHANISMS.includes(name)),
   }),
-  /** The rounds of PBKDF2, 4,096 to 16,384. Default 4,096. */
+  /** The PBKDF2 iteration count, 4,096 to 16,384. Default 4,096. */
   iterations: integerOption({
     min: SCRAM_ITERATIONS_MIN,
     max: SCRAM_ITERATIONS_MAX,
@@ -43,7 +43,7 @@ const USER_OPTIONS = {
 
 export type UserOptions = Given<typeof USER_OPTIONS> & { readonly name: string; readonly password: string }
 
-/** Calls about users with passwords: `client.admin.users`. A change waits, up to 2 s, until it holds on every serving broker. */
+/** Manages SCRAM users: `client.admin.users`. A change waits up to 2 s until it is in effect on every live broker. */
 export class UserAdmin {
   readonly #context: ClientContext
 
@@ -56,18 +56,18 @@ export class UserAdmin {
     return this.#store('create', options, 'users.create')
   }
 
-  /** Replaces all credentials of a user, so the old password works with no mechanism. @throws VltavaError RESOURCE_NOT_FOUND */
+  /** Replaces a user's credentials for all mechanisms. @throws VltavaError RESOURCE_NOT_FOUND */
   setPassword(options: UserOptions): Promise<void> {
     return this.#store('replace', options, 'users.setPassword')
   }
 
   /**
-   * Deletes a user. Its rules and quotas stay, and hold for a later user of that name.
-   * @throws VltavaError RESOURCE_NOT_FOUND; POLICY_VIOLATION for the only principal that may change users and rules
+   * Deletes a user. Its ACLs and quotas remain, and apply to a later user of the same name.
+   * @throws VltavaError RESOURCE_NOT_FOUND; POLICY_VIOLATION for the only principal that may change users and ACLs
    */
   async delete(name: string, options: TimeoutOptions = {}): Promise<void> {
     const call = 'users.delete'
-    refuseIf(
+    throwIfProblem(
       typeof name === 'string'
         ? userNameProblem(name)
         : `the name must be text, got a value of type ${typeof name}.`,
@@ -76,26 +76,28 @@ export class UserAdmin {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, call))
     const request = { name, mode: 'replace', credentials: [], removed: [] } as const
-    await changeOnce(calls, { api: alterUser, request, deadlineMs, doneBefore: 'RESOURCE_NOT_FOUND' })
+    await sendMutation(calls, { api: alterUser, request, deadlineMs, alreadyDoneError: 'RESOURCE_NOT_FOUND' })
   }
 
   /** All users, sorted by name. */
   async list(options: TimeoutOptions = {}): Promise<readonly UserListing[]> {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'users.list'))
-    return allPages((after) => askController(calls, { api: describeUsers, request: { after }, deadlineMs }))
+    return allPages((after) =>
+      sendToController(calls, { api: describeUsers, request: { after }, deadlineMs }),
+    )
   }
 
   async #store(mode: 'create' | 'replace', options: UserOptions, call: string): Promise<void> {
-    // The usual error would show the value, and with it the password.
-    refuseIf(
+    // Checked here because the generic error would print the value, including the password.
+    throwIfProblem(
       typeof options !== 'object' || Array.isArray(options)
         ? 'needs one object with name and password.'
         : null,
       call,
     )
     const { name, password, mechanisms, iterations, timeoutMs } = resolveOptions(USER_OPTIONS, options, call)
-    refuseIf(userNameProblem(name), call)
+    throwIfProblem(userNameProblem(name), call)
     const { calls, environment } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
     const credentials = await Promise.all(
@@ -103,6 +105,10 @@ export class UserAdmin {
         makeScramCredential(environment, { mechanism, password, iterations }),
       ),
     )
-    await changeOnce(calls, { api: alterUser, request: { name, mode, credentials, removed: [] }, deadlineMs })
+    await sendMutation(calls, {
+      api: alterUser,
+      request: { name, mode, credentials, removed: [] },
+      deadlineMs,
+    })
   }
 }
