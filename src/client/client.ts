@@ -75,9 +75,9 @@ export class Client {
       settings,
       software: CLIENT_SOFTWARE,
       clusterId: () => view.clusterId,
-      onMetadataChange: (hint) => {
-        this.#context.metadata.applyMetadataChange(hint)
-        for (const member of this.#context.members.values()) member.applyHint(hint)
+      onMetadataChange: (change) => {
+        this.#context.metadata.applyMetadataChange(change)
+        for (const member of this.#context.members.values()) member.applyHint(change)
       },
       onGroupChanged: (memberId) => this.#context.members.get(memberId)?.heartbeatNow(),
     })

@@ -47,7 +47,6 @@ export const CLOSE_CODES = {
 } as const satisfies Record<string, CloseCode>
 
 export type CloseCodeName = keyof typeof CLOSE_CODES
-/** The codes that may be sent in a close frame. */
 export type SentCloseCodeName = Exclude<CloseCodeName, 'ABNORMAL'>
 
 /** Bytes of the reason in a close frame (RFC 6455 section 5.5: 125 with the code). */

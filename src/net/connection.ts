@@ -36,10 +36,7 @@ export interface PeerIdentity {
   readonly incarnationId: IncarnationId
 }
 
-/**
- * Determines which APIs the remote end may call: `new` only hello, `greeted` only authentication, `client` client APIs, `peer`
- * all.
- */
+/** Which APIs the remote end may call: `new` only hello, `greeted` only authentication, `client` client APIs, `peer` all. */
 export type SessionState = 'new' | 'greeted' | 'client' | 'peer'
 
 /** A message to send. The payload is not copied, so the caller must not modify it afterwards. */
@@ -64,7 +61,6 @@ export interface RequestOptions {
   readonly onUploadProgress?: () => void
 }
 
-/** Handles incoming requests and one-way messages. Implemented by `Router`. */
 export interface Dispatcher {
   dispatch(connection: Connection, frame: Frame): void
 }
@@ -92,9 +88,7 @@ export class Connection {
   readonly liveness: Pulse | null
   /** Measures throughput and transfer progress; null for in-process channels. */
   readonly link: LinkMonitor | null
-  /** Incoming requests that are being handled. */
   readonly served: ServedRequests
-  /** The client id from the remote end's hello request. */
   clientId = ''
   /** Resolves when the channel has closed; never rejects. */
   readonly closed: Promise<CloseReason>
@@ -115,7 +109,6 @@ export class Connection {
   #identity: PeerIdentity | null = null
   #headerMaxBytes: number
   #remoteVersions: ReadonlyMap<number, number> | null = null
-  /** null while the connection is open. */
   #closeReason: CloseReason | null = null
   #isChannelClosed = false
   #responses = 0
@@ -181,7 +174,6 @@ export class Connection {
     return this.#channel.bufferedBytes
   }
 
-  /** Outgoing requests that await a response. */
   get requestsInFlight(): number {
     return this.#requests.size
   }
@@ -191,7 +183,6 @@ export class Connection {
     return this.#control.monitor.isUploading || this.#requests.awaitsPayload
   }
 
-  /** Number of upload progress reports received from the remote end. */
   get progressReports(): number {
     return this.#control.progressReports
   }
@@ -321,7 +312,6 @@ export class Connection {
     this.#remoteVersions = versions
   }
 
-  /** Called on the dialing side when the handshake is complete. */
   handshakeCompleted(): void {
     // The ping asks the broker to send large messages in chunks.
     if (this.#channel.hidesPartialMessages === true) this.#control.ping()
@@ -361,9 +351,7 @@ export class Connection {
     )
   }
 
-  /**
-   * Sends the throttle time of a one-way request as a response with correlation id 0. Older clients ignore it as a late response.
-   */
+  /** Reports the throttle time of a one-way request in a response with correlation id 0, which older clients ignore. */
   tellThrottle({ apiKey, apiVersion }: Frame, throttleMs: number): void {
     const header = { kind: FRAME_KIND.response, apiKey, apiVersion, correlationId: 0, errorCode: 0 }
     this.#send(encodeFrame({ ...header, body: null, throttleMs: Math.max(1, throttleMs) }))
@@ -501,7 +489,6 @@ export class Connection {
   }
 }
 
-/** The error for a request that was sent before the connection closed. */
 function lostError(api: AnyApi, remoteAddress: string, reason: CloseReason): VltavaError {
   const detail = `The connection to ${remoteAddress} ended while ${api.name} was under way (${describeClose(reason)}).`
   return new VltavaError('CONNECTION_LOST', detail, { definite: false, cause: reason.error })

@@ -8,7 +8,6 @@ export interface FrameHandlers {
   onFrame(frame: Uint8Array): void
   /** The size prefix is negative or above the limit; no more frames follow. @param bytes the prefix and the data read with it */
   onBadSize(bytes: Uint8Array, maxBytes?: number): void
-  /** Called when `isCongested` becomes false. */
   onDrain(): void
   /** Called once, after all other handlers. @param unfinishedBytes the size of a partly received frame, or 0 */
   onClose(unfinishedBytes: number): void
@@ -25,7 +24,6 @@ export interface FrameStream {
   readonly requestBytes: RequestBytes
   /** Absent if the implementation does not buffer outgoing bytes. */
   readonly sendQueue?: SendQueue
-  /** The size of the partly received frame. */
   readonly unfinishedBytes?: number
   /** Starts delivering frames, including any that arrived earlier. */
   start(handlers: FrameHandlers): void
@@ -50,11 +48,8 @@ export interface FrameListenOptions {
   /** 0 chooses a free port. */
   readonly port: number
   readonly frameMaxBytes: number
-  /**
-   * Streams without a client certificate get no slot until `admit`, so unauthenticated clients cannot exhaust the slots (SEC-39).
-   */
+  /** Streams without a client certificate get no slot until `admit`, so anonymous clients cannot exhaust them (SEC-39). */
   readonly needsLogin?: boolean
-  /** Default: no TLS. */
   readonly tls?: ListenerTls
   readonly onStream: (stream: FrameStream) => void
 }

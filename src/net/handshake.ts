@@ -55,10 +55,7 @@ export interface AcceptorOptions {
   readonly software: string
   /** Returns null before the cluster is formed. */
   readonly clusterId: () => ClusterId | null
-  /**
-   * The cluster secret, at least CLUSTER_SECRET_MIN_BYTES. null rejects all peers. A standalone node generates one at each
-   * startup.
-   */
+  /** At least CLUSTER_SECRET_MIN_BYTES; null rejects all peers. A standalone node generates one at each startup. */
   readonly secret: Uint8Array | null
 }
 

@@ -24,7 +24,6 @@ export interface LinkControlOptions {
   /** Sends through the connection, which in turn calls `LinkControl.send`. @returns false if the connection is closed */
   readonly sendMessage: (parts: readonly Uint8Array[]) => boolean
   readonly nextCorrelationId: () => number
-  /** Called when the remote end reports having received more bytes. */
   readonly onUploadProgress: () => void
 }
 
@@ -43,7 +42,6 @@ export class LinkControl implements Pulse {
   #pongs = 0
   #progressReports = 0
   #isSupportedByRemote = false
-  /** State of the last `#pingIfSilent` check. */
   #lastCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
   /** When the next progress report is due; null between two messages. */
   #reportDueMs: number | null = null
@@ -76,7 +74,6 @@ export class LinkControl implements Pulse {
     return !this.#isSupportedByRemote
   }
 
-  /** Number of progress reports that confirmed additional bytes. */
   get progressReports(): number {
     return this.#progressReports
   }

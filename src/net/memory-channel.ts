@@ -4,7 +4,6 @@ import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../model/limits.ts'
 import { CLOSE_CODES, closeReasonText } from './close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from './transport.ts'
 
-/** A message or close frame in transit. */
 type Packet = { readonly bytes: Uint8Array } | { readonly close: CloseReason }
 
 const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
@@ -141,7 +140,6 @@ export class MemoryChannel implements Channel {
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${bytes.length} bytes`)
   }
 
-  /** Called when the other end has read bytes. */
   #onReadByRemote(bytes: number): void {
     if (this.#state === 'closed') return
     this.#bufferedBytes -= bytes

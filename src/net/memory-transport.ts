@@ -13,9 +13,7 @@ import type {
   Transport,
 } from './transport.ts'
 
-/** The first port assigned to listeners that request port 0. */
 const FIRST_EPHEMERAL_PORT = 49_152
-/** The endpoint name for callers that do not use `endpoint()`. */
 const DEFAULT_ENDPOINT = 'memory'
 
 interface Link {

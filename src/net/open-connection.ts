@@ -24,7 +24,6 @@ type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 export type HelloResponse = ResponseOf<typeof hello>
 
-/** What a node needs to authenticate as a peer. */
 export interface PeerCredentials {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
@@ -42,9 +41,7 @@ export type LogIn = (connection: Connection, remainingMs: () => number) => Promi
 
 export interface OpenOptions {
   readonly transport: Transport
-  /** ws://host:port or wss://host:port. */
   readonly url: string
-  /** Handles requests and one-way messages from the remote end. */
   readonly router: Router
   readonly clock: Clock
   readonly log: Log

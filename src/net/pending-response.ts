@@ -15,7 +15,6 @@ export interface ResponseOutput {
   readonly remoteAddress: string
   /** null if the implementation does not buffer outgoing bytes. */
   readonly sendQueue: SendQueue | null
-  /** Closes the connection at once and drops its unsent bytes. */
   disconnect(reason: string): void
 }
 

@@ -201,9 +201,7 @@ export class RequestTable {
   }
 }
 
-/**
- * Extends a deadline by the time that this process was paused. Only once, because a hidden browser tab always runs timers late.
- */
+/** Extends a deadline by the time the process was paused. Only once, since a hidden browser tab always runs timers late. */
 function extendForPause(
   entry: Entry,
   { lateMs, nowMs }: { readonly lateMs: number; readonly nowMs: number },

@@ -25,12 +25,10 @@ export class ServedRequests implements ResponseOutput {
     this.#channel.abort({ code: CLOSE_CODES.OUTPUT_OVERFLOW.code, reason })
   }
 
-  /** Whether the connection is close to its limit of in-flight requests. */
   get isCrowded(): boolean {
     return this.#requests >= 0.75 * REQUESTS_IN_FLIGHT_MAX
   }
 
-  /** Stops or resumes reading requests, if the channel supports that. */
   setPaused(isPaused: boolean): void {
     this.#channel.setPaused?.(isPaused)
   }
@@ -51,7 +49,6 @@ export class ServedRequests implements ResponseOutput {
     if (payload.length > 0) this.#channel.requestBytes?.hold(payload.length)
   }
 
-  /** Undoes `hold` when the request completes. */
   free({ payload }: Frame): void {
     if (payload.length > 0) this.#channel.requestBytes?.free(payload.length)
   }

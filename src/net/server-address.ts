@@ -16,15 +16,15 @@ const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
 export function readServerAddress(text: string): string | null {
   const match = ADDRESS.exec(text)
   if (match === null) return null
-  const [, givenScheme, host, givenPort, path = ''] = match
+  const [, rawScheme, host, rawPort, path = ''] = match
   // Without a scheme, a missing port is probably a mistake, and so is a path.
-  if (givenScheme === undefined && (givenPort === undefined || path !== '')) return null
-  const scheme = givenScheme?.toLowerCase() ?? 'ws'
-  const port = Number(givenPort ?? DEFAULT_PORTS.get(scheme))
+  if (rawScheme === undefined && (rawPort === undefined || path !== '')) return null
+  const scheme = rawScheme?.toLowerCase() ?? 'ws'
+  const port = Number(rawPort ?? DEFAULT_PORTS.get(scheme))
   if (port < 1 || port > 65_535) return null
   const url = `${scheme}://${host!.toLowerCase()}:${port}${path === '/' ? '' : path}`
   // Reject hosts that match the pattern but are invalid, such as [1:2] or 300.1.1.1.
-  return hostnameOf(url) === null ? null : url
+  return parseHostname(url) === null ? null : url
 }
 
 /**
@@ -34,7 +34,7 @@ export function readServerAddress(text: string): string | null {
 export function hostInUrl(host: string): string | null {
   const bare = withoutBrackets(host)
   const formatted = bare.includes(':') ? `[${bare}]` : bare
-  return hostnameOf(`ws://${formatted}:1`) === null ? null : formatted.toLowerCase()
+  return parseHostname(`ws://${formatted}:1`) === null ? null : formatted.toLowerCase()
 }
 
 /** Sockets take IPv6 addresses without brackets. */
@@ -45,7 +45,7 @@ export function withoutBrackets(host: string): string {
 /** Whether the host is a wildcard such as 0.0.0.0, which is valid for listening but not for connecting from elsewhere. */
 export function isWildcardUrl(url: string): boolean {
   // The URL parser normalizes addresses: 0 and 0x0 become 0.0.0.0.
-  return WILDCARDS.has(hostnameOf(url) ?? '')
+  return WILDCARDS.has(parseHostname(url) ?? '')
 }
 
 /** @param host without brackets, as in a `ServerUrl`. */
@@ -56,7 +56,7 @@ export function isLoopbackHost(host: string): boolean {
 const WILDCARDS: ReadonlySet<string> = new Set(['0.0.0.0', '[::]', '[::ffff:0:0]'])
 
 /** null for an invalid URL. Avoids URL.canParse, which older browsers lack. */
-function hostnameOf(url: string): string | null {
+function parseHostname(url: string): string | null {
   try {
     return new URL(url).hostname
   } catch {

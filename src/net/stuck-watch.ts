@@ -37,7 +37,6 @@ export interface WatchedConnection {
   readonly onReplaced: (successor: Connection) => void
 }
 
-/** Watches outgoing connections and replaces those that are stuck. */
 export class StuckWatch {
   readonly #clock: Clock
   readonly #log: Log

@@ -29,7 +29,6 @@ export interface ListenerTls {
   /** Called for each new connection. */
   readonly credentials: () => TlsCredentials
   readonly clientAuth: 'none' | 'requested' | 'required'
-  /** Whether the same port also serves connections without TLS. */
   readonly allowsPlain: boolean
 }
 

@@ -14,10 +14,7 @@ export interface CloseReason {
 }
 
 export interface ChannelHandlers {
-  /**
-   * Receives complete messages in order. The handler owns the bytes, but they can be a view of a larger buffer: copy what is
-   * kept.
-   */
+  /** Receives complete messages in order. The handler owns the bytes, but a retained view can pin a larger buffer. */
   onMessage(bytes: Uint8Array): void
   /** Called exactly once, asynchronously, after all other handlers. */
   onClose(reason: CloseReason): void
@@ -41,7 +38,6 @@ export interface Pulse {
   readonly receivedBytes: number
   /** Total bytes passed to the socket. */
   readonly sentBytes: number
-  /** Number of pongs received. */
   readonly pongs: number
   /** True while `receivedBytes` excludes incomplete messages, so that silence does not imply a dead connection. */
   readonly hidesProgress?: boolean
@@ -57,7 +53,6 @@ export interface RequestBytes {
 
 /** An ordered, reliable stream of binary messages in both directions. */
 export interface Channel {
-  /** The address of the other end, for logs and error messages. */
   readonly remoteAddress: string
   /** The URL that the remote end says it connected to; only its syntax is validated. Absent or null if unknown. */
   readonly dialedUrl?: string | null
@@ -86,10 +81,7 @@ export interface Channel {
   setPaused?(isPaused: boolean): void
   /** Starts delivering messages, including any that arrived earlier. Call once, right after obtaining the channel. */
   start(handlers: ChannelHandlers): void
-  /**
-   * Sends the concatenated parts as one message. They may not be copied, so do not modify them afterwards. Does nothing after
-   * `close`, `abort` or `onClose`.
-   */
+  /** Sends the parts as one message; the caller must not modify them afterwards. Does nothing once closing or closed. */
   send(parts: readonly Uint8Array[]): void
   /**
    * Limits the size of received messages (initially MESSAGE_MAX_BYTES). A larger message closes the channel with
@@ -135,7 +127,6 @@ export interface HttpRequest {
   readonly path: string
   /** The IP address of the client. */
   readonly host?: string | undefined
-  /** The Authorization header. */
   readonly authorization?: string | undefined
   /** Absent or null without TLS. */
   readonly tls?: TlsInfo | null

@@ -33,17 +33,12 @@ export const alterPartition = defineApi({
         /** Why the leader proposes the change; recorded in the metadata log. */
         reason: text(300),
         observedAtMs: integer(0, Number.MAX_SAFE_INTEGER),
-        /**
-         * Whether every member has fsynced all committed records, and new records count toward the high watermark only once
-         * fsynced.
-         */
+        /** Whether every member has fsynced all committed records, and fsyncs new ones before they count. */
         synced: boolean(),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
-    /**
-     * Increases with each request in a broker epoch; 0 if not numbered. The controller rejects requests that arrive out of order.
-     */
+    /** Increases with each request in a broker epoch; 0 if unnumbered. The controller rejects reordered requests. */
     sequence: withFallback(integer(0, Number.MAX_SAFE_INTEGER), 0),
   }),
   response: struct({

@@ -48,9 +48,7 @@ export const registerBroker = defineApi({
     url: text(500),
     /** The broker epoch of the previous incarnation, from the data directory; null for a new directory. */
     previousBrokerEpoch: nullable(brokerEpochSchema),
-    /**
-     * Whether the previous incarnation fsynced every log before exiting: its clean-shutdown marker exists and matches the epoch.
-     */
+    /** Whether the previous incarnation fsynced every log: its clean-shutdown marker exists and matches the epoch. */
     cleanShutdown: boolean(),
     /** The broker's broker.rack; null if it has none. */
     rack: rackSchema,

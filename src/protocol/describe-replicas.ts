@@ -47,9 +47,7 @@ export const describeReplicas = defineApi({
             flushedOffset: nullable(offsetSchema),
             /** Records that the replica is behind the leader; null if logEndOffset is. */
             lagRecords: nullable(offsetSchema),
-            /**
-             * Bytes that the replica is behind, overestimated by at most an index interval plus a batch; null if logEndOffset is.
-             */
+            /** Lag in bytes, overestimated by at most an index interval plus a batch; null if logEndOffset is. */
             lagBytes: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
             /** Time since the replica was last caught up; 0 if it is now, null if it never was in this leader epoch. */
             lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),

@@ -36,9 +36,7 @@ export const produce = defineApi({
         currentLeaderEpoch: leaderEpochOrNoneSchema,
         /** Bytes of the batches of this partition in the payload. */
         batchesBytes: integer(0, 2 * BATCH_ABSOLUTE_MAX_BYTES),
-        /**
-         * An earlier batch of this producer is in flight, so a leader that has no state for the producer must reject this one.
-         */
+        /** An earlier batch is in flight, so a leader without state for this producer must reject this one. */
         pipelined: withUnwrittenFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,

@@ -45,10 +45,7 @@ export const describeQuorum = defineApi({
     ),
     /** The metadata version that a node must support to join; release 0.1.0 supports version 0. */
     metadataVersion: withFallback(metadataVersionSchema, 0),
-    /**
-     * Nodes on an older release, which block the upgrade of the metadata version. null if unknown, because a 0.1.0 broker
-     * forwarded the response.
-     */
+    /** Nodes on an older release, which block a metadata version upgrade. null if a 0.1.0 broker forwarded the response. */
     heldBackBy: withFallback(nullable(list(nodeIdSchema, NODES_MAX + QUORUM_MEMBERS_MAX)), null),
   }),
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'SERVER_BUSY'],

@@ -32,10 +32,7 @@ export const quorumProbe = defineApi({
   errors: [],
 })
 
-/**
- * Wraps a message of raft/messages.ts, which has its own schema. Raft messages carry metadata records, so the API version is the
- * metadata version.
- */
+/** Wraps a message of raft/messages.ts. These carry metadata records, so the API version is the metadata version. */
 export const raftMessage = defineApi({
   key: 60,
   name: 'raft-message',
@@ -70,10 +67,7 @@ export const findController = defineApi({
   response: struct({
     controllerId: nullable(nodeIdSchema),
     term: integer(0, Number.MAX_SAFE_INTEGER),
-    /**
-     * This node's wall clock in epoch milliseconds. Brokers apply time-based retention only while their clock agrees with a
-     * majority.
-     */
+    /** This node's wall clock in epoch ms. Brokers apply time-based retention only if their clock agrees with a majority. */
     wallMs: withFallback(nullable(integer(0, DATE_MAX_MS)), null),
   }),
   errors: [],

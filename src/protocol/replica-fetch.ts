@@ -54,9 +54,7 @@ export const replicaFetch = defineApi({
     partitions: list(
       struct({
         error: errorOrNoneSchema,
-        /**
-         * Set if the logs diverge: the follower must truncate to the end of this epoch (REP-05). No records are returned then.
-         */
+        /** The logs diverge: the follower must truncate to the end of this epoch (REP-05). No records are returned. */
         diverging: nullable(struct({ epoch: leaderEpochOrNoneSchema, endOffset: offsetSchema })),
         highWatermark: offsetSchema,
         logStartOffset: offsetSchema,
@@ -86,9 +84,7 @@ export const replicaFetch = defineApi({
 
 const noResponse = struct({})
 
-/**
- * A follower reports an fsync while its fetch is parked. With no partitions, it signals that it is alive but cannot fetch now.
- */
+/** A follower reports an fsync while its fetch is parked. With no partitions: it is alive but cannot fetch now. */
 export const flushedNote = defineApi({
   key: 51,
   name: 'flushed-note',

@@ -19,9 +19,7 @@ export const changeReplicaRole = defineApi({
     partition: partitionIndexSchema,
     /** The broker of the replica. */
     brokerId: nodeIdSchema,
-    /**
-     * `voter`: the replica may join the ISR once it has caught up. `observer`: it leaves the ISR, and producers do not wait for it.
-     */
+    /** `voter`: the replica joins the ISR once caught up. `observer`: it leaves the ISR, so producers do not wait for it. */
     role: oneOf(['voter', 'observer']),
     timeoutMs: integer(0, 300_000),
   }),

@@ -12,7 +12,6 @@ export function optionalText(charactersMax: number): Option<string | null> {
   })
 }
 
-/** @throws VltavaError INVALID_ARGUMENT unless the problem is null */
 export function throwIfProblem(problem: string | null, call: string): void {
   if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)
 }

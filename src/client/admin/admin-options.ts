@@ -40,10 +40,7 @@ const CREATE_TOPIC_OPTIONS = {
   }),
   /** Asynchronous replicas per partition, in addition to the replication factor. Default 0. */
   observers: integerOption({ min: 0, max: INT32_MAX, fallback: 0 }),
-  /**
-   * If true, an existing topic of this name is returned, whatever its partitions and configs. Default false: the call fails with
-   * TOPIC_ALREADY_EXISTS.
-   */
+  /** Return an existing topic of this name, whatever its partitions and configs, instead of failing. Default false. */
   ifNotExists: booleanOption(false),
   /** Topic configs by their Kafka names, such as `{ 'segment.bytes': '67108864' }`. Default: none. */
   configs: customOption<Readonly<Record<string, string>>>({
@@ -74,7 +71,6 @@ export const TIMEOUT_OPTIONS = { timeoutMs } as const
 
 export type TimeoutOptions = Given<typeof TIMEOUT_OPTIONS>
 
-/** @param call the call's name for error messages */
 export function resolveTimeoutMs(input: TimeoutOptions, call: string): number {
   return resolveOptions(TIMEOUT_OPTIONS, input, call).timeoutMs
 }
@@ -138,9 +134,7 @@ export function resolveElectLeaders(input: ElectLeadersOptions) {
   return { topic, ...resolveOptions(ELECT_LEADERS_OPTIONS, rest, ELECT_LEADERS) }
 }
 
-/**
- * `'beginning'`: the log start offset. `'end'`: the high watermark. `{ timestampMs }`: the first record at or after that time.
- */
+/** `'beginning'`: the log start offset. `'end'`: the high watermark. `{ timestampMs }`: the first record at or after it. */
 export type OffsetAt = 'beginning' | 'end' | { readonly timestampMs: number }
 
 const isOffsetAt = (value: unknown): boolean => {

@@ -70,7 +70,6 @@ import { SurveyAdmin } from './survey-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { UserAdmin } from './user-admin.ts'
 
-/** Maximum bytes per metadata log read. */
 const METADATA_READ_BYTES = 1024 * 1024
 
 export interface ClusterDescription extends MaybeStale {

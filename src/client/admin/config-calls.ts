@@ -47,7 +47,6 @@ type AlterRequest = RequestOf<typeof alterConfigs>
 
 type ResolvedAlter = Omit<AlterRequest, 'timeoutMs'> & { readonly timeoutMs: number }
 
-/** @throws VltavaError INVALID_ARGUMENT */
 export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlter {
   const { topic, ...change } = objectGiven(input, 'alterConfigs')
   return {
@@ -57,7 +56,6 @@ export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlter {
   }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT */
 export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): ResolvedAlter {
   const { broker, ...change } = objectGiven(input, 'brokers.alterConfigs')
   const name = brokerResourceName('brokers.alterConfigs', broker)

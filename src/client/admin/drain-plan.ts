@@ -3,7 +3,6 @@ import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
 export interface DrainInput {
-  /** The broker to drain. */
   readonly broker: NodeId
   readonly brokers: readonly {
     readonly brokerId: NodeId
@@ -31,9 +30,7 @@ export interface StuckPartition {
 }
 
 export interface DrainPlan {
-  /**
-   * The reassignments to start. Each new replica takes the drained broker's position in the list, and so its leader preference.
-   */
+  /** The reassignments to start. Each new replica inherits the drained broker's place in the preferred leader order. */
   readonly moves: readonly WantedReplicas[]
   /** The number of reassignments off the broker that are already in progress. */
   readonly underWay: number

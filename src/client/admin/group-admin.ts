@@ -126,10 +126,7 @@ export class GroupAdmin {
     return plan.map(({ topicId: _topicId, ...reset }) => reset)
   }
 
-  /**
-   * Deletes a group without members, and its committed offsets.
-   * @throws VltavaError NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_GROUP_ID
-   */
+  /** Deletes an empty group and its offsets. @throws VltavaError NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_GROUP_ID */
   async delete(group: string, options: TimeoutOptions = {}): Promise<void> {
     const coordinator = this.#coordinator(group, 'groups.delete')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.delete'))

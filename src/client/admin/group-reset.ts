@@ -22,9 +22,7 @@ import {
 } from '../common/options.ts'
 import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 
-/**
- * Like a consumer's `from`; an absolute offset must lie within each log. `by` shifts each offset, clamped to the log's bounds.
- */
+/** Like a consumer's `from`. An absolute offset must lie within each log; `by` shifts each offset, clamped to the log. */
 export type ResetTarget =
   | OffsetAt
   | Offset
@@ -58,9 +56,7 @@ const isShift = (to: unknown): to is { readonly by: number } =>
   Object.keys(to).length === 1
 
 const RESET_OPTIONS = {
-  /**
-   * Topics or single partitions to reset. If set, the group need not exist. Default (null): all topics with committed offsets.
-   */
+  /** Topics or partitions to reset; if set, the group may be new. Default (null): all topics with committed offsets. */
   topics: customOption<readonly ResetSelector[] | null>({
     fallback: null,
     allowed: 'a list of at least one name or { topic, partition }, or null for all',

@@ -43,7 +43,6 @@ export function toReassignmentResults(
   })
 }
 
-/** @throws VltavaError INVALID_ARGUMENT */
 export function checkReassignments(partitions: readonly WantedReplicas[]): void {
   const problem = !Array.isArray(partitions)
     ? 'the partitions must be a list'

@@ -5,7 +5,6 @@ import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import type { Connections } from '../cluster/connections.ts'
 
-/** Timeout per broker. */
 const TIMEOUT_MS = 5_000
 
 /** A replica's progress as known to its leader. Fields are null before its first fetch in this leader epoch. */

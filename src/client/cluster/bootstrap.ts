@@ -12,8 +12,8 @@ const BOOTSTRAP_ADDRESSES_MAX = 100
  * @throws VltavaError INVALID_ARGUMENT that lists every invalid entry
  */
 export function parseBootstrap(bootstrap: string | readonly string[]): readonly string[] {
-  const given: unknown = bootstrap
-  const parts: readonly unknown[] = Array.isArray(given) ? given : [given]
+  const input: unknown = bootstrap
+  const parts: readonly unknown[] = Array.isArray(input) ? input : [input]
   const urls = new Set<string>()
   const invalid: string[] = []
   for (const part of parts) {

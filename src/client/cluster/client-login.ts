@@ -127,9 +127,9 @@ export class ClientLogin {
   }
 }
 
-function checkedToken(given: unknown): string {
+function checkedToken(input: unknown): string {
   // A token from a file ends with a line break.
-  const token = typeof given === 'string' ? given.trim() : ''
+  const token = typeof input === 'string' ? input.trim() : ''
   if (/^[!-~]+$/.test(token) && token.length <= LOGIN_TOKEN_MAX_CHARACTERS) return token
   throw loginRefused(
     `auth.token must give the token alone: a text of 1 to ${LOGIN_TOKEN_MAX_CHARACTERS} ASCII characters without spaces.`,

@@ -78,7 +78,6 @@ export class ClusterCalls {
     this.#sleeper.stop()
   }
 
-  /** The monotonic time at which a call that begins now times out. */
   deadlineMs(timeoutMs: number = this.#options.settings.requestTimeoutMs): number {
     return this.#options.clock.monotonicMs() + timeoutMs
   }

@@ -85,7 +85,6 @@ export class Connections {
     return null
   }
 
-  /** Whether the address is in reconnect backoff. */
   isBackingOff(address: BrokerAddress): boolean {
     const notBeforeMs = this.#links.get(address.url)?.notBeforeMs ?? Number.NEGATIVE_INFINITY
     return notBeforeMs > this.#options.environment.clock.monotonicMs()
@@ -182,7 +181,6 @@ export class Connections {
     throw error
   }
 
-  /** Opens a second connection to the same node, to replace a stuck one. */
   async #openReplacement(link: Link, signal: AbortSignal): Promise<Connection> {
     const { connection, server } = await this.#open(link, signal)
     if (server.nodeId === link.nodeId) return connection

@@ -41,7 +41,6 @@ export class Coordinator {
     this.#sleeper = new Sleeper(context.environment.clock)
   }
 
-  /** null until a coordinator was found. */
   get brokerId(): NodeId | null {
     return this.#current?.brokerId ?? null
   }
@@ -69,7 +68,6 @@ export class Coordinator {
     }
   }
 
-  /** Makes one attempt. @throws VltavaError */
   async once<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_ATTEMPT_MS): Promise<T> {
     const found = this.#current === null || this.#needsLookup ? await this.#find(timeoutMs) : this.#current
     try {

@@ -38,7 +38,6 @@ export class MetadataCache {
   /** How many producers and consumers use each topic. */
   readonly #refCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
-  /** Brokers that the next request tries last. */
   readonly #tryLast = new Set<NodeId>()
   #isRunning = false
   /** Set if the request in flight is insufficient: it omits a newly used topic, or predates a known change. */
@@ -77,10 +76,7 @@ export class MetadataCache {
     return this.#lastFailure
   }
 
-  /**
-   * The error once bootstrapping has failed for `bootstrapTimeoutMs`, else null. Authentication errors are always returned at
-   * once.
-   */
+  /** The last error once bootstrapping has failed for `bootstrapTimeoutMs`, or any authentication error; else null. */
   get bootstrapFailure(): VltavaError | null {
     if (this.#authError !== null) return this.#authError
     if (this.view.clusterId !== null || this.#bootstrapStartMs === null) return null
@@ -177,9 +173,7 @@ export class MetadataCache {
     this.#listeners.clear()
   }
 
-  /**
-   * Stale failures, as from an earlier invocation of a serverless function, must not fail a new caller without a fresh attempt.
-   */
+  /** Old failures, as from an earlier serverless invocation, must not fail a new caller without a fresh attempt. */
   #clearStaleFailures(): void {
     const { clock, settings } = this.#options
     if (this.#failures === 0 || this.#isRunning || this.#timer !== null) return

@@ -5,10 +5,7 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { backoffMs } from '../../net/backoff.ts'
 
-/**
- * `fail`: not retriable. `retry`: retry on the same broker after a backoff. `refresh`: metadata may be stale, so refresh it and
- * retry after a backoff.
- */
+/** `fail`: not retriable. `retry`: back off, then try the same broker. `refresh`: refresh metadata, back off, then retry. */
 export type RetryAction = 'fail' | 'retry' | 'refresh'
 
 /** Retriable errors that do not indicate a leader change, so a metadata refresh would not help. */
@@ -34,7 +31,6 @@ export function isAuthenticationError(error: VltavaError | null): boolean {
   return error?.code === 'SASL_AUTHENTICATION_FAILED'
 }
 
-/** The backoff options common to the client, its producers and its consumers. */
 export interface BackoffSettings {
   readonly retryBackoffMs: number
   readonly retryBackoffMaxMs: number

@@ -15,9 +15,7 @@ export interface PasswordAuth {
 }
 
 export interface TokenAuth {
-  /**
-   * A token issued by the cluster, or a JWT. A function is called for each new connection, and again before the token expires.
-   */
+  /** A cluster-issued token or a JWT. A function is called for each new connection, and before the token expires. */
   readonly token: string | (() => string | Promise<string>)
 }
 

@@ -114,7 +114,6 @@ export function resolveEntryOptions(options: CreateClientOptions, defaultLog: Lo
   return { bootstrap, tls: resolveTls(tls), log: log === undefined ? defaultLog : toLog(log), settings }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT for an invalid option */
 export function resolveClientSettings(options: ClientSettings): ResolvedClientSettings {
   return resolveOptions(CLIENT_OPTIONS, options, 'client')
 }

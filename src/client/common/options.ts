@@ -22,7 +22,6 @@ type Value<O> = O extends Option<infer T> ? T : never
 /** The options as passed by the caller: all are optional, and `undefined` selects the default. */
 export type Given<T extends OptionTable> = { readonly [K in keyof T]?: Value<T[K]> | undefined }
 
-/** The options with defaults applied. */
 export type Resolved<T extends OptionTable> = { readonly [K in keyof T]: Value<T[K]> }
 
 /** @param range min and max are inclusive */
@@ -58,7 +57,6 @@ export function booleanOption(fallback: boolean): Option<boolean> {
   }
 }
 
-/** An option validated by a custom predicate, such as a callback. */
 export function customOption<T>(option: {
   readonly fallback: T
   readonly allowed: string
@@ -75,9 +73,9 @@ function normalizeCallName(name: CallName): { readonly call: string; readonly re
 }
 
 /** Checks that the options are an object, since plain JavaScript can pass anything. @throws VltavaError INVALID_ARGUMENT */
-export function objectGiven<T extends object>(given: T, name: CallName): T {
-  const value: unknown = given
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return given
+export function objectGiven<T extends object>(input: T, name: CallName): T {
+  const value: unknown = input
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return input
   const { call, required } = normalizeCallName(name)
   const example = required.length === 0 ? '' : ` with ${required.join(', ')}`
   throw new VltavaError('INVALID_ARGUMENT', `${call}: needs an object${example}, got ${showValue(value)}.`)
@@ -98,23 +96,21 @@ export function requireNatural(value: number, what: string): number {
   throw new VltavaError('INVALID_ARGUMENT', `${what} must be a whole number from 0, got ${showValue(value)}.`)
 }
 
-/**
- * Validates options and applies defaults. @throws VltavaError INVALID_ARGUMENT with the option, its value and the allowed values
- */
+/** Validates options and applies defaults. @throws VltavaError INVALID_ARGUMENT */
 export function resolveOptions<T extends OptionTable>(
   table: T,
-  given: Given<T>,
+  input: Given<T>,
   name: CallName,
 ): Resolved<T> {
   const { call, required } = normalizeCallName(name)
-  for (const option of Object.keys(objectGiven(given, name))) {
+  for (const option of Object.keys(objectGiven(input, name))) {
     if (Object.hasOwn(table, option)) continue
     const known = [...required, ...Object.keys(table)].join(', ')
     throw new VltavaError('INVALID_ARGUMENT', `${call}: there is no option "${option}"; there are ${known}.`)
   }
   const resolved: Record<string, unknown> = {}
   for (const [key, option] of Object.entries(table)) {
-    const value: unknown = given[key]
+    const value: unknown = input[key]
     if (value === undefined && option.fallback !== undefined) {
       resolved[key] = option.fallback.value
     } else if (option.check(value)) {

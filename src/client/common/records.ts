@@ -3,7 +3,6 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { RecordHeader } from '../../record/batch-builder.ts'
 
-/** A record header. */
 export interface ProducerHeader {
   readonly key: string
   /** Strings are encoded as UTF-8. */

@@ -30,7 +30,6 @@ export interface ResolvedTls {
   readonly credentials: TlsCredentials
 }
 
-/** @throws VltavaError INVALID_ARGUMENT */
 export function resolveTls(option: boolean | ClientTls | undefined): ResolvedTls {
   if (option === undefined || typeof option === 'boolean') return { isRequired: option, credentials: {} }
   const credentials: Record<string, string> = {}

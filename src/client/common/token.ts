@@ -7,7 +7,6 @@ import { TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
 import { customOption, isNatural, type Option, objectGiven, showValue } from './options.ts'
 import type { ConsumerRecord } from './records.ts'
 
-/** The record header that carries the `dependsOn` token. */
 export const DEPENDS_ON_HEADER = 'vltava-depends-on'
 
 export interface TokenTopic {
@@ -55,14 +54,14 @@ export function formatToken(marks: readonly Mark[]): string {
 }
 
 /** @throws VltavaError INVALID_TOKEN; INVALID_ARGUMENT if it is not a string */
-export function parseToken(given: string): readonly Mark[] {
-  if (typeof given !== 'string')
+export function parseToken(input: string): readonly Mark[] {
+  if (typeof input !== 'string')
     throw new VltavaError(
       'INVALID_ARGUMENT',
-      `A token is text, such as receipt.token; got ${showValue(given)}.`,
+      `A token is text, such as receipt.token; got ${showValue(input)}.`,
     )
   // Cookie values may be quoted (RFC 6265, 4.1.1), and files end with a line break.
-  const text = given.trim().replace(/^"(.*)"$/, '$1')
+  const text = input.trim().replace(/^"(.*)"$/, '$1')
   const invalid = (why: string): VltavaError =>
     new VltavaError('INVALID_TOKEN', `${showValue(text.slice(0, 100))} ${why}`)
   const version = /^v(\d{1,4})\./.exec(text)?.[1]

@@ -44,7 +44,6 @@ export class Accumulator {
   readonly #options: AccumulatorOptions
   /** How long a batch accepts records. */
   readonly #openMs: number
-  /** Queues that hold batches. */
   readonly #active = new Set<PartitionQueue>()
   /** Active queues that may send a batch, in FIFO order. */
   readonly #pending = new Set<PartitionQueue>()
@@ -78,7 +77,6 @@ export class Accumulator {
     return this.#inFlightRecords
   }
 
-  /** Queues that may send a batch once it is due. */
   get pending(): ReadonlySet<PartitionQueue> {
     return this.#pending
   }
@@ -97,7 +95,6 @@ export class Accumulator {
     this.#bufferedRecords++
   }
 
-  /** Undoes `reserve` when the record is appended or fails. */
   unreserve(recordBytes: number): void {
     this.#bufferedBytes -= recordBytes
     this.#bufferedRecords--
@@ -111,10 +108,7 @@ export class Accumulator {
     if (this.#tryAppend(queue, entry) !== 'appended') this.#startBatch(queue, entry, lastBatchSize(queue))
   }
 
-  /**
-   * Appends a keyless record to the sticky partition. If that batch is full, it switches partitions first; otherwise the record
-   * would be left in a batch of its own.
-   */
+  /** Appends a keyless record to the sticky partition, or to the next one if the current partition's batch is full. */
   appendSticky(topic: TopicQueue, entry: PendingRecord): void {
     const { random } = this.#options
     const queue = topic.stickyQueue(random)
@@ -210,10 +204,7 @@ export class Accumulator {
     return batch
   }
 
-  /**
-   * Returns an acknowledged batch's buffer to the pool, unless it was retried: an earlier attempt may still be queued in a
-   * socket.
-   */
+  /** Pools an acknowledged batch's buffer, unless it was retried: an earlier attempt may still be queued in a socket. */
   recycle({ buffer, history }: ProducerBatch): void {
     if (buffer !== undefined && history.attempts === 1) this.#pool.release(buffer)
   }
@@ -223,7 +214,6 @@ export class Accumulator {
     return this.#nextDeadlineMs
   }
 
-  /** The queues whose first batch has passed its deadline. */
   expired(nowMs: number): readonly PartitionQueue[] {
     if (nowMs < this.#nextDeadlineMs) return []
     const expired: PartitionQueue[] = []

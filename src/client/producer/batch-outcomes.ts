@@ -23,7 +23,6 @@ export interface BatchOutcomesOptions {
   readonly accumulator: Accumulator
   readonly appender: RecordAppender
   readonly options: ResolvedProducerOptions
-  /** Called after records were settled, which frees buffer space. */
   readonly onBufferFreed: () => void
 }
 
@@ -108,9 +107,7 @@ export class BatchOutcomes {
     }
   }
 
-  /**
-   * A batch that was definitely not appended is retried with a new sequence. Any other could be duplicated that way, so it fails.
-   */
+  /** Retries with a new sequence only if the batch was definitely not appended; otherwise that could duplicate it. */
   #outOfSequence(queue: PartitionQueue, rejection: VltavaError): void {
     const { sequence, topic, partition, retry, batches } = queue
     const error = sequence.rejected(rejection, retry.triedEpoch)
@@ -175,7 +172,6 @@ export class BatchOutcomes {
     }
   }
 
-  /** Fails every batch that is currently in the queue. */
   failAll(queue: PartitionQueue, error: VltavaError): void {
     // Fix the count up front: the callback of a failed record may send new records or close the producer.
     for (let left = queue.batches.length; left > 0 && queue.batches.length > 0; left--) {

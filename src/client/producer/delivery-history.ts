@@ -1,7 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import { withoutStop } from '../common/options.ts'
 
-/** The partition named in an error message. */
 export interface DeliveryTarget {
   readonly topic: string
   readonly partition: number
@@ -33,7 +32,6 @@ export class DeliveryHistory {
     return this.#attempts
   }
 
-  /** The latest error; null if nothing has failed. */
   get lastError(): VltavaError | null {
     return this.#lastError
   }

@@ -14,9 +14,7 @@ export function partitionForKey(key: Uint8Array, partitionsCount: number): Parti
   return (murmur2(key) & 0x7fffffff) % partitionsCount
 }
 
-/**
- * 32-bit MurmurHash2, little-endian and with Kafka's seed, so that all clients agree on a key's partition. The result is signed.
- */
+/** Little-endian MurmurHash2 with Kafka's seed, so that all clients agree on partitions. Returns a signed int32. */
 export function murmur2(bytes: Uint8Array): number {
   const length = bytes.length
   const wordsEnd = length - (length % 4)
@@ -38,11 +36,9 @@ export function murmur2(bytes: Uint8Array): number {
 }
 
 export interface StickyChoice {
-  /** At least 1. */
   readonly partitionsCount: number
   /** The partitions with a leader. If empty, all are candidates, because one may get a leader before the deadline. */
   readonly available: readonly PartitionIndex[]
-  /** Bytes that a partition has buffered. */
   readonly loadBytes: (partition: PartitionIndex) => number
   readonly random: Random
 }

@@ -6,7 +6,6 @@ import type { produce } from '../../protocol/produce.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import type { Attempt } from './topic-queue.ts'
 
-/** A batch as included in a produce request. */
 export interface SentBatch {
   readonly attempt: Attempt
   readonly bytes: Uint8Array
@@ -78,7 +77,6 @@ interface BrokerLoad {
   requests: number
 }
 
-/** Counts the produce requests in flight to each broker. */
 export class InFlightRequests {
   readonly #loads = new Map<NodeId, BrokerLoad>()
 
@@ -104,7 +102,6 @@ export class InFlightRequests {
     }
   }
 
-  /** Called when a request completes or fails. */
   ended(brokerId: NodeId, bytes: number): void {
     const load = this.#loads.get(brokerId)!
     load.bytes -= bytes

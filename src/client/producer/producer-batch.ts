@@ -19,7 +19,6 @@ export interface ProducerBatchOptions extends BatchBuilderOptions {
   readonly partition: PartitionIndex
   readonly compression: CompressionType
   readonly createdAtMs: number
-  /** The delivery deadline. */
   readonly deadlineMs: number
   /** Set for the halves of a split batch. */
   readonly history?: DeliveryHistory
@@ -45,7 +44,6 @@ export class ProducerBatch {
   readonly buffer: Uint8Array | undefined
   /** Bytes counted against the producer's buffer; an upper bound of `sizeBytes`. */
   bufferedBytes = 0
-  /** A sealed batch accepts no more records. */
   isSealed = false
   /** Producer id, epoch and sequence number, and when PartitionSequence assigned them; null if unassigned. */
   stamp: (ProducerStamp & { readonly atMs: number }) | null = null

@@ -19,9 +19,7 @@ export class ProducerIds {
   readonly #environment: ClientEnvironment
   readonly #options: ResolvedProducerOptions
   readonly #onResponse: OnResponse
-  /**
-   * Connections with an init-producer-id in flight. Every leader with a waiting batch gets one, so a hung broker blocks no other.
-   */
+  /** Connections with an init-producer-id in flight. Each leader gets its own, so a hung broker blocks no other. */
   readonly #requesting = new Set<Connection>()
   /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
   readonly #unsupported = new WeakSet<Connection>()

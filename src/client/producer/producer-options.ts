@@ -87,11 +87,10 @@ const PRODUCER_OPTIONS = {
 export type ProducerOptions = Given<typeof PRODUCER_OPTIONS>
 export type ResolvedProducerOptions = Resolved<typeof PRODUCER_OPTIONS>
 
-/** @throws VltavaError INVALID_ARGUMENT for an invalid option */
-export function resolveProducerOptions(given: ProducerOptions): ResolvedProducerOptions {
-  const options = resolveOptions(PRODUCER_OPTIONS, given, 'producer')
+export function resolveProducerOptions(input: ProducerOptions): ResolvedProducerOptions {
+  const options = resolveOptions(PRODUCER_OPTIONS, input, 'producer')
   if (options.acks === 'all') return options
-  if (given.idempotence !== true) return { ...options, idempotence: false }
+  if (input.idempotence !== true) return { ...options, idempotence: false }
   throw new VltavaError(
     'INVALID_ARGUMENT',
     `producer: option "idempotence" needs acks "all", got acks ${options.acks}. Leave one of the two out.`,

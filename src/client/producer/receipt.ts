@@ -33,7 +33,6 @@ export class BatchReceipt implements Receipt {
   declare readonly timestampMs: number
   readonly #details: BatchAck['details']
 
-  /** @param index the record's index in its batch */
   constructor(batch: AcknowledgedBatch, index: number, timestampMs: number) {
     this.topic = batch.topic
     this.partition = batch.partition

@@ -150,14 +150,12 @@ export class RecordAppender {
     this.#options.metadata.leave(topic.name)
   }
 
-  /** Fails all records that wait for metadata. */
   close(error: VltavaError): void {
     for (const topic of [...this.#unresolved]) this.failWaiting(topic, error)
     for (const name of this.#topics.keys()) this.#options.metadata.leave(name)
     this.#topics.clear()
   }
 
-  /** Topics with records that wait for metadata. */
   unresolved(): readonly TopicQueue[] {
     return [...this.#unresolved]
   }

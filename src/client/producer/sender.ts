@@ -74,7 +74,6 @@ export class Sender {
     })
   }
 
-  /** Stops, and fails all remaining batches. */
   close(error: VltavaError): void {
     this.loop.close()
     this.#throttles.close()
@@ -213,9 +212,7 @@ export class Sender {
     return true
   }
 
-  /**
-   * Each producer may always have one request in flight, so that a busy producer cannot starve another one of the same client.
-   */
+  /** Always allows one request in flight, so that a busy producer cannot starve another one of the same client. */
   #fitsLink({ broker, bytes, linkCapacityBytes }: Dispatch): boolean {
     if (bytes < linkCapacityBytes) return true
     return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
@@ -322,9 +319,7 @@ export class Sender {
     }
   }
 
-  /**
-   * Connects to the other replicas of a partition without a reachable leader, so that its error can list all unreachable brokers.
-   */
+  /** Connects to an unavailable partition's other replicas, so that its error can list all unreachable brokers. */
   #probeReplicas(partition: PartitionView): void {
     const { connections, metadata } = this.#options
     for (const id of partition.replicas) {

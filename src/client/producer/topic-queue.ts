@@ -13,7 +13,6 @@ import { StickyPartitioner } from './partitioner.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import type { BatchAck } from './receipt.ts'
 
-/** An accepted and encoded record. */
 export interface PendingRecord {
   readonly record: RecordInput
   /** Bytes counted against the producer's buffer. */
@@ -25,7 +24,6 @@ export interface PendingRecord {
   readonly onSettled: OnSettled
 }
 
-/** One attempt to send a batch. */
 export interface Attempt {
   readonly queue: PartitionQueue
   readonly batch: ProducerBatch

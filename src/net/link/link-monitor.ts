@@ -5,7 +5,6 @@ import { TransferWindow } from './transfer-window.ts'
 
 /** The minimum that counts as progress; fewer bytes may be just frame headers or pongs. */
 export const PROGRESS_BYTES = 1_024
-/** The maximum size of a WebSocket frame header. */
 const FRAME_HEADER_BYTES = 14
 /** On a slow link, a transfer of this size noticeably delays the messages queued after it. */
 export const LARGE_TRANSFER_BYTES = 16 * 1024
@@ -56,7 +55,6 @@ export class LinkMonitor {
     return this.#confirmedBytes
   }
 
-  /** The time of the last upload progress report. */
   get uploadProgressAtMs(): number {
     return this.#reportedAtMs
   }
@@ -104,7 +102,6 @@ export class LinkMonitor {
     this.#pingIfHalfFull()
   }
 
-  /** Called for each complete message received. */
   received(bytes: number, isRequested: boolean): void {
     this.#bytesAtMessage = this.#options.receivedBytes()
     if (!isRequested) this.#unrequestedBytes += bytes + FRAME_HEADER_BYTES

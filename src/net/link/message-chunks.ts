@@ -6,7 +6,6 @@ const CHUNK_MIN_BYTES = 16 * 1024
 /** Each chunk costs the receiver an event. Message sizes scale with link speed, so this many chunks suffice at any speed. */
 const CHUNKS_MAX = 32
 
-/** Smaller messages are sent whole. */
 export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES
 
 /** Splits a message without copying it. Each chunk is a list of byte views. */
@@ -32,7 +31,6 @@ export function splitIntoChunks(
   return chunks
 }
 
-/** Reassembles a message from its chunks. */
 export class ChunkedMessage {
   readonly #message: Uint8Array
   #filledBytes = 0

@@ -32,9 +32,7 @@ export class TransferWindow {
     if (elapsedMs >= SAMPLE_MS) this.#startSample(totalBytes, nowMs)
   }
 
-  /**
-   * Called when a partly transferred message is observed. If that lasts for SAMPLE_MS, the measured rate is the link's capacity.
-   */
+  /** Called while a message is partly transferred. After SAMPLE_MS of that, the measured rate is the link's capacity. */
   saturated(totalBytes: number, nowMs: number): void {
     this.#saturated ??= { sinceMs: nowMs, totalBytes }
     const elapsedMs = nowMs - this.#saturated.sinceMs

@@ -22,7 +22,6 @@ export class FrameHeads {
     return Math.min(this.#messageBytes, MESSAGE_MAX_BYTES)
   }
 
-  /** The size of the payload of the latest frame. */
   get payloadBytes(): number {
     return this.#payloadBytes
   }
@@ -32,7 +31,6 @@ export class FrameHeads {
     return this.#remainingBytes
   }
 
-  /** Number of complete messages so far. */
   get messages(): number {
     return this.#messages
   }

@@ -17,7 +17,6 @@ export class FrameReads {
   #payload: Buffer | null = null
   #target: Buffer = this.#scratch
 
-  /** The buffer of the next read. */
   get target(): Buffer {
     return this.#target
   }
@@ -60,7 +59,6 @@ export class FrameReads {
   }
 }
 
-/** Connects a socket that reads through `reads`. */
 export function dialWith(
   reads: FrameReads,
   address: { readonly host: string; readonly port: number },

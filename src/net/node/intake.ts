@@ -14,7 +14,6 @@ export const SIGN_INTERVAL_MS = 200
 /** How long one slow upload may keep other clients waiting; less than the clients' request timeout. */
 const RECEIVE_MAX_MS = KEEPALIVE_TIMEOUT_MS
 
-/** The controls of a client socket. */
 export interface PausableSocket {
   pause(): void
   resume(): void
@@ -37,7 +36,6 @@ export class Intake {
   readonly #clock: Clock
   readonly #maxBytes: number
   #bytes = 0
-  /** In FIFO order. */
   readonly #waiting = new Set<IntakeReader>()
   /** When each message that is being received began, oldest first. */
   readonly #receivingSinceMs = new Map<IntakeReader, number>()
@@ -57,9 +55,7 @@ export class Intake {
     return { usedBytes: this.#bytes, limitBytes: this.#maxBytes }
   }
 
-  /**
-   * A single request may overshoot the limit by its whole size, so the maximum scales with the limit. Native messages always fit.
-   */
+  /** One request may overshoot the pool by its whole size, so this scales with the pool. Native messages always fit. */
   get requestMaxBytes(): number {
     return Math.max(MESSAGE_MAX_BYTES, 2 * this.#maxBytes)
   }
@@ -81,12 +77,10 @@ export class Intake {
     }
   }
 
-  /** Called when a reader starts receiving a message. */
   began(reader: IntakeReader): void {
     this.#receivingSinceMs.set(reader, this.#clock.monotonicMs())
   }
 
-  /** Called when a reader's message is complete or aborted. */
   ended(reader: IntakeReader): void {
     this.#receivingSinceMs.delete(reader)
   }
@@ -167,9 +161,7 @@ export class IntakeReader implements RequestBytes {
     }
   }
 
-  /**
-   * While a quota pauses the socket, its partial message does not count against the pool or time out. It queues again afterwards.
-   */
+  /** While a quota pauses the socket, its partial message neither counts against the pool nor times out. It requeues after. */
   setAside(isThrottled: boolean): void {
     this.#isThrottled = isThrottled
     if (isThrottled) {

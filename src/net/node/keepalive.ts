@@ -11,7 +11,6 @@ export interface KeepaliveOptions {
   readonly bytesRead: () => number
   readonly bytesWritten?: () => number
   readonly ping: () => void
-  /** Called once, when the other end is considered dead. */
   readonly onDead: (reason: string) => void
 }
 

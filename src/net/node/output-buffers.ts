@@ -7,10 +7,7 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 
 /** Approximate size of the objects that Node allocates per queued write. */
 const WRITE_OVERHEAD_BYTES = 256
-/**
- * On overflow, connections are closed until usage falls to this fraction of the limit, so that the next check is many writes
- * away.
- */
+/** On overflow, connections are closed until usage falls to this fraction of the limit, to keep such checks rare. */
 const SHRINK_TO = 0.75
 /** One response counts as at most this fraction of the limit; otherwise a very large one could never be sent. */
 const RESPONSE_FRACTION_MAX = 0.5

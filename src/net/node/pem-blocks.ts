@@ -6,7 +6,6 @@ export interface PemBlock {
   readonly label: string
   /** null if a marker is missing or the text between the markers is not base64. */
   readonly der: Buffer | null
-  /** Whether it needs a passphrase. */
   readonly isEncrypted: boolean
 }
 

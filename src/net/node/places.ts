@@ -2,9 +2,7 @@ import type { Socket } from 'node:net'
 import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 
 export interface ConnectionSlotsOptions {
-  /** Maximum open sockets. */
   readonly total: number
-  /** Slots reserved for other nodes of the cluster. */
   readonly forPeers: number
 }
 

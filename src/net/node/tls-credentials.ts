@@ -109,10 +109,7 @@ function validityProblem({ validFrom, validTo }: X509Certificate, nowMs: number)
     : null
 }
 
-/**
- * Orders the chain as Java requires: each certificate is followed by its issuer. Unrelated ones come last; duplicates are
- * dropped.
- */
+/** Puts each certificate before its issuer, as Java requires. Unrelated ones come last; duplicates are dropped. */
 function orderChain(own: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
   const rest = new Map(all.map((one) => [one.fingerprint256, one]))
   const chain: X509Certificate[] = []

@@ -84,7 +84,6 @@ export class TlsGate {
     tcp.once('readable', () => this.#begin(tcp))
   }
 
-  /** Aborts the handshakes in progress. */
   close(): void {
     for (const { tcp } of this.#pending.values()) tcp.destroy()
   }

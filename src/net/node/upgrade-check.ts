@@ -4,7 +4,6 @@ import { TLSSocket } from 'node:tls'
 import { isWildcardUrl, readServerAddress } from '../server-address.ts'
 import { type ListenOptions, SUBPROTOCOL } from '../transport.ts'
 
-/** Truncates an overlong Origin header in error messages. */
 const ORIGIN_SHOWN_CHARACTERS = 300
 
 export interface UpgradeRefusal {

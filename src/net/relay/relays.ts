@@ -90,7 +90,6 @@ export class Relays {
     target.start({ onMessage: (message) => caller.send([message]), onClose: () => caller.abort() })
   }
 
-  /** @throws VltavaError INVALID_REQUEST, SERVER_BUSY */
   #add(carrier: Connection, relayId: number, remoteAddress: string): RelayChannel {
     if (!carrier.isOpen)
       throw new VltavaError('CONNECTION_FAILED', `The link to ${carrier.remoteAddress} is closed.`)

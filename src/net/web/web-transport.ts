@@ -34,7 +34,6 @@ export type BrowserWebSocketConstructor = new (url: string, protocol: string) =>
 
 export interface WebTransportOptions {
   readonly clock: Clock
-  /** The global WebSocket of the browser. */
   readonly WebSocket: BrowserWebSocketConstructor
 }
 

@@ -36,10 +36,7 @@ export const measureLag = defineApi({
           highWatermark: offsetSchema,
           /** The number of offsets up to the high watermark. */
           lag: offsetSchema,
-          /**
-           * The age of the first unprocessed record; 0 without lag. null if it was not read in time, or has no timestamp in the
-           * past.
-           */
+          /** The first unprocessed record's age; 0 without lag. null if not read in time, or without a past timestamp. */
           lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
         }),
       ),

@@ -35,10 +35,7 @@ export const findCoordinator = defineApi({
   }),
   response: struct({
     brokerId: nodeIdSchema,
-    /**
-     * The id of `__consumer_offsets`. A `metadata-changed` with a higher leader epoch for this partition announces a new
-     * coordinator.
-     */
+    /** `__consumer_offsets`. A `metadata-changed` with a higher epoch for this partition announces a new coordinator. */
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
     leaderEpoch: leaderEpochSchema,
@@ -65,10 +62,7 @@ export const groupHeartbeat = defineApi({
   request: struct({
     groupId: groupIdSchema,
     memberId: memberIdSchema,
-    /**
-     * The epoch from the last response, or 0 to join. After FENCED_MEMBER_EPOCH or UNKNOWN_MEMBER_ID, drop all partitions and
-     * rejoin.
-     */
+    /** From the last response, or 0 to join. After FENCED_MEMBER_EPOCH or UNKNOWN_MEMBER_ID, drop all partitions and rejoin. */
     memberEpoch: memberEpochSchema,
     instanceId: nullable(memberIdSchema),
     clientId: text(GROUP_NAME_MAX_CHARACTERS),
@@ -90,9 +84,7 @@ export const groupHeartbeat = defineApi({
     heartbeatIntervalMs: integer(1, INT32_MAX),
     /** Milliseconds without a heartbeat after which the member is removed. */
     sessionTimeoutMs: integer(1, INT32_MAX),
-    /**
-     * All partitions that the member may consume. It must stop and commit any others, then send a heartbeat without them at once.
-     */
+    /** All partitions that the member may consume. It must stop and commit any others, then heartbeat at once without them. */
     assignment: assignmentSchema,
     /** Subscribed topics that do not exist. */
     missingTopics: topicNamesSchema,

@@ -49,10 +49,7 @@ export const commitPositions = defineApi({
         offset: offsetSchema,
         /** The leader epoch of the record before the offset; -1 if unknown. */
         leaderEpoch: leaderEpochOrNoneSchema,
-        /**
-         * Whether the offset may decrease, as after a seek. Otherwise a lower offset is treated as a stale request and succeeds
-         * as a no-op.
-         */
+        /** Whether the offset may decrease, as after a seek. Otherwise a lower one is a stale commit and a no-op. */
         rewind: boolean(),
       }),
       PARTITIONS_PER_REQUEST_MAX,

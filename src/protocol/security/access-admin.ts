@@ -99,10 +99,7 @@ export const alterUser = defineApi({
   request: struct({
     /** The user, without `User:`. */
     name: userNameSchema,
-    /**
-     * `create`: the user must not exist. `replace`: the user must exist, and loses its old credentials. `merge`: upserts, and
-     * keeps them.
-     */
+    /** `create` a new user; `replace` all credentials of an existing one; or `merge`: upsert, keeping other credentials. */
     mode: oneOf(['create', 'replace', 'merge']),
     /** The new credentials. A user with no remaining credentials is deleted. */
     credentials: credentialsSchema,
