@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { Intake, IntakeReader } from '../../../src/net/node/intake.ts'
+import { Intake, IntakeReader, type PausableSocket } from '../../../src/net/node/intake.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 const MAX = 1_000
@@ -15,7 +15,7 @@ describe('intake', () => {
   })
 
   const client = () => {
-    const source = {
+    const source: PausableSocket & { isPaused: boolean; signs: number; isCut: boolean } = {
       isPaused: false,
       signs: 0,
       pause() {
