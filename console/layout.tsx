@@ -3,7 +3,7 @@ import { useErrorBoundary, useLayoutEffect, useMemo, useRef } from 'preact/hooks
 import { TimeZoneContext, timeZones, usePreference } from './app/preferences.ts'
 import { href, useRoute } from './app/route.ts'
 import logo from './ui/logo.svg'
-import { Problem } from './ui/states.tsx'
+import { ErrorNotice } from './ui/states.tsx'
 
 const SECTIONS = [
   ['Overview', []],
@@ -12,7 +12,7 @@ const SECTIONS = [
 ] as const
 const THEMES = ['System', 'Light', 'Dark']
 
-/** The frame around every view. */
+/** The page shell shared by all views: header, navigation and preferences. */
 export function Layout(props: {
   readonly account?: ComponentChildren
   readonly children: ComponentChildren
@@ -41,19 +41,19 @@ export function Layout(props: {
           ))}
         </nav>
         <div class="preferences">
-          <Choice label="Time zone" choices={zones} value={zone} onChange={setZone} />
-          <Choice label="Theme" choices={THEMES} value={theme} onChange={setTheme} />
+          <PreferenceSelect label="Time zone" choices={zones} value={zone} onChange={setZone} />
+          <PreferenceSelect label="Theme" choices={THEMES} value={theme} onChange={setTheme} />
           {props.account}
         </div>
       </header>
       <main ref={main} tabIndex={-1}>
-        <Boundary key={href(path.slice(0, 2))}>{props.children}</Boundary>
+        <ErrorBoundary key={href(path.slice(0, 2))}>{props.children}</ErrorBoundary>
       </main>
     </TimeZoneContext.Provider>
   )
 }
 
-function Choice(props: {
+function PreferenceSelect(props: {
   readonly label: string
   readonly choices: readonly string[]
   readonly value: string
@@ -73,8 +73,8 @@ function Choice(props: {
   )
 }
 
-/** A bug in one view leaves the others usable. */
-function Boundary({ children }: { readonly children: ComponentChildren }): ComponentChildren {
+/** Error boundary: a crash in one view leaves the others usable. */
+function ErrorBoundary({ children }: { readonly children: ComponentChildren }): ComponentChildren {
   const [error] = useErrorBoundary((thrown) => reportError(thrown))
-  return error ? <Problem error={error}>This view has failed. Reload the page.</Problem> : children
+  return error ? <ErrorNotice error={error}>This view has failed. Reload the page.</ErrorNotice> : children
 }

@@ -1,4 +1,4 @@
-// The views that the browser loads after the first one, or when they are shown.
+// Lazy-loaded views. They are preloaded shortly after startup, or loaded on first use.
 import type { FunctionComponent } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { Empty } from './ui/states.tsx'
@@ -11,13 +11,13 @@ export const RecordsView = lazy(loadRecords)
 export const GroupsView = lazy(loadGroups)
 export const GroupView = lazy(loadGroup)
 
-/** The first view is drawn by then. */
+/** Long enough for the first view to render. */
 const PRELOAD_AFTER_MS = 1_500
 
-/** The page outlives the broker that served it, but cannot load a view without that broker. */
+/** Loads the lazy views early, so that they still work if the broker that served the page goes down. */
 export function preloadViews(): void {
   setTimeout(() => {
-    // A view tells of its failure when it is shown.
+    // Ignore errors here: a view reports its load failure when it is rendered.
     for (const load of [loadRecords, loadGroups, loadGroup]) load().catch(() => {})
   }, PRELOAD_AFTER_MS)
 }
@@ -38,7 +38,7 @@ function lazy<Props extends object>(load: () => Promise<FunctionComponent<Props>
         </p>
       )
     if (View !== 'failed') return <View {...props} />
-    // A browser remembers a failed import until the next reload.
+    // No retry: browsers cache a failed import until the page is reloaded.
     return (
       <Empty title="This view could not be loaded">
         The broker that served the page is down or was upgraded. Reload the page, or open it on another

@@ -1,4 +1,4 @@
-// The console: app/ has what all views need, ui/ their shared parts, and each other folder one view.
+// Entry point of the web console. app/ holds shared state and hooks, ui/ shared components, and each other directory one view.
 
 import { render, type VNode } from 'preact'
 import { useState } from 'preact/hooks'
@@ -13,7 +13,7 @@ import { Layout } from './layout.tsx'
 import { preloadViews } from './lazy-views.tsx'
 import { LoginForm } from './login/login-form.tsx'
 import { type Session, useSession } from './login/session.ts'
-import { Problem } from './ui/states.tsx'
+import { ErrorNotice } from './ui/states.tsx'
 import { Views } from './views.tsx'
 
 function App(): VNode {
@@ -25,19 +25,19 @@ function App(): VNode {
   )
 }
 
-function Content({ client, auth, permissions, refusal, error, logIn }: Session): VNode {
-  // The form stays while its login is tried, so that a wrong password keeps the name of the user.
+function Content({ client, auth, permissions, authError, error, logIn }: Session): VNode {
+  // Keep the form mounted during a login attempt, so that the user name survives a wrong password.
   const [typed, setTyped] = useState<Auth | null>(null)
-  const isTrying = permissions === null && auth !== null && auth === typed
-  const isWanted = useRoute().query.has('login')
+  const isLoggingIn = permissions === null && auth !== null && auth === typed
+  const isLoginRequested = useRoute().query.has('login')
   const submit = (given: Auth): void => {
     setTyped(given)
     logIn(given)
     setQuery({ login: null })
   }
-  if (refusal !== null || isTrying || isWanted) {
-    const problem = auth === null ? null : (refusal ?? error)
-    return <LoginForm error={problem} isBusy={isTrying && problem === null} onSubmit={submit} />
+  if (authError !== null || isLoggingIn || isLoginRequested) {
+    const problem = auth === null ? null : (authError ?? error)
+    return <LoginForm error={problem} isBusy={isLoggingIn && problem === null} onSubmit={submit} />
   }
   if (permissions === null) {
     if (error === null)
@@ -47,10 +47,10 @@ function Content({ client, auth, permissions, refusal, error, logIn }: Session):
         </p>
       )
     return (
-      <Problem error={error}>
+      <ErrorNotice error={error}>
         The broker does not let this page in. If it runs, open the page at its advertised address, or add{' '}
         {location.origin} to allowed.origins.
-      </Problem>
+      </ErrorNotice>
     )
   }
   return (

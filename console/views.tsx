@@ -7,7 +7,7 @@ import { TopicPage } from './topics/topic-page.tsx'
 import { Page } from './ui/page.tsx'
 import { Empty } from './ui/states.tsx'
 
-/** Chooses the view by the address. */
+/** Renders the view for the current route. */
 export function Views(): VNode {
   const { path } = useRoute()
   const [section, name, tab] = path

@@ -1,14 +1,14 @@
-// Whether the metadata behind the views is current. One poll serves all views.
+// Tracks whether the cluster metadata is stale. All views share one poll.
 import { type ComponentChildren, createContext, type VNode } from 'preact'
 import { useCallback, useContext } from 'preact/hooks'
 import { STALE_METADATA_CAUSE, STALE_METADATA_EFFECT } from '../../src/model/stale-metadata.ts'
-import { SOON, useClient } from './client.ts'
+import { SHORT_TIMEOUT, useClient } from './client.ts'
 import { usePoll } from './poll.ts'
 
 export interface Freshness {
-  /** Also true while no broker answers. Views then show states that come from the metadata as unknown. */
+  /** Also true while no broker responds. Views then show metadata-derived states as unknown. */
   readonly isStale: boolean
-  /** Whether the metadata may call this broker alive although it does not answer. */
+  /** True if the metadata is stale and the broker does not respond, even if the metadata lists it as alive. */
   readonly isUnreachable: (brokerId: number) => boolean
 }
 
@@ -18,10 +18,10 @@ export function useFreshness(): Freshness {
   return useContext(FreshnessContext)!
 }
 
-/** Puts the warning about stale metadata above any view. */
+/** Provides the freshness context, and shows a warning above the view while the metadata is stale. */
 export function WithFreshness({ children }: { readonly children: ComponentChildren }): VNode {
   const { admin } = useClient()
-  const { value, error } = usePoll(useCallback(() => admin.describeCluster(SOON), [admin]))
+  const { value, error } = usePoll(useCallback(() => admin.describeCluster(SHORT_TIMEOUT), [admin]))
   const isStale = error !== null || value?.isStale === true
   const reachable = (error === null && value?.reachableBrokers) || []
   return (

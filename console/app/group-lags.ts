@@ -2,7 +2,7 @@ import { useCallback } from 'preact/hooks'
 import type { Client, GroupListing, GroupVerdict } from '../../src/client/browser.ts'
 import { largestLag, sumOfLags } from '../../src/model/group-lag.ts'
 import { useClient } from './client.ts'
-import { type Polled, pauseFor, usePoll } from './poll.ts'
+import { type Polled, pollIntervalMs, usePoll } from './poll.ts'
 
 interface Lag {
   readonly lag: number | null
@@ -17,23 +17,23 @@ export interface GroupLag extends GroupListing, Lag {
 export interface GroupLags {
   /** Sorted by name. */
   readonly groups: readonly GroupLag[]
-  /** Whether groups are missing: a broker did not answer, or has too many positions to measure. */
+  /** True if groups may be missing: a broker did not respond, or has too many committed offsets to measure. */
   readonly isPartial: boolean
-  readonly positions: number
+  readonly offsetCount: number
 }
 
-/** All groups with their lag, by one request to each broker. */
+/** Polls the lag of all consumer groups, with one request per broker. */
 export function useGroupLags(): Polled<GroupLags> {
   const client = useClient()
   return usePoll(
     useCallback(() => loadLags(client), [client]),
-    ({ positions, groups }) => pauseFor(positions + 5 * groups.length),
+    ({ offsetCount, groups }) => pollIntervalMs(offsetCount + 5 * groups.length),
   )
 }
 
 async function loadLags(client: Client): Promise<GroupLags> {
   const brokers = await client.admin.surveys.lags()
-  // Two brokers may tell of a group while it moves.
+  // Deduplicate: two brokers may report the same group while its coordinator changes.
   const groups = new Map<string, GroupLag>()
   for (const { groupId: group, ...row } of brokers.flatMap(({ answer }) => answer?.groups ?? [])) {
     const lags = row.topics.length === 0 ? [{ lag: null, lagMs: null }] : row.topics
@@ -47,6 +47,6 @@ async function loadLags(client: Client): Promise<GroupLags> {
   return {
     groups: [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1)),
     isPartial: brokers.some(({ answer, fenced }) => answer?.isTruncated ?? !fenced),
-    positions: brokers.reduce((sum, { answer }) => sum + (answer?.positions ?? 0), 0),
+    offsetCount: brokers.reduce((sum, { answer }) => sum + (answer?.positions ?? 0), 0),
   }
 }

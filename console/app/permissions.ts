@@ -1,42 +1,45 @@
-// The page offers only what the user may do. The brokers enforce it.
+// Permission checks that hide the actions the user may not perform. Enforcement is up to the brokers.
 import { createContext } from 'preact'
 import { useCallback, useContext } from 'preact/hooks'
 import type { Permissions } from '../../src/client/browser.ts'
 import { ACL_OPERATIONS, type AclOperation } from '../../src/model/acls.ts'
-import { SOON, useClient } from './client.ts'
+import { SHORT_TIMEOUT, useClient } from './client.ts'
 import { usePoll } from './poll.ts'
 
-export const PERMISSIONS_PAUSE_MS = 2_000
+export const PERMISSIONS_POLL_MS = 2_000
 
 export const PermissionsContext = createContext<Permissions | null>(null)
 
-/** The user, and the operations on the cluster. */
+/** Returns the current principal and its allowed operations on the cluster. */
 export function usePermissions(): Permissions {
   return useContext(PermissionsContext)!
 }
 
-/** `delete` on the cluster allows deleting a topic but not its records, so the page tells the two apart. */
-export type Allowed = AclOperation | 'delete-topic'
+/** `delete-topic` is separate because `delete` on the cluster allows deleting a topic, but not its records. */
+export type AllowedOperation = AclOperation | 'delete-topic'
 
-const EVERYTHING: readonly Allowed[] = [...ACL_OPERATIONS, 'delete-topic']
+const ALL_OPERATIONS: readonly AllowedOperation[] = [...ACL_OPERATIONS, 'delete-topic']
 
-/** null until the cluster has told them. */
-export function useOperations(resource: 'topic' | 'group', name: string): readonly Allowed[] | null {
+/** Returns the user's allowed operations on a topic or group, or null until they have loaded. */
+export function useOperations(resource: 'topic' | 'group', name: string): readonly AllowedOperation[] | null {
   const { admin } = useClient()
   const { isEnforced } = usePermissions()
-  const load = useCallback(async (): Promise<readonly Allowed[] | null> => {
+  const load = useCallback(async (): Promise<readonly AllowedOperation[] | null> => {
     if (!isEnforced) return null
     const kind = `${resource}s` as const
-    const permissions = await admin.permissions({ [kind]: [name], ...SOON })
+    const permissions = await admin.permissions({ [kind]: [name], ...SHORT_TIMEOUT })
     const operations = permissions[kind].get(name) ?? []
     const isDeletable = operations.includes('delete') || permissions.deletableThroughCluster?.includes(name)
     return resource === 'topic' && isDeletable ? [...operations, 'delete-topic'] : operations
   }, [admin, isEnforced, resource, name])
-  const { value } = usePoll(load, PERMISSIONS_PAUSE_MS)
-  return isEnforced ? value : EVERYTHING
+  const { value } = usePoll(load, PERMISSIONS_POLL_MS)
+  return isEnforced ? value : ALL_OPERATIONS
 }
 
-export function useMay(resource: 'topic' | 'group', name: string): (operation: AclOperation) => boolean {
+export function useIsAllowed(
+  resource: 'topic' | 'group',
+  name: string,
+): (operation: AclOperation) => boolean {
   const allowed = useOperations(resource, name)
   return (operation) => allowed?.includes(operation) ?? false
 }

@@ -3,60 +3,60 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 const RETRY_MS = 2_000
 
 export interface Polled<T> {
-  /** The last answer, which outlasts errors; null before the first. */
+  /** The last successful result, kept after errors; null until the first one. */
   readonly value: T | null
-  /** Why the last attempt failed; null if it did not. */
+  /** The error of the last attempt, or null if it succeeded. */
   readonly error: unknown
-  /** Asks again now, as after a change. */
+  /** Polls again immediately, for example after a mutation. */
   readonly refresh: () => void
 }
 
 /**
- * Calls `load` now and then after each pause, but not in a hidden tab.
- * @param load gets its last answer. A new function drops that answer, so it comes from `useCallback`.
- * @param pauseMs a function lets a large answer ask for a longer pause
+ * Calls `load` immediately and then repeatedly. Polling is suspended while the tab is hidden.
+ * @param load receives its previous result. Memoize it with `useCallback`: a new function discards that result.
+ * @param intervalMs the delay between polls, or a function that computes it from the last result
  */
 export function usePoll<T>(
   load: (last: T | null) => Promise<T>,
-  pauseMs: number | ((value: T) => number) = 2_000,
+  intervalMs: number | ((value: T) => number) = 2_000,
 ): Polled<T> {
   const [round, setRound] = useState(0)
-  const [, setAnswers] = useState(0)
+  const [, setResultCount] = useState(0)
   const state = useMemo(() => ({ load, value: null as T | null, error: null as unknown }), [load])
-  const pause = useRef(pauseMs)
-  pause.current = pauseMs
+  const interval = useRef(intervalMs)
+  interval.current = intervalMs
   useEffect(() => {
-    const ended = new AbortController()
-    const { signal } = ended
+    const controller = new AbortController()
+    const { signal } = controller
     let timer = 0
     const settle = (value: T | null, error: unknown): void => {
       if (signal.aborted) return
       Object.assign(state, { value, error })
-      setAnswers((count) => count + 1)
-      const { current } = pause
+      setResultCount((count) => count + 1)
+      const { current } = interval
       const waitMs = error !== null ? RETRY_MS : typeof current === 'number' ? current : current(value as T)
-      timer = window.setTimeout(askIfSeen, waitMs)
+      timer = window.setTimeout(pollWhenVisible, waitMs)
     }
-    const ask = (): void => {
+    const poll = (): void => {
       state.load(state.value).then(
         (value) => settle(value, null),
         (error: unknown) => settle(state.value, error),
       )
     }
-    const askIfSeen = (): void => {
-      if (document.hidden) document.addEventListener('visibilitychange', ask, { once: true, signal })
-      else ask()
+    const pollWhenVisible = (): void => {
+      if (document.hidden) document.addEventListener('visibilitychange', poll, { once: true, signal })
+      else poll()
     }
-    ask()
+    poll()
     return () => {
-      ended.abort()
+      controller.abort()
       clearTimeout(timer)
     }
   }, [state, round])
   return { value: state.value, error: state.error, refresh: () => setRound((count) => count + 1) }
 }
 
-/** A broker spends up to 30 µs on each partition of an answer. This pause keeps that below 2 % of a core. */
-export function pauseFor(partitions: number): number {
+/** Poll interval in ms. A response costs a broker up to 30 µs per partition; this keeps the load below 2% of a core. */
+export function pollIntervalMs(partitions: number): number {
   return 2_000 + Math.min(2 * partitions, 60_000)
 }

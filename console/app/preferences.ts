@@ -1,23 +1,23 @@
 import { createContext } from 'preact'
 import { useContext, useState } from 'preact/hooks'
-import { readStored, store } from './stored.ts'
+import { readStored, store } from './storage.ts'
 
 export const TimeZoneContext = createContext('UTC')
 
-/** The IANA name of the zone in which the page shows and reads times. */
+/** Returns the IANA name of the time zone used to display and parse times. */
 export function useTimeZone(): string {
   return useContext(TimeZoneContext)
 }
 
-/** The zone of the browser comes first. */
+/** Lists the selectable time zones, the browser's own first. */
 export function timeZones(): readonly string[] {
   const own = new Intl.DateTimeFormat().resolvedOptions().timeZone
-  // Chromium gives this name, which it refuses itself, on a system without a zone.
+  // On a system without a time zone, Chromium reports `Etc/Unknown` but rejects it as input.
   const first = own && own !== 'Etc/Unknown' ? own : 'UTC'
   return [...new Set([first, 'UTC', ...Intl.supportedValuesOf('timeZone')])]
 }
 
-/** A choice that the browser remembers. The first one is the default. */
+/** A preference persisted in localStorage. The first choice is the default. */
 export function usePreference(name: string, choices: readonly string[]): [string, (value: string) => void] {
   const [stored, setStored] = useState(() => readStored('localStorage', name))
   const choose = (value: string): void => {

@@ -1,4 +1,4 @@
-// The address holds the state of a view behind its `#`, so that names and searches never reach the logs of a proxy.
+// Hash-based routing. View state lives in the URL fragment, so names and searches never reach proxy logs.
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
 
 export interface Route {
@@ -6,7 +6,7 @@ export interface Route {
   readonly query: URLSearchParams
 }
 
-/** null and the empty text leave a parameter out. */
+/** Query parameters. Those that are null or empty are omitted from the URL. */
 export type Query = Readonly<Record<string, string | null>>
 
 export function href(path: readonly string[], query: Query = {}): string {
@@ -19,34 +19,37 @@ export function navigate(path: readonly string[], query: Query = {}): void {
   location.hash = href(path, query)
 }
 
-/** Changes some parameters of the address, without a step in the history. */
+/** Updates query parameters in the URL without adding a history entry. */
 export function setQuery(changes: Query): void {
-  const { path, query } = routeOf(location.hash)
+  const { path, query } = parseRoute(location.hash)
   history.replaceState(null, '', href(path, { ...Object.fromEntries(query), ...changes }))
   dispatchEvent(new HashChangeEvent('hashchange'))
 }
 
 export function useRoute(): Route {
-  const [, setSeen] = useState(location.hash)
+  const [, setHash] = useState(location.hash)
   useLayoutEffect(() => {
-    const follow = (): void => setSeen(location.hash)
-    addEventListener('hashchange', follow)
-    return () => removeEventListener('hashchange', follow)
+    const onHashChange = (): void => setHash(location.hash)
+    addEventListener('hashchange', onHashChange)
+    return () => removeEventListener('hashchange', onHashChange)
   }, [])
   const { hash } = location
-  return useMemo(() => routeOf(hash), [hash])
+  return useMemo(() => parseRoute(hash), [hash])
 }
 
-function routeOf(hash: string): Route {
+function parseRoute(hash: string): Route {
   const [path = '', ...search] = hash.slice(1).split('?')
-  return { path: path.split('/').filter(Boolean).map(decoded), query: new URLSearchParams(search.join('?')) }
+  return {
+    path: path.split('/').filter(Boolean).map(decodeSegment),
+    query: new URLSearchParams(search.join('?')),
+  }
 }
 
-function decoded(part: string): string {
+function decodeSegment(part: string): string {
   try {
     return decodeURIComponent(part)
   } catch {
-    // A typed address may have a bare %.
+    // A manually typed URL may contain a bare %.
     return part
   }
 }

@@ -9,16 +9,16 @@ import { type Column, Table } from '../ui/table.tsx'
 import { assignmentText } from './group-text.ts'
 import { VERDICTS, Verdict } from './verdict.tsx'
 
-/** Members often share a client id. The end of a member id is random in both protocols. */
-function nameOf({ instanceId, clientId, memberId }: GroupMember): string {
+/** Members often share a client id, so append the end of the member id, which is random in both protocols. */
+function memberName({ instanceId, clientId, memberId }: GroupMember): string {
   return printableLine(instanceId ?? `${clientId} (${memberId.slice(-6)})`)
 }
 
 const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
   {
     title: 'Member',
-    sortBy: nameOf,
-    cell: (member) => <span title={printableLine(member.memberId)}>{nameOf(member)}</span>,
+    sortBy: memberName,
+    cell: (member) => <span title={printableLine(member.memberId)}>{memberName(member)}</span>,
   },
   {
     title: 'Host',
@@ -71,7 +71,7 @@ const partitionColumns = (readable: readonly string[]): Column<GroupPartition>[]
     sortBy: ({ lagSeconds }) => lagSeconds ?? -1,
     cell: ({ lagSeconds }) => duration(lagSeconds && lagSeconds * 1_000),
   },
-  { title: 'Position', isNumber: true, cell: (row) => positionCell(row, readable) },
+  { title: 'Position', isNumber: true, cell: (row) => committedOffsetCell(row, readable) },
   { title: 'End', isNumber: true, cell: ({ highWatermark }) => highWatermark ?? '–' },
   {
     title: 'Verdict',
@@ -84,7 +84,7 @@ const partitionColumns = (readable: readonly string[]): Column<GroupPartition>[]
   },
 ]
 
-function positionCell(
+function committedOffsetCell(
   { topic, partition, position, lag }: GroupPartition,
   readable: readonly string[],
 ): VNode | string {
@@ -100,12 +100,12 @@ function positionCell(
 export function Partitions(props: {
   readonly description: GroupDescription
   readonly readable: readonly string[]
-  /** null: the user may not reset. */
+  /** null if the user may not reset offsets. */
   readonly onReset: ((partition: GroupPartition) => void) | null
 }): VNode {
   const { readable, onReset } = props
   const { members, partitions } = props.description
-  const names = new Map<string | null, string>(members.map((member) => [member.memberId, nameOf(member)]))
+  const names = new Map<string | null, string>(members.map((member) => [member.memberId, memberName(member)]))
   const columns = partitionColumns(readable)
   if (members.length > 0)
     columns.push({ title: 'Member', cell: ({ memberId }) => names.get(memberId) ?? '–' })

@@ -1,7 +1,7 @@
 import type { GroupPartition, PositionReset, TopicPartition } from '../../src/client/browser.ts'
 import { plural } from '../ui/format.ts'
 
-/** Such as `orders 0–3, 7; payments 1`. */
+/** Formats an assignment, for example `orders 0–3, 7; payments 1`. */
 export function assignmentText(assignment: readonly TopicPartition[]): string {
   const topics = new Map<string, [first: number, last: number][]>()
   for (const { topic, partition } of assignment.toSorted(
@@ -19,32 +19,35 @@ export function assignmentText(assignment: readonly TopicPartition[]): string {
 }
 
 export interface ResetEffect extends PositionReset {
-  /** The offset from which the lag counts. */
-  readonly waitingFrom?: number | undefined
+  /** The offset from which the lag is measured. */
+  readonly lagStartOffset?: number | undefined
 }
 
-/** A reset skips what the lag counts: also records of a partition without a position, but no deleted ones. */
-export function effectsOf(
+/**
+ * Adds the lag's start offset to each reset, so that the skipped count includes partitions without a committed offset and
+ * excludes deleted records.
+ */
+export function resetEffects(
   resets: readonly PositionReset[],
   partitions: readonly Pick<GroupPartition, 'topic' | 'partition' | 'position' | 'highWatermark' | 'lag'>[],
 ): readonly ResetEffect[] {
-  // The key has the position, because the two answers may be of different ages.
+  // The key includes the committed offset, because the two responses may have been taken at different times.
   const starts = new Map<string, number>()
   for (const { topic, partition, position, highWatermark, lag } of partitions)
     if (highWatermark !== null && lag !== null)
       starts.set(`${topic}/${partition}@${position}`, highWatermark - lag)
   return resets.map((reset) => ({
     ...reset,
-    waitingFrom: starts.get(`${reset.topic}/${reset.partition}@${reset.before}`),
+    lagStartOffset: starts.get(`${reset.topic}/${reset.partition}@${reset.before}`),
   }))
 }
 
-/** The effect of a reset on its group. Like a lag it counts offsets, of which a compacted log has more than records. */
+/** Describes the effect of an offset reset. It counts offsets, so it overstates the records of a compacted log. */
 export function effectText(resets: readonly ResetEffect[]): string {
   let [repeated, skipped] = [0, 0]
-  for (const { before, position, waitingFrom } of resets) {
+  for (const { before, position, lagStartOffset } of resets) {
     repeated += Math.max(0, (before ?? position) - position)
-    skipped += Math.max(0, position - (waitingFrom ?? before ?? position))
+    skipped += Math.max(0, position - (lagStartOffset ?? before ?? position))
   }
   const effects = [
     repeated > 0 && `reads ${plural(repeated, 'record')} again`,

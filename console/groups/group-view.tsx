@@ -6,9 +6,9 @@ import {
   type GroupPartition,
   VltavaError,
 } from '../../src/client/browser.ts'
-import { SOON, useClient } from '../app/client.ts'
-import { useMay } from '../app/permissions.ts'
-import { pauseFor, usePoll } from '../app/poll.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
+import { useIsAllowed } from '../app/permissions.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href, navigate } from '../app/route.ts'
 import { Chart } from '../ui/chart.tsx'
 import { ConfirmDialog } from '../ui/dialog.tsx'
@@ -22,10 +22,10 @@ import { ResetDialog } from './reset-dialog.tsx'
 import { VERDICTS } from './verdict.tsx'
 import './groups.css'
 
-/** Half an hour at the shortest pause. Brokers keep no history, so the charts begin when the view opens. */
+/** 30 minutes at the shortest poll interval. Brokers keep no history, so the charts start when the view opens. */
 const SAMPLES_MAX = 900
 
-interface Watched {
+interface GroupHistory {
   readonly description: GroupDescription
   readonly samples: readonly {
     readonly atMs: number
@@ -34,8 +34,8 @@ interface Watched {
   }[]
 }
 
-async function watch(client: Client, group: string, last: Watched | null): Promise<Watched> {
-  const description = await client.admin.groups.describe(group, SOON)
+async function sampleGroup(client: Client, group: string, last: GroupHistory | null): Promise<GroupHistory> {
+  const description = await client.admin.groups.describe(group, SHORT_TIMEOUT)
   const { lag, lagSeconds } = description
   const sample = { atMs: Date.now(), lag, lagMs: lagSeconds && lagSeconds * 1_000 }
   return { description, samples: [...(last?.samples ?? []), sample].slice(-SAMPLES_MAX) }
@@ -43,10 +43,10 @@ async function watch(client: Client, group: string, last: Watched | null): Promi
 
 export function GroupView({ group }: { readonly group: string }): VNode {
   const client = useClient()
-  const may = useMay('group', group)
-  const polled = usePoll<Watched>(
-    useCallback((last) => watch(client, group, last), [client, group]),
-    ({ description }) => pauseFor(description.partitions.length),
+  const may = useIsAllowed('group', group)
+  const polled = usePoll<GroupHistory>(
+    useCallback((last) => sampleGroup(client, group, last), [client, group]),
+    ({ description }) => pollIntervalMs(description.partitions.length),
   )
   const [resetting, setResetting] = useState<GroupPartition | 'all' | null>(null)
   const [isDeleting, setDeleting] = useState(false)
@@ -77,10 +77,10 @@ export function GroupView({ group }: { readonly group: string }): VNode {
     <Page title={group} parent={{ label: 'Groups', href: href(['groups']) }} actions={actions}>
       {done && <ResetNotice resets={done} />}
       {isMissing ? (
-        <Missing />
+        <GroupNotFound />
       ) : (
         <Loaded polled={polled}>
-          {(watched) => <Details {...watched} readable={readable} onReset={mayReset ? setResetting : null} />}
+          {(history) => <Details {...history} readable={readable} onReset={mayReset ? setResetting : null} />}
         </Loaded>
       )}
       {description && resetting && (
@@ -99,7 +99,8 @@ export function GroupView({ group }: { readonly group: string }): VNode {
 
 function DeleteDialog({ group, onClose }: { readonly group: string; readonly onClose: () => void }): VNode {
   const client = useClient()
-  const remove = (): Promise<void> => client.admin.groups.delete(group, SOON).then(() => navigate(['groups']))
+  const remove = (): Promise<void> =>
+    client.admin.groups.delete(group, SHORT_TIMEOUT).then(() => navigate(['groups']))
   return (
     <ConfirmDialog title="Delete the group" name={group} submit="Delete" onSubmit={remove} onClose={onClose}>
       The group loses its positions for good. The records stay. Stop its consumers first.
@@ -107,7 +108,7 @@ function DeleteDialog({ group, onClose }: { readonly group: string; readonly onC
   )
 }
 
-function Missing(): VNode {
+function GroupNotFound(): VNode {
   return (
     <Empty title="There is no such group">
       It appears here when a consumer joins it. <a href={href(['groups'])}>Show all groups</a>
@@ -124,7 +125,11 @@ function ResetNotice({ resets }: { readonly resets: readonly ResetEffect[] }): V
   )
 }
 
-function Details({ description, samples, ...rights }: Watched & Parameters<typeof Partitions>[0]): VNode {
+function Details({
+  description,
+  samples,
+  ...resetProps
+}: GroupHistory & Parameters<typeof Partitions>[0]): VNode {
   const { verdict, lag, members, partitions, coordinator } = description
   const stalled = partitions.find((one) => one.verdict === 'stalled')
   const timesMs = samples.map(({ atMs }) => atMs)
@@ -174,7 +179,7 @@ function Details({ description, samples, ...rights }: Watched & Parameters<typeo
           />
         </div>
       </Card>
-      <Partitions description={description} {...rights} />
+      <Partitions description={description} {...resetProps} />
       <Members members={members} />
     </>
   )

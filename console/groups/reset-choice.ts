@@ -1,6 +1,6 @@
-// From the fields of the reset form to the options of the call.
+// Converts the fields of the offset reset form to the options of `admin.groups.reset`.
 import type { ResetGroupOptions, ResetTarget } from '../../src/client/browser.ts'
-import { momentOf } from '../ui/zoned-time.ts'
+import { parseWallTime } from '../ui/zoned-time.ts'
 
 export const TARGETS = {
   beginning: 'The beginning',
@@ -13,9 +13,9 @@ export const TARGETS = {
 
 export interface ResetChoice {
   readonly target: keyof typeof TARGETS
-  /** Empty: all that the form offers. */
+  /** Empty means all topics listed in the form. */
   readonly topic: string
-  /** Empty: all of the topic. */
+  /** Empty means all partitions of the topic. */
   readonly partition: string
   readonly offset: string
   readonly records: string
@@ -23,27 +23,27 @@ export interface ResetChoice {
 }
 
 /** @returns null while a field is incomplete. */
-export function resetOf(
+export function toResetOptions(
   choice: ResetChoice,
   { timeZone, topics }: { readonly timeZone: string; readonly topics: readonly string[] },
 ): Pick<ResetGroupOptions, 'to' | 'topics'> | null {
   const { topic, partition } = choice
-  const to = targetOf(choice, timeZone)
+  const to = toResetTarget(choice, timeZone)
   if (typeof to === 'object' && !Object.values(to).every(Number.isSafeInteger)) return null
   if (topic === '') return { to, topics }
   if (partition === '') return { to, topics: [topic] }
-  return Number.isSafeInteger(natural(partition))
-    ? { to, topics: [{ topic, partition: natural(partition) }] }
+  return Number.isSafeInteger(parseNonNegativeInt(partition))
+    ? { to, topics: [{ topic, partition: parseNonNegativeInt(partition) }] }
     : null
 }
 
-function targetOf({ target, offset, records, time }: ResetChoice, timeZone: string): ResetTarget {
+function toResetTarget({ target, offset, records, time }: ResetChoice, timeZone: string): ResetTarget {
   if (target === 'beginning' || target === 'end') return target
-  if (target === 'time') return { timestampMs: momentOf(time, timeZone) }
-  if (target === 'offset') return { offset: natural(offset) }
-  return { by: (target === 'back' ? -1 : 1) * natural(records) }
+  if (target === 'time') return { timestampMs: parseWallTime(time, timeZone) }
+  if (target === 'offset') return { offset: parseNonNegativeInt(offset) }
+  return { by: (target === 'back' ? -1 : 1) * parseNonNegativeInt(records) }
 }
 
-function natural(text: string): number {
+function parseNonNegativeInt(text: string): number {
   return /^\d+$/.test(text) ? Number(text) : Number.NaN
 }

@@ -1,17 +1,17 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import type { GroupDescription, GroupPartition } from '../../src/client/browser.ts'
-import { SOON, useClient } from '../app/client.ts'
-import { pauseFor, usePoll } from '../app/poll.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { FormDialog } from '../ui/dialog.tsx'
 import { count, plural } from '../ui/format.ts'
 import { IntegerField, SelectField, TimeField } from '../ui/inputs.tsx'
 import { Loaded } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
-import { wallTimeOf } from '../ui/zoned-time.ts'
-import { effectsOf, effectText, type ResetEffect } from './group-text.ts'
-import { type ResetChoice, resetOf, TARGETS } from './reset-choice.ts'
+import { formatWallTime } from '../ui/zoned-time.ts'
+import { effectText, type ResetEffect, resetEffects } from './group-text.ts'
+import { type ResetChoice, TARGETS, toResetOptions } from './reset-choice.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -26,9 +26,9 @@ const COLUMNS: readonly Column<ResetEffect>[] = [
 
 interface ResetProps {
   readonly description: GroupDescription
-  /** The topics that the user may reset. */
+  /** The topics whose offsets the user may reset. */
   readonly topics: readonly string[]
-  /** Fills the form for one partition. */
+  /** The partition to prefill the form with, or null for the whole group. */
   readonly only: GroupPartition | null
   readonly onDone: (resets: readonly ResetEffect[]) => void
   readonly onClose: () => void
@@ -44,23 +44,23 @@ export function ResetDialog({ description, topics, only, onDone, onClose }: Rese
     partition: String(only?.partition ?? ''),
     offset: String((only ?? partitions[0])?.position ?? 0),
     records: '1',
-    time: wallTimeOf(Date.now() - HOUR_MS, timeZone),
+    time: formatWallTime(Date.now() - HOUR_MS, timeZone),
   }))
   const isRunning = members.length > 0
   const reset = useMemo(
-    () => (isRunning ? null : resetOf(choice, { timeZone, topics })),
+    () => (isRunning ? null : toResetOptions(choice, { timeZone, topics })),
     [isRunning, choice, timeZone, topics.join()],
   )
-  // Each change drops the preview, and with it the button: a user confirms only a plan that they have seen.
+  // Any edit discards the preview and disables the submit button, so the user can only confirm a previewed reset.
   const preview = usePoll(
     useCallback(
-      async () => reset && groups.reset({ group, ...reset, dryRun: true, ...SOON }),
+      async () => reset && groups.reset({ group, ...reset, dryRun: true, ...SHORT_TIMEOUT }),
       [groups, group, reset],
     ),
-    pauseFor(partitions.length),
+    pollIntervalMs(partitions.length),
   )
   const submit = async (): Promise<void> =>
-    onDone(effectsOf(await groups.reset({ group, ...reset!, ...SOON }), partitions))
+    onDone(resetEffects(await groups.reset({ group, ...reset!, ...SHORT_TIMEOUT }), partitions))
   return (
     <FormDialog
       title="Reset positions"
@@ -73,18 +73,20 @@ export function ResetDialog({ description, topics, only, onDone, onClose }: Rese
     >
       <ChoiceFields choice={choice} topics={topics} onChange={setChoice} />
       <div class="stack reset-preview">
-        {isRunning && <StopFirst members={members} />}
+        {isRunning && <ActiveMembersWarning members={members} />}
         {reset === null ? (
           !isRunning && <p class="muted">Complete the fields to see the preview.</p>
         ) : (
-          <Loaded polled={preview}>{(plan) => plan && <Preview plan={effectsOf(plan, partitions)} />}</Loaded>
+          <Loaded polled={preview}>
+            {(plan) => plan && <Preview plan={resetEffects(plan, partitions)} />}
+          </Loaded>
         )}
       </div>
     </FormDialog>
   )
 }
 
-function StopFirst({ members }: Pick<GroupDescription, 'members'>): VNode {
+function ActiveMembersWarning({ members }: Pick<GroupDescription, 'members'>): VNode {
   return (
     <div class="notice warn" role="alert">
       <strong>Stop the consumers of this group first.</strong>
@@ -121,24 +123,24 @@ function ChoiceFields({
   readonly onChange: (choice: ResetChoice) => void
 }): VNode {
   const { target } = choice
-  const bound = (name: keyof ResetChoice) => ({
+  const bindField = (name: keyof ResetChoice) => ({
     value: choice[name],
     onChange: (value: string) => onChange({ ...choice, [name]: value }),
   })
   return (
     <div class="reset-choice">
-      <SelectField<string> label="Move to" choices={TARGETS} {...bound('target')} />
-      {target === 'time' && <TimeField label="Time" {...bound('time')} />}
-      {target === 'offset' && <IntegerField label="Offset" {...bound('offset')} />}
+      <SelectField<string> label="Move to" choices={TARGETS} {...bindField('target')} />
+      {target === 'time' && <TimeField label="Time" {...bindField('time')} />}
+      {target === 'offset' && <IntegerField label="Offset" {...bindField('offset')} />}
       {(target === 'back' || target === 'forward') && (
-        <IntegerField label="Records per partition" {...bound('records')} />
+        <IntegerField label="Records per partition" {...bindField('records')} />
       )}
       <SelectField<string>
         label="Topic"
         choices={Object.fromEntries([['', 'All topics'], ...topics.map((topic) => [topic, topic])])}
-        {...bound('topic')}
+        {...bindField('topic')}
       />
-      {choice.topic !== '' && <IntegerField label="Partition" whenEmpty="All" {...bound('partition')} />}
+      {choice.topic !== '' && <IntegerField label="Partition" whenEmpty="All" {...bindField('partition')} />}
     </div>
   )
 }

@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import type { GroupVerdict } from '../../src/client/browser.ts'
 import { Badge, type Tone } from '../ui/page.tsx'
 
-/** The lowest rank needs attention first. */
+/** Sort rank and colour of each group health status. A lower rank is more urgent. */
 export const VERDICTS: Readonly<Record<GroupVerdict, { readonly rank: number; readonly tone: Tone }>> = {
   stalled: { rank: 0, tone: 'bad' },
   'falling behind': { rank: 1, tone: 'bad' },

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Auth } from '../../src/client/browser.ts'
-import { Field, fieldsOf } from '../ui/dialog.tsx'
+import { Field, formFields } from '../ui/dialog.tsx'
 import { Page } from '../ui/page.tsx'
-import { Problem } from '../ui/states.tsx'
+import { ErrorNotice } from '../ui/states.tsx'
 
 interface LoginFormProps {
   readonly error: unknown
@@ -15,7 +15,7 @@ export function LoginForm({ error, isBusy, onSubmit }: LoginFormProps): VNode {
   const [hasToken, setHasToken] = useState(!isSecureContext)
   const submit = (event: Event): void => {
     event.preventDefault()
-    const field = fieldsOf(event.currentTarget as HTMLFormElement)
+    const field = formFields(event.currentTarget as HTMLFormElement)
     onSubmit(
       hasToken
         ? { token: field('token').trim() }
@@ -39,7 +39,7 @@ export function LoginForm({ error, isBusy, onSubmit }: LoginFormProps): VNode {
             </Field>
           </>
         )}
-        <Problem error={error} />
+        <ErrorNotice error={error} />
         <button type="submit" class="primary" disabled={isBusy}>
           Log in
         </button>

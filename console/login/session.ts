@@ -1,4 +1,4 @@
-// The client of the page and its login. Each attempt to log in makes a new client.
+// The page's client and its authentication state. Each login attempt creates a new client.
 import { useCallback, useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import {
   type Auth,
@@ -8,19 +8,19 @@ import {
   VltavaError,
 } from '../../src/client/browser.ts'
 import { AUTH_OPTION } from '../../src/client/common/auth.ts'
-import { PERMISSIONS_PAUSE_MS } from '../app/permissions.ts'
+import { PERMISSIONS_POLL_MS } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
-import { readStored, store } from '../app/stored.ts'
+import { readStored, store } from '../app/storage.ts'
 
 export interface Session {
   readonly client: Client
   readonly auth: Auth | null
-  /** null until the cluster lets the client in, and after it has ended the login. */
+  /** null until the client is authenticated, and after the cluster rejects its credentials. */
   readonly permissions: Permissions | null
-  readonly refusal: VltavaError | null
-  /** Why the cluster gave no answer at all. */
+  readonly authError: VltavaError | null
+  /** Any other error of the last permissions request, such as a connection failure; null if none. */
   readonly error: unknown
-  /** null logs out. */
+  /** Logs in with the given credentials; null logs out. */
   readonly logIn: (auth: Auth | null) => void
 }
 
@@ -28,14 +28,14 @@ export function useSession(): Session {
   const [auth, setAuth] = useState(storedAuth)
   const client = useMemo(() => {
     const bootstrap = location.origin.replace(/^http/, 'ws') + location.pathname
-    // Brokers may still advertise ws://, which a page from https must not use.
+    // Force TLS: brokers may advertise ws:// URLs, which an https page cannot use (mixed content).
     const tls = location.protocol === 'https:' ? { tls: true as const } : {}
     return createClient({ bootstrap, auth, ...tls, clientId: 'vltava-console', bootstrapTimeoutMs: 3_000 })
   }, [auth])
   useEffect(() => () => void client.close({ timeoutMs: 0 }).catch(reportError), [client])
   const check = useCallback(
     async (last: Permissions | VltavaError | null) => {
-      // A wrong password is tried once.
+      // Do not retry rejected credentials.
       if (last instanceof VltavaError) return last
       return await client.admin.permissions().catch((error: unknown) => {
         if (error instanceof VltavaError && error.code === 'SASL_AUTHENTICATION_FAILED') return error
@@ -44,13 +44,13 @@ export function useSession(): Session {
     },
     [client],
   )
-  const { value, error } = usePoll(check, PERMISSIONS_PAUSE_MS)
-  const [permissions, refusal] = value instanceof VltavaError ? [null, value] : [value, null]
+  const { value, error } = usePoll(check, PERMISSIONS_POLL_MS)
+  const [permissions, authError] = value instanceof VltavaError ? [null, value] : [value, null]
   useLayoutEffect(() => {
-    if (auth === null || refusal !== null) store('sessionStorage', 'login', null)
+    if (auth === null || authError !== null) store('sessionStorage', 'login', null)
     else if (permissions !== null) store('sessionStorage', 'login', JSON.stringify(auth))
-  }, [auth, permissions, refusal])
-  return { client, auth, permissions, refusal, error, logIn: setAuth }
+  }, [auth, permissions, authError])
+  return { client, auth, permissions, authError, error, logIn: setAuth }
 }
 
 function storedAuth(): Auth | null {

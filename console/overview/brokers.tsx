@@ -3,7 +3,7 @@ import type { BrokerFigures, Surveyed } from '../../src/client/admin/survey-admi
 import { byteSize, count } from '../ui/format.ts'
 import { Badge, Card } from '../ui/page.tsx'
 import { type Column, Table } from '../ui/table.tsx'
-import { stateOf } from './attention.ts'
+import { brokerStatus } from './alerts.ts'
 
 type Broker = Surveyed<BrokerFigures>
 
@@ -20,7 +20,7 @@ export function Brokers({
       title: 'State',
       cell: (broker) => (
         <>
-          <Badge tone={stateOf(broker) === 'up' ? 'good' : 'bad'}>{stateOf(broker)}</Badge>{' '}
+          <Badge tone={brokerStatus(broker) === 'up' ? 'good' : 'bad'}>{brokerStatus(broker)}</Badge>{' '}
           {broker.cordoned && <Badge tone="plain">cordoned</Badge>}
         </>
       ),

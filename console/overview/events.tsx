@@ -28,17 +28,17 @@ export function Events({ survey }: { readonly survey: TopicsSurvey }): VNode {
     { title: `Time (${zone})`, cell: ({ cause }) => <span class="muted">{time(cause.observedAtMs)}</span> },
     {
       title: 'Partition',
-      cell: ({ about }) => {
-        if (about === null) return ''
-        const name = names.get(about.topicId)
+      cell: ({ partition }) => {
+        if (partition === null) return ''
+        const name = names.get(partition.topicId)
         return name === undefined ? (
           'of a deleted or hidden topic'
         ) : (
-          <a href={href(['topics', name, 'partitions'])}>{`${name}/${about.partition}`}</a>
+          <a href={href(['topics', name, 'partitions'])}>{`${name}/${partition.partition}`}</a>
         )
       },
     },
-    { title: 'Change', cell: ({ what }) => <div class="prose">{what}</div> },
+    { title: 'Change', cell: ({ description }) => <div class="prose">{description}</div> },
     {
       title: 'Cause',
       cell: ({ cause }) => (

@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
 import type { BrokerFigures, Surveyed, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
 import { type Admin, type GroupVerdict, VltavaError } from '../../src/client/browser.ts'
-import { SOON, useClient } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { type Freshness, useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
@@ -12,12 +12,12 @@ import { Command } from '../ui/copy.tsx'
 import { byteSize, count } from '../ui/format.ts'
 import { Card, Page, Stat } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
-import { concernsOf, stateOf, sumOf } from './attention.ts'
+import { brokerStatus, clusterAlerts, sumField } from './alerts.ts'
 import { Brokers } from './brokers.tsx'
 import { Events } from './events.tsx'
 import { type Rates, ratesBetween } from './traffic.ts'
 
-/** Five minutes. */
+/** Five minutes of samples. */
 const SAMPLES_MAX = 150
 
 interface Cluster {
@@ -31,22 +31,22 @@ export function Overview(): VNode {
   const { admin } = useClient()
   const allowed = usePermissions().cluster
   const freshness = useFreshness()
-  const hasFigures = allowed.includes('describe')
+  const canDescribe = allowed.includes('describe')
   const polled = usePoll(
-    useCallback((last: Cluster | null) => loadCluster(admin, last, hasFigures), [admin, hasFigures]),
-    // A line needs two rates, so the first samples come sooner.
+    useCallback((last: Cluster | null) => loadCluster(admin, last, canDescribe), [admin, canDescribe]),
+    // A chart line needs two rates (three samples), so poll faster at first.
     ({ samples }) => (samples.length < 3 ? 500 : 2_000),
   )
   return (
     <Page title="Overview">
-      <Loaded polled={{ ...polled, value: polled.value && asFarAsKnown(polled.value, freshness) }}>
+      <Loaded polled={{ ...polled, value: polled.value && withStaleness(polled.value, freshness) }}>
         {(cluster) => (
           <>
-            {polled.error === null && <Attention {...cluster} />}
-            <Figures {...cluster} />
-            {hasFigures && <Traffic {...cluster} />}
+            {polled.error === null && <Alerts {...cluster} />}
+            <ClusterStats {...cluster} />
+            {canDescribe && <Traffic {...cluster} />}
             <Brokers {...cluster} />
-            {hasFigures && allowed.includes('describe-configs') && <Events survey={cluster.survey} />}
+            {canDescribe && allowed.includes('describe-configs') && <Events survey={cluster.survey} />}
           </>
         )}
       </Loaded>
@@ -54,12 +54,12 @@ export function Overview(): VNode {
   )
 }
 
-async function loadCluster(admin: Admin, last: Cluster | null, hasFigures: boolean): Promise<Cluster> {
+async function loadCluster(admin: Admin, last: Cluster | null, canDescribe: boolean): Promise<Cluster> {
   const [cluster, survey, surveyed] = await Promise.all([
-    admin.describeCluster(SOON),
+    admin.describeCluster(SHORT_TIMEOUT),
     admin.surveys.topics(last?.survey),
-    // Each refusal would be a line in the audit log.
-    hasFigures ? admin.surveys.brokers() : null,
+    // Skip the request without permission: each denial would add a line to the audit log.
+    canDescribe ? admin.surveys.brokers() : null,
   ])
   const brokers = surveyed ?? cluster.brokers.map((broker) => ({ ...broker, answer: null, error: null }))
   const sample = { timeMs: Date.now(), rates: ratesBetween(last?.brokers ?? [], brokers) }
@@ -67,8 +67,11 @@ async function loadCluster(admin: Admin, last: Cluster | null, hasFigures: boole
   return { controllerId: cluster.controllerId, brokers, survey, samples }
 }
 
-/** The last survey may be older than the loss of the quorum, and a user without `describe` on the cluster has none. */
-function asFarAsKnown(cluster: Cluster, { isStale, isUnreachable }: Freshness): Cluster {
+/**
+ * If the metadata is stale, marks the controller as absent and unreachable brokers as failed. The broker statistics may predate
+ * the loss of quorum, and are missing for a user without `describe` on the cluster.
+ */
+function withStaleness(cluster: Cluster, { isStale, isUnreachable }: Freshness): Cluster {
   if (!isStale) return cluster
   const silent = { answer: null, error: new VltavaError('CONNECTION_FAILED') }
   const brokers = cluster.brokers.map((broker) =>
@@ -77,19 +80,19 @@ function asFarAsKnown(cluster: Cluster, { isStale, isUnreachable }: Freshness): 
   return { ...cluster, controllerId: null, brokers }
 }
 
-function Attention({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
+function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
   const groups = useGroupLags().value?.groups ?? []
   const groupsWith = (wanted: GroupVerdict): readonly string[] =>
     groups.filter(({ verdict }) => verdict === wanted).map(({ group }) => group)
   const { admin } = useClient()
-  const seesQuorum = usePermissions().cluster.includes('describe')
-  // It has a poll of its own, because it waits while there is no controller.
+  const canDescribeQuorum = usePermissions().cluster.includes('describe')
+  // Polled separately, because this request blocks while there is no controller.
   const load = useCallback(
-    async () => (seesQuorum ? (await admin.quorum.describe(SOON)).members : []),
-    [admin, seesQuorum],
+    async () => (canDescribeQuorum ? (await admin.quorum.describe(SHORT_TIMEOUT)).members : []),
+    [admin, canDescribeQuorum],
   )
   const quorum = usePoll(load).value ?? []
-  const concerns = concernsOf({
+  const alerts = clusterAlerts({
     hasController: controllerId !== null,
     brokers,
     topics,
@@ -99,13 +102,13 @@ function Attention({ controllerId, brokers, survey: { topics } }: Cluster): VNod
   })
   return (
     <section class="halves" aria-label="Needs attention" aria-live="polite">
-      {concerns.length === 0 && (
+      {alerts.length === 0 && (
         <div class="notice good">
           <strong>Nothing needs attention</strong>
           All brokers are up, and the topics that you can see are in sync.
         </div>
       )}
-      {concerns.map(({ tone, title, advice, command }) => (
+      {alerts.map(({ tone, title, advice, command }) => (
         <div key={title} class={`notice ${tone}`}>
           <strong>{title}</strong>
           {advice}
@@ -116,11 +119,11 @@ function Attention({ controllerId, brokers, survey: { topics } }: Cluster): VNod
   )
 }
 
-function Figures({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
-  const up = brokers.filter((broker) => stateOf(broker) === 'up').length
-  const offline = sumOf(topics, 'offline')
-  const lacking = sumOf(topics, 'underReplicated')
-  // Only an active controller takes a dead broker out of leaderships and in-sync sets.
+function ClusterStats({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
+  const up = brokers.filter((broker) => brokerStatus(broker) === 'up').length
+  const offline = sumField(topics, 'offline')
+  const underReplicated = sumField(topics, 'underReplicated')
+  // Without an active controller, dead brokers stay leaders and ISR members, so the counts are unreliable.
   const known = (partitions: number): string => (controllerId === null ? 'Unknown' : count(partitions))
   return (
     <dl class="stats">
@@ -129,14 +132,14 @@ function Figures({ controllerId, brokers, survey: { topics } }: Cluster): VNode 
         {...(up < brokers.length && { tone: 'warn' })}
       >{`${up} of ${brokers.length}`}</Stat>
       <Stat label="Controller">{controllerId === null ? 'None' : `Node ${controllerId}`}</Stat>
-      <Stat label="Partitions">{count(sumOf(topics, 'partitions'))}</Stat>
+      <Stat label="Partitions">{count(sumField(topics, 'partitions'))}</Stat>
       <Stat label="Offline" {...(offline > 0 && { tone: 'bad' })}>
         {known(offline)}
       </Stat>
-      <Stat label="Under-replicated" {...(lacking > 0 && { tone: 'warn' })}>
-        {known(lacking)}
+      <Stat label="Under-replicated" {...(underReplicated > 0 && { tone: 'warn' })}>
+        {known(underReplicated)}
       </Stat>
-      <Stat label="At minimum">{known(sumOf(topics, 'atMinimum'))}</Stat>
+      <Stat label="At minimum">{known(sumField(topics, 'atMinimum'))}</Stat>
     </dl>
   )
 }

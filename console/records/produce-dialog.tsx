@@ -7,10 +7,10 @@ import { IntegerField, Select, SelectField, TextField } from '../ui/inputs.tsx'
 import {
   type Draft,
   type DraftBytes,
-  failureOf,
+  draftToRecord,
+  failureMessage,
   type LineFormat,
   parsePasted,
-  recordOfDraft,
   sendAll,
   withKey,
 } from './logic/draft.ts'
@@ -40,13 +40,13 @@ export function ProduceDialog({ topic, initial, onSent, onClose }: ProduceProps)
     const outcomes = await sendAll(
       client,
       topic,
-      lines?.map(({ record }) => record) ?? [recordOfDraft(draft)],
+      lines?.map(({ record }) => record) ?? [draftToRecord(draft)],
     )
     const receipts = outcomes.flatMap((one) => (one.status === 'fulfilled' ? one.value : []))
     if (receipts.length > 0) onSent(receipts)
-    const failure = failureOf(outcomes)
+    const failure = failureMessage(outcomes)
     if (failure === null) return
-    // A second try must not repeat the records that arrived.
+    // Keep only the failed lines, so that a retry does not duplicate the delivered records.
     if (lines !== null)
       setPasted(lines.flatMap(({ line }, i) => (outcomes[i]!.status === 'rejected' ? line : [])).join('\n'))
     throw new Error(failure)
@@ -156,7 +156,7 @@ function DraftFields({
 
 interface BytesFieldProps {
   readonly label: string
-  /** The name of null in this field. */
+  /** The label of the null option, such as "Tombstone". */
   readonly none: string
   readonly isLong?: boolean
   readonly bytes: DraftBytes

@@ -8,9 +8,9 @@ import { href } from '../app/route.ts'
 import { CopyButton } from '../ui/copy.tsx'
 import { Dialog } from '../ui/dialog.tsx'
 import { byteSize, plural, timeFormat } from '../ui/format.ts'
-import { Problem } from '../ui/states.tsx'
-import { formatsOf, formatted, hexOf, textOf } from './logic/formats.ts'
-import { jsonLineOf } from './logic/json-lines.ts'
+import { ErrorNotice } from '../ui/states.tsx'
+import { decodeUtf8, detectFormats, formatBytes, toHex } from './logic/formats.ts'
+import { toJsonLine } from './logic/json-lines.ts'
 import { SHOWN_HEADERS_MAX } from './logic/limits.ts'
 import { preview } from './record-table.tsx'
 
@@ -18,32 +18,32 @@ const FORMAT_NAMES = { json: 'JSON', text: 'Text', hex: 'Hex' }
 
 interface RecordDialogProps {
   readonly topic: string
-  readonly place: string
-  /** null: the dialog reads the record, as for a shared address. */
+  readonly recordId: string
+  /** The record if it is already loaded. If null (as with a shared URL), the dialog fetches it. */
   readonly known: ConsumerRecord | null
-  /** null: the user may not write. */
+  /** null if the user may not write to the topic. */
   readonly onSendAgain: ((record: ConsumerRecord) => void) | null
   readonly onClose: () => void
 }
 
-export function RecordDialog({ topic, place, known, onSendAgain, onClose }: RecordDialogProps): VNode {
+export function RecordDialog({ topic, recordId, known, onSendAgain, onClose }: RecordDialogProps): VNode {
   const client = useClient()
   const [record, setRecord] = useState(known)
   const [error, setError] = useState<unknown>(null)
   useEffect(() => {
-    if (known === null) readOne(client, topic, place).then(setRecord, setError)
-  }, [client, topic, place, known])
+    if (known === null) readOne(client, topic, recordId).then(setRecord, setError)
+  }, [client, topic, recordId, known])
   const link = (): string =>
-    new URL(href(['topics', topic, 'records'], { record: place }), location.href).href
+    new URL(href(['topics', topic, 'records'], { record: recordId }), location.href).href
   return (
-    <Dialog title={`Partition ${place.replace('-', ', offset ')}`} isWide onClose={onClose}>
+    <Dialog title={`Partition ${recordId.replace('-', ', offset ')}`} isWide onClose={onClose}>
       <div class="stack record">
-        <Problem error={error}>The record could not be read.</Problem>
+        <ErrorNotice error={error}>The record could not be read.</ErrorNotice>
         {record === null ? error === null && <p role="status">Loading…</p> : <Contents record={record} />}
         <div class="heading">
           <div class="row">
             <CopyButton label="Copy link" text={link} />
-            {record && <CopyButton label="Copy as JSON line" text={() => jsonLineOf(record)} />}
+            {record && <CopyButton label="Copy as JSON line" text={() => toJsonLine(record)} />}
           </div>
           <div class="row">
             {record && onSendAgain && (
@@ -61,8 +61,8 @@ export function RecordDialog({ topic, place, known, onSendAgain, onClose }: Reco
   )
 }
 
-async function readOne(client: Client, topic: string, place: string): Promise<ConsumerRecord> {
-  const [partition, from] = place.split('-').map(Number)
+async function readOne(client: Client, topic: string, recordId: string): Promise<ConsumerRecord> {
+  const [partition, from] = recordId.split('-').map(Number)
   const [record] = (await client.read({ topic, partition, from, limit: 1 })).records
   if (record !== undefined && record.offset === from) return record
   throw new Error(
@@ -92,8 +92,8 @@ function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
               <>
                 <dt class="muted">{printableLine(header.key)}</dt>
                 <dd>
-                  {header.value?.length && formatsOf(header.value)[0] !== 'hex'
-                    ? printableLine(formatted(header.value, 'text').text)
+                  {header.value?.length && detectFormats(header.value)[0] !== 'hex'
+                    ? printableLine(formatBytes(header.value, 'text').text)
                     : preview(header.value, 'null')}
                 </dd>
               </>
@@ -111,13 +111,13 @@ function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
 function Bytes(props: {
   readonly name: string
   readonly bytes: Uint8Array
-  /** Whether line breaks in text are shown as escapes. A value may be a document, so it keeps them, inside its frame. */
+  /** Whether to escape line breaks. Values keep theirs, because they may be multi-line documents. */
   readonly isOneLine?: boolean
 }): VNode {
   const { name, bytes, isOneLine } = props
-  const formats = useMemo(() => formatsOf(bytes), [bytes])
+  const formats = useMemo(() => detectFormats(bytes), [bytes])
   const [format, setFormat] = useState(formats[0])
-  const { text, isCut } = useMemo(() => formatted(bytes, format), [bytes, format])
+  const { text, isCut } = useMemo(() => formatBytes(bytes, format), [bytes, format])
   return (
     <section aria-label={name}>
       <div class="heading">
@@ -138,7 +138,7 @@ function Bytes(props: {
               </button>
             ))}
           </div>
-          <CopyButton text={() => (format === 'hex' ? hexOf(bytes) : textOf(bytes))} />
+          <CopyButton text={() => (format === 'hex' ? toHex(bytes) : decodeUtf8(bytes))} />
         </div>
       </div>
       <pre class={format}>{isOneLine && format === 'text' ? printableLine(text) : text}</pre>

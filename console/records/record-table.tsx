@@ -3,16 +3,16 @@ import { useMemo } from 'preact/hooks'
 import type { ConsumerRecord } from '../../src/client/browser.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { timeFormat } from '../ui/format.ts'
-import { previewOf } from './logic/formats.ts'
+import { previewText } from './logic/formats.ts'
 
 type OnOpen = (record: ConsumerRecord) => void
 
-/** Names a record of a topic in the address. */
-export function placeOf({ partition, offset }: Pick<ConsumerRecord, 'partition' | 'offset'>): string {
+/** Identifies a record of the topic in the URL, as `partition-offset`. */
+export function formatRecordId({ partition, offset }: Pick<ConsumerRecord, 'partition' | 'offset'>): string {
   return `${partition}-${offset}`
 }
 
-/** Unlike the shared table it has no pages, and draws each row once. So `onOpen` must stay the same function. */
+/** Unlike `Table`, this has no pagination and memoizes each row, so `onOpen` must be a stable reference. */
 export function RecordTable({
   rows,
   onOpen,
@@ -41,7 +41,7 @@ export function RecordTable({
         <tbody>
           {rows.map((record) => (
             <Row
-              key={`${placeOf(record)}-${record.leaderEpoch}`}
+              key={`${formatRecordId(record)}-${record.leaderEpoch}`}
               record={record}
               time={time}
               onOpen={onOpen}
@@ -63,7 +63,7 @@ function Row({
   readonly onOpen: OnOpen
 }): VNode {
   return useMemo(() => {
-    // A drag that selects text ends with a click too. The click of the button, also by keyboard, bubbles to the row.
+    // Ignore the click that ends a text selection. Button clicks, including keyboard activation, bubble up to the row.
     const onClick = ({ target }: Event): void => {
       if (target instanceof HTMLButtonElement || getSelection()?.isCollapsed) onOpen(record)
     }
@@ -84,5 +84,5 @@ function Row({
 }
 
 export function preview(bytes: Uint8Array | null, whenNull: string): VNode | string {
-  return bytes?.length ? previewOf(bytes) : <i class="muted">{bytes === null ? whenNull : 'empty'}</i>
+  return bytes?.length ? previewText(bytes) : <i class="muted">{bytes === null ? whenNull : 'empty'}</i>
 }

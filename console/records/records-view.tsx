@@ -1,4 +1,4 @@
-// Finds, follows and produces the records of a topic. logic/ has the parts that need no DOM.
+// The view to search, tail and produce a topic's records. The DOM-free parts are in logic/.
 import type { VNode } from 'preact'
 import { useCallback, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import type { ConsumerRecord, Receipt } from '../../src/client/browser.ts'
@@ -6,13 +6,13 @@ import { useClient } from '../app/client.ts'
 import { useOperations } from '../app/permissions.ts'
 import { setQuery, useRoute } from '../app/route.ts'
 import { plural } from '../ui/format.ts'
-import { Empty, Problem } from '../ui/states.tsx'
-import { type Draft, draftOf, EMPTY_DRAFT } from './logic/draft.ts'
-import type { Reading } from './logic/reading.ts'
-import { readingOf, type Wanted, wantedOf } from './logic/wanted.ts'
+import { Empty, ErrorNotice } from '../ui/states.tsx'
+import { type Draft, EMPTY_DRAFT, recordToDraft } from './logic/draft.ts'
+import type { RecordReader } from './logic/reader.ts'
+import { createReader, parseSearchParams, type SearchParams } from './logic/search-params.ts'
 import { ProduceDialog } from './produce-dialog.tsx'
 import { RecordDialog } from './record-dialog.tsx'
-import { placeOf } from './record-table.tsx'
+import { formatRecordId } from './record-table.tsx'
 import { Results } from './results.tsx'
 import { SearchForm } from './search-form.tsx'
 import './records.css'
@@ -36,11 +36,11 @@ export function RecordsView({ topic }: { readonly topic: string }): VNode {
         ? `Sent ${plural(receipts.length, 'record')}.`
         : `Sent to partition ${partition}, offset ${offset}.`,
     )
-    // Only the plain list begins anew. A long search keeps its rows, so that several of them can be sent again.
-    if (Object.values(wantedOf(query)).join('') === '') setRound(round + 1)
+    // Refresh only the unfiltered list. A search keeps its results, so that the user can resend several of them.
+    if (Object.values(parseSearchParams(query)).join('') === '') setRound(round + 1)
   }
-  const onSearch = (wanted: Wanted): void => {
-    setQuery(wanted)
+  const onSearch = (params: SearchParams): void => {
+    setQuery(params)
     setSent(null)
     setRound(round + 1)
   }
@@ -52,7 +52,7 @@ export function RecordsView({ topic }: { readonly topic: string }): VNode {
   )
   const sendAgain = (record: ConsumerRecord): void => {
     setQuery({ record: null })
-    setDraft(draftOf(record))
+    setDraft(recordToDraft(record))
   }
   return (
     <>
@@ -62,7 +62,7 @@ export function RecordsView({ topic }: { readonly topic: string }): VNode {
         </div>
       )}
       {allowed.includes('read') ? (
-        <Finder
+        <RecordSearch
           topic={topic}
           round={round}
           actions={produce}
@@ -82,40 +82,40 @@ export function RecordsView({ topic }: { readonly topic: string }): VNode {
   )
 }
 
-interface FinderProps {
+interface RecordSearchProps {
   readonly topic: string
-  /** Another number repeats the search. */
+  /** Changing this number reruns the search. */
   readonly round: number
   readonly actions: VNode | false
-  readonly onSearch: (wanted: Wanted) => void
+  readonly onSearch: (params: SearchParams) => void
   readonly onSendAgain: ((record: ConsumerRecord) => void) | null
 }
 
-function Finder({ topic, round, actions, onSearch, onSendAgain }: FinderProps): VNode {
+function RecordSearch({ topic, round, actions, onSearch, onSendAgain }: RecordSearchProps): VNode {
   const { query } = useRoute()
-  // Opening a record changes the address, but not the search.
-  const wanted = useMemo(() => wantedOf(query), [JSON.stringify(wantedOf(query))])
-  const reading = useReading(topic, wanted, round)
+  // Opening a record changes the URL but must not restart the search.
+  const params = useMemo(() => parseSearchParams(query), [JSON.stringify(parseSearchParams(query))])
+  const reader = useReader(topic, params, round)
   const [clicked, setClicked] = useState<ConsumerRecord | null>(null)
   const onOpen = useCallback((record: ConsumerRecord): void => {
     setClicked(record)
-    setQuery({ record: placeOf(record) })
+    setQuery({ record: formatRecordId(record) })
   }, [])
-  const place = query.get('record') ?? ''
+  const recordId = query.get('record') ?? ''
   return (
     <>
-      <SearchForm wanted={wanted} onSearch={onSearch} />
-      {reading instanceof Error ? (
-        <Problem error={reading} />
+      <SearchForm params={params} onSearch={onSearch} />
+      {reader instanceof Error ? (
+        <ErrorNotice error={reader} />
       ) : (
-        <Results topic={topic} wanted={wanted} reading={reading} onOpen={onOpen} actions={actions} />
+        <Results topic={topic} params={params} reader={reader} onOpen={onOpen} actions={actions} />
       )}
-      {/^\d+-\d+$/.test(place) && (
+      {/^\d+-\d+$/.test(recordId) && (
         <RecordDialog
-          key={place}
+          key={recordId}
           topic={topic}
-          place={place}
-          known={clicked && placeOf(clicked) === place ? clicked : null}
+          recordId={recordId}
+          known={clicked && formatRecordId(clicked) === recordId ? clicked : null}
           onSendAgain={onSendAgain}
           onClose={() => setQuery({ record: null })}
         />
@@ -124,21 +124,21 @@ function Finder({ topic, round, actions, onSearch, onSendAgain }: FinderProps): 
   )
 }
 
-/** Runs a search or tail while the view shows it. */
-function useReading(topic: string, wanted: Wanted, round: number): Reading | Error {
+/** Runs a search or live tail while the view is mounted. */
+function useReader(topic: string, params: SearchParams, round: number): RecordReader | Error {
   const client = useClient()
   const [, setPhases] = useState(0)
-  const reading = useMemo(() => {
+  const reader = useMemo(() => {
     try {
-      return readingOf(wanted, { client, topic, onPhase: () => setPhases((phases) => phases + 1) })
+      return createReader(params, { client, topic, onPhase: () => setPhases((phases) => phases + 1) })
     } catch (error) {
       return error as Error
     }
-  }, [client, topic, wanted, round])
+  }, [client, topic, params, round])
   useLayoutEffect(() => {
-    if (reading instanceof Error) return undefined
-    reading.start()
-    return () => reading.stop()
-  }, [reading])
-  return reading
+    if (reader instanceof Error) return undefined
+    reader.start()
+    return () => reader.stop()
+  }, [reader])
+  return reader
 }

@@ -4,36 +4,36 @@ import type { ConsumerRecord } from '../../src/client/browser.ts'
 import { href } from '../app/route.ts'
 import { count, plural } from '../ui/format.ts'
 import { Badge } from '../ui/page.tsx'
-import { Empty, Problem } from '../ui/states.tsx'
-import { jsonLinesOf } from './logic/json-lines.ts'
-import { HELD_ROWS_MAX, TAIL_DRAWN_ROWS } from './logic/limits.ts'
-import type { Reading, ReadingState } from './logic/reading.ts'
-import { isFiltered, type Wanted } from './logic/wanted.ts'
+import { Empty, ErrorNotice } from '../ui/states.tsx'
+import { toJsonLines } from './logic/json-lines.ts'
+import { BUFFER_ROWS_MAX, TAIL_RENDERED_ROWS } from './logic/limits.ts'
+import type { ReaderState, RecordReader } from './logic/reader.ts'
+import { isFiltered, type SearchParams } from './logic/search-params.ts'
 import { RecordTable } from './record-table.tsx'
 
-/** The cost of drawing depends on this pause, not on the rate of records. */
+/** Rendering at a fixed interval keeps its cost independent of the record rate. */
 const REDRAW_MS = 250
 const NAMED_PARTITIONS_MAX = 10
 
 interface ResultsProps {
   readonly topic: string
-  readonly wanted: Wanted
-  readonly reading: Reading
+  readonly params: SearchParams
+  readonly reader: RecordReader
   readonly onOpen: (record: ConsumerRecord) => void
   readonly actions: ComponentChildren
 }
 
-export function Results({ topic, wanted, reading, onOpen, actions }: ResultsProps): VNode {
-  const state = reading.state()
+export function Results({ topic, params, reader, onOpen, actions }: ResultsProps): VNode {
+  const state = reader.state()
   const { phase, rows, read, unread } = state
-  const isLive = wanted.live !== ''
+  const isLive = params.live !== ''
   const isActive = phase === 'starting' || phase === 'running'
   const [, setFrame] = useState(0)
   useEffect(() => {
     const timer = isActive ? setInterval(() => setFrame((frame) => frame + 1), REDRAW_MS) : undefined
     return () => clearInterval(timer)
   }, [isActive])
-  const toggle = (): void => (isActive ? reading.stop() : reading.start())
+  const toggle = (): void => (isActive ? reader.stop() : reader.start())
   return (
     <>
       <div class="heading">
@@ -45,9 +45,9 @@ export function Results({ topic, wanted, reading, onOpen, actions }: ResultsProp
           )}
           {isLive && phase === 'running' && <Badge tone="good">Live</Badge>}
           {!isLive && isActive && <progress aria-label="Searched" value={read} max={read + unread || 1} />}
-          {/* A screen reader would never finish reading a running count. */}
+          {/* aria-busy stops screen readers from announcing every update of the count. */}
           <span class="muted" role="status" aria-busy={isActive}>
-            {summaryOf(state, wanted)}
+            {progressSummary(state, params)}
           </span>
         </div>
         <div class="row">
@@ -55,7 +55,7 @@ export function Results({ topic, wanted, reading, onOpen, actions }: ResultsProp
             <button
               type="button"
               title={`The ${plural(rows.length, 'record')} on this page`}
-              onClick={() => download(`${topic}.jsonl`, jsonLinesOf(rows))}
+              onClick={() => download(`${topic}.jsonl`, toJsonLines(rows))}
             >
               Download JSON lines
             </button>
@@ -63,16 +63,16 @@ export function Results({ topic, wanted, reading, onOpen, actions }: ResultsProp
           {actions}
         </div>
       </div>
-      <Problem error={state.error}>The records could not be read.</Problem>
+      <ErrorNotice error={state.error}>The records could not be read.</ErrorNotice>
       <Unreachable partitions={state.unreachable} />
       {rows.length > 0 && (
-        <RecordTable rows={isLive && isActive ? rows.slice(0, TAIL_DRAWN_ROWS) : rows} onOpen={onOpen} />
+        <RecordTable rows={isLive && isActive ? rows.slice(0, TAIL_RENDERED_ROWS) : rows} onOpen={onOpen} />
       )}
       {rows.length === 0 && phase === (isLive ? 'running' : 'done') && (
-        <NoRows topic={topic} wanted={wanted} />
+        <NoRows topic={topic} params={params} />
       )}
       {!isLive && rows.length > 0 && phase !== 'done' && (
-        <button type="button" aria-disabled={isActive} onClick={() => reading.start()}>
+        <button type="button" aria-disabled={isActive} onClick={() => reader.start()}>
           {isActive ? 'Searching…' : 'Load more'}
         </button>
       )}
@@ -80,19 +80,19 @@ export function Results({ topic, wanted, reading, onOpen, actions }: ResultsProp
   )
 }
 
-function summaryOf({ phase, rows, matches, read, unread }: ReadingState, wanted: Wanted): string {
-  const isLive = wanted.live !== ''
+function progressSummary({ phase, rows, matches, read, unread }: ReaderState, params: SearchParams): string {
+  const isLive = params.live !== ''
   const scope = isLive
     ? `of ${count(read)} new`
     : `${count(read)} of ${plural(read + unread, 'offset')} searched`
   return [
     phase === 'stopped' && 'Stopped',
-    isFiltered(wanted)
+    isFiltered(params)
       ? `${plural(matches, 'record')} found${isLive ? '' : ','} ${scope}`
       : plural(matches, isLive ? 'new record' : 'record'),
     phase === 'paused' && 'more below',
     matches > rows.length && `the page keeps the last ${count(rows.length)}`,
-    isLive && unread > HELD_ROWS_MAX && `${count(unread)} behind`,
+    isLive && unread > BUFFER_ROWS_MAX && `${count(unread)} behind`,
   ]
     .filter(Boolean)
     .join(' · ')
@@ -115,18 +115,18 @@ function Unreachable({ partitions }: { readonly partitions: readonly number[] })
   )
 }
 
-function NoRows({ topic, wanted }: Pick<ResultsProps, 'topic' | 'wanted'>): VNode {
+function NoRows({ topic, params }: Pick<ResultsProps, 'topic' | 'params'>): VNode {
   const path = ['topics', topic, 'records']
-  if (wanted.live !== '')
+  if (params.live !== '')
     return <Empty title="Waiting for new records">They appear here as they are written.</Empty>
-  if (!isFiltered(wanted) && wanted.offset + wanted.time + wanted.partition === '')
+  if (!isFiltered(params) && params.offset + params.time + params.partition === '')
     return <Empty title="This topic has no records">Choose “Live tail” to see the first one arrive.</Empty>
   return (
     <Empty title="No record matches">
-      {wanted.key !== '' && (
+      {params.key !== '' && (
         <p>
           A key must match whole.{' '}
-          <a href={href(path, { ...wanted, key: null, text: wanted.key })}>
+          <a href={href(path, { ...params, key: null, text: params.key })}>
             Look for it in any part of a record
           </a>
         </p>
@@ -139,6 +139,6 @@ function NoRows({ topic, wanted }: Pick<ResultsProps, 'topic' | 'wanted'>): VNod
 function download(name: string, text: string): void {
   const url = URL.createObjectURL(new Blob([text], { type: 'application/jsonl' }))
   Object.assign(document.createElement('a'), { href: url, download: name }).click()
-  // The browser may read the data after the click has returned.
+  // Revoke the URL later: the browser may read the blob after `click()` returns.
   setTimeout(() => URL.revokeObjectURL(url), 60_000)
 }

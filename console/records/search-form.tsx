@@ -2,8 +2,8 @@ import type { VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useTimeZone } from '../app/preferences.ts'
 import { IntegerField, SelectField, TextField, TimeField } from '../ui/inputs.tsx'
-import { momentOf, wallTimeOf } from '../ui/zoned-time.ts'
-import type { Wanted } from './logic/wanted.ts'
+import { formatWallTime, parseWallTime } from '../ui/zoned-time.ts'
+import type { SearchParams } from './logic/search-params.ts'
 
 const STARTS = {
   '': 'The newest',
@@ -13,33 +13,33 @@ const STARTS = {
 }
 const HOUR_MS = 3_600_000
 
-/** The form holds the time as the wall clock shows it. */
-function typedOf(wanted: Wanted, timeZone: string): Wanted {
+/** Converts search parameters to form values; the time becomes wall-clock time in `timeZone`. */
+function toFormValues(params: SearchParams, timeZone: string): SearchParams {
   return {
-    ...wanted,
-    time: wallTimeOf(wanted.time === '' ? Date.now() - HOUR_MS : Number(wanted.time), timeZone),
+    ...params,
+    time: formatWallTime(params.time === '' ? Date.now() - HOUR_MS : Number(params.time), timeZone),
   }
 }
 
 export function SearchForm({
-  wanted,
+  params,
   onSearch,
 }: {
-  readonly wanted: Wanted
-  readonly onSearch: (wanted: Wanted) => void
+  readonly params: SearchParams
+  readonly onSearch: (params: SearchParams) => void
 }): VNode {
   const timeZone = useTimeZone()
-  const [typed, setTyped] = useState(() => typedOf(wanted, timeZone))
+  const [typed, setTyped] = useState(() => toFormValues(params, timeZone))
   const isTimeTyped = useRef(false)
   useLayoutEffect(() => {
     isTimeTyped.current = false
-    setTyped(typedOf(wanted, timeZone))
-  }, [wanted])
-  // Another zone keeps all that the user has typed. A time that the form filled in itself keeps its moment.
+    setTyped(toFormValues(params, timeZone))
+  }, [params])
+  // When the time zone changes, keep the user's input, but convert a prefilled time to the new zone.
   useLayoutEffect(() => {
-    if (!isTimeTyped.current) setTyped((now) => ({ ...now, time: typedOf(wanted, timeZone).time }))
+    if (!isTimeTyped.current) setTyped((now) => ({ ...now, time: toFormValues(params, timeZone).time }))
   }, [timeZone])
-  const bound = (name: keyof Wanted) => ({
+  const bindField = (name: keyof SearchParams) => ({
     value: typed[name],
     onChange: (value: string) => {
       if (name === 'time') isTimeTyped.current = true
@@ -51,7 +51,7 @@ export function SearchForm({
       ...typed,
       live: '',
       offset: typed.from === 'offset' ? typed.offset : '',
-      time: typed.from === 'time' ? String(momentOf(typed.time, timeZone)) : '',
+      time: typed.from === 'time' ? String(parseWallTime(typed.time, timeZone)) : '',
     })
   return (
     <form
@@ -63,16 +63,16 @@ export function SearchForm({
       }}
     >
       <div>
-        <TextField label="Key" placeholder="The whole key" {...bound('key')} />
-        <TextField label="Text" placeholder="Any part" {...bound('text')} />
-        <TextField label="Header" placeholder="name=value" {...bound('header')} />
-        <TextField label="JSON path" placeholder="$.user.id = 42" {...bound('json')} />
+        <TextField label="Key" placeholder="The whole key" {...bindField('key')} />
+        <TextField label="Text" placeholder="Any part" {...bindField('text')} />
+        <TextField label="Header" placeholder="name=value" {...bindField('header')} />
+        <TextField label="JSON path" placeholder="$.user.id = 42" {...bindField('json')} />
       </div>
       <div>
-        <SelectField<string> label="Start at" choices={STARTS} {...bound('from')} />
-        {typed.from === 'offset' && <IntegerField label="Offset" {...bound('offset')} />}
-        {typed.from === 'time' && <TimeField label="Time" {...bound('time')} />}
-        <IntegerField label="Partition" whenEmpty="All" {...bound('partition')} />
+        <SelectField<string> label="Start at" choices={STARTS} {...bindField('from')} />
+        {typed.from === 'offset' && <IntegerField label="Offset" {...bindField('offset')} />}
+        {typed.from === 'time' && <TimeField label="Time" {...bindField('time')} />}
+        <IntegerField label="Partition" whenEmpty="All" {...bindField('partition')} />
         <div class="row">
           <button type="submit" class="primary">
             Search

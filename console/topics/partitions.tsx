@@ -2,15 +2,15 @@ import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import type { Admin, PartitionDescription } from '../../src/client/browser.ts'
 import { whyOffline } from '../../src/client/cluster/cluster-view.ts'
-import { SOON, useClient } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
-import { pauseFor, usePoll } from '../app/poll.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { byteSize, count } from '../ui/format.ts'
 import { Badge } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
-import { MoveDialog, Moves } from './moves.tsx'
+import { ReassignDialog, Reassignments } from './reassignments.tsx'
 
 type Row = PartitionDescription & { readonly bytes: number | null }
 
@@ -43,10 +43,10 @@ const COLUMNS: readonly Column<Row>[] = [
 
 export function Partitions({ topic }: { readonly topic: string }): VNode {
   const { admin } = useClient()
-  // Four requests tell of each partition.
+  // Each partition appears in four responses per poll.
   const polled = usePoll(
     useCallback(() => loadRows(admin, topic), [admin, topic]),
-    (rows) => pauseFor(4 * rows.length),
+    (rows) => pollIntervalMs(4 * rows.length),
   )
   const allowed = usePermissions().cluster
   const [moved, setMoved] = useState<Row | null>(null)
@@ -66,18 +66,18 @@ export function Partitions({ topic }: { readonly topic: string }): VNode {
   const columns = allowed.includes('alter') ? [...COLUMNS, move] : COLUMNS
   return (
     <>
-      {allowed.includes('describe') && <Moves topic={topic} />}
+      {allowed.includes('describe') && <Reassignments topic={topic} />}
       <Loaded polled={polled}>
         {(rows) => <Table label="Partitions" columns={columns} rows={rows} keyOf={(row) => row.partition} />}
       </Loaded>
-      {moved && <MoveDialog topic={topic} row={moved} onClose={() => setMoved(null)} />}
+      {moved && <ReassignDialog topic={topic} row={moved} onClose={() => setMoved(null)} />}
     </>
   )
 }
 
 async function loadRows(admin: Admin, topic: string): Promise<readonly Row[]> {
   const [{ partitions }, brokers] = await Promise.all([
-    admin.describeTopic(topic, SOON),
+    admin.describeTopic(topic, SHORT_TIMEOUT),
     admin.surveys.logs(topic),
   ])
   const sizes = new Map(

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact'
 import type { Admin } from '../../src/client/browser.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../src/model/limits.ts'
-import { SOON, useClient } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { navigate } from '../app/route.ts'
 import { ConfirmDialog, Field, FormDialog } from '../ui/dialog.tsx'
 
-const DELETIONS_AT_ONCE = 16
+const DELETE_CONCURRENCY = 16
 
 export interface TopicDialogProps {
   readonly topic: string
@@ -22,7 +22,7 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
       name,
       partitions: Number(field('partitions')),
       replicationFactor: field('replicas') === '' ? null : Number(field('replicas')),
-      configs: settingsIn(field('settings')),
+      configs: parseConfigs(field('settings')),
     })
     navigate(['topics', name])
   }
@@ -51,7 +51,7 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
   )
 }
 
-function settingsIn(text: string): Record<string, string> {
+function parseConfigs(text: string): Record<string, string> {
   const lines = text.split('\n').filter((line) => line.trim() !== '')
   return Object.fromEntries(
     lines.map((line) => {
@@ -104,12 +104,12 @@ export function EmptyTopic({ topic, onClose, onChanged }: TopicDialogProps): VNo
   )
 }
 
-/** All ends are read first, so an offline partition stops the work before it begins, and later records stay. */
+/** Reads all end offsets first, so that an offline partition fails before anything is deleted, and newer records are kept. */
 async function deleteAllRecords(admin: Admin, topic: string): Promise<void> {
-  const ends = await admin.listOffsets({ topic, at: 'end', ...SOON })
+  const ends = await admin.listOffsets({ topic, at: 'end', ...SHORT_TIMEOUT })
   const left = [...ends].filter(([, { logStartOffset, highWatermark }]) => logStartOffset < highWatermark)
   while (left.length > 0) {
-    const some = left.splice(0, DELETIONS_AT_ONCE)
+    const some = left.splice(0, DELETE_CONCURRENCY)
     await Promise.all(
       some.map(([partition, { highWatermark }]) =>
         admin.deleteRecords({ topic, partition, before: highWatermark }),

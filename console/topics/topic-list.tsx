@@ -8,7 +8,7 @@ import { useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
-import { pauseFor, usePoll } from '../app/poll.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
 import { byteSize, count, plural } from '../ui/format.ts'
 import { Badge, Page, type Tone } from '../ui/page.tsx'
@@ -26,12 +26,16 @@ const TONES: Readonly<Record<TopicHealth['condition'], Tone>> = {
 }
 
 function Health({ condition }: Pick<TopicHealth, 'condition'>): VNode {
-  // Without a controller no partition gets a leader, so only `offline` is sure to hold.
+  // Without a controller no leader can be elected, so `offline` is the only state that is certainly still true.
   if (useFreshness().isStale && condition !== 'offline') return <Badge tone="plain">unknown</Badge>
   return <Badge tone={TONES[condition]}>{condition}</Badge>
 }
 
-function figure(title: string, pick: (row: TopicRow) => number | null, format = count): Column<TopicRow> {
+function numberColumn(
+  title: string,
+  pick: (row: TopicRow) => number | null,
+  format = count,
+): Column<TopicRow> {
   return { title, isNumber: true, cell: (row) => format(pick(row)), sortBy: (row) => pick(row) ?? -1 }
 }
 
@@ -50,7 +54,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
     sortBy: ({ condition }) => -CONDITIONS.indexOf(condition),
     cell: ({ condition }) => <Health condition={condition} />,
   },
-  figure('Lag', (row) => row.slowest?.lag ?? null),
+  numberColumn('Lag', (row) => row.slowest?.lag ?? null),
   {
     title: 'Slowest group',
     cell: ({ slowest }) =>
@@ -62,10 +66,10 @@ const COLUMNS: readonly Column<TopicRow>[] = [
         '–'
       ),
   },
-  figure('Partitions', (row) => row.partitions),
-  figure('Replicas', (row) => row.replicationFactor),
-  figure('Records', (row) => row.offsets),
-  figure('Size', (row) => row.bytes, byteSize),
+  numberColumn('Partitions', (row) => row.partitions),
+  numberColumn('Replicas', (row) => row.replicationFactor),
+  numberColumn('Records', (row) => row.offsets),
+  numberColumn('Size', (row) => row.bytes, byteSize),
 ]
 
 export function TopicList(): VNode {
@@ -78,7 +82,7 @@ export function TopicList(): VNode {
       async () => (await surveys.logs(null)).flatMap(({ answer }) => answer?.logs ?? []),
       [surveys],
     ),
-    (rows) => pauseFor(rows.reduce((sum, { partitions }) => sum + partitions, 0)),
+    (rows) => pollIntervalMs(rows.reduce((sum, { partitions }) => sum + partitions, 0)),
   ).value
   const lags = useGroupLags().value
   const all = useMemo(() => {

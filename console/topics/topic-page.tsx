@@ -9,14 +9,14 @@ import { href } from '../app/route.ts'
 import { RecordsView } from '../lazy-views.tsx'
 import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
+import { TopicConfigs } from './configs.tsx'
 import { Partitions } from './partitions.tsx'
-import { Settings } from './settings.tsx'
 import { AddPartitions, DeleteTopic, EmptyTopic } from './topic-dialogs.tsx'
 
 const TABS = [
   { path: 'records', label: 'Records', needsOneOf: ['read', 'write'], View: RecordsView },
   { path: 'partitions', label: 'Partitions', needsOneOf: ['describe'], View: Partitions },
-  { path: 'settings', label: 'Settings', needsOneOf: ['describe-configs'], View: Settings },
+  { path: 'settings', label: 'Settings', needsOneOf: ['describe-configs'], View: TopicConfigs },
 ] as const
 
 const ACTIONS = [
@@ -62,7 +62,7 @@ export function TopicPage({
         It does not exist, or you may not see it. <a href={href(['topics'])}>See all topics</a>
       </Empty>
     ) : (
-      // Nothing of a deleted topic may stay when another takes its name, least of all a confirmation.
+      // Keyed by topic id, so that a recreated topic of the same name inherits no UI state, such as a typed confirmation.
       <Fragment key={found.topicId}>
         <nav class="tabs" aria-label="Topic">
           {tabs.map((one) => (

@@ -1,11 +1,11 @@
-// Joins three surveys into the rows of the list of topics. Pure.
+// Joins topic health, log sizes and group lags into the rows of the topic list. No I/O.
 import type { TopicHealth } from '../../src/client/admin/survey-admin.ts'
 
 export interface TopicRow extends TopicHealth {
   /** null unless every partition was measured, because a partial sum would look like lost records. */
   readonly offsets: number | null
   readonly bytes: number | null
-  /** An unknown lag counts as the largest. */
+  /** The group with the largest lag. An unknown lag counts as the largest. */
   readonly slowest: { readonly group: string; readonly lag: number | null } | null
 }
 
@@ -15,7 +15,7 @@ interface Size {
   readonly bytes: number
 }
 
-interface Reader {
+interface GroupTopicLags {
   readonly group: string
   readonly topics: readonly { readonly topic: string; readonly lag: number | null }[]
 }
@@ -23,7 +23,7 @@ interface Reader {
 export function topicRows(
   topics: readonly TopicHealth[],
   logs: readonly (Size & { readonly topic: string })[],
-  groups: readonly Reader[],
+  groups: readonly GroupTopicLags[],
 ): readonly TopicRow[] {
   const sizes = new Map<string, Size>()
   for (const log of logs) {

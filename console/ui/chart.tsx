@@ -3,26 +3,26 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { useTimeZone } from '../app/preferences.ts'
 import type { Plot, PlotData } from './plot.ts'
 
-/** One or two lines over time. The legend has the newest values as text. */
+/** A time series chart with one or two lines. The legend shows the latest values. */
 export function Chart(props: PlotData & { readonly label: string }): VNode {
   const { label, series, format } = props
   const timeZone = useTimeZone()
-  const place = useRef<HTMLDivElement>(null)
+  const container = useRef<HTMLDivElement>(null)
   const [plot, setPlot] = useState<Plot | null>(null)
   const [hasFailed, setFailed] = useState(false)
   useEffect(() => {
-    let made: Plot | null = null
+    let created: Plot | null = null
     let isShown = true
     import('./plot.ts')
       .then((module) => {
         if (!isShown) return
-        made = module.createPlot(place.current!, { timeZone, lines: series.length })
-        setPlot(made)
+        created = module.createPlot(container.current!, { timeZone, lines: series.length })
+        setPlot(created)
       })
       .catch(() => setFailed(true))
     return () => {
       isShown = false
-      made?.destroy()
+      created?.destroy()
     }
   }, [timeZone, series.length])
   useEffect(() => plot?.show(props))
@@ -39,7 +39,7 @@ export function Chart(props: PlotData & { readonly label: string }): VNode {
         })}
         {hasFailed && 'The chart could not be loaded. Reload the page.'}
       </figcaption>
-      <div ref={place} role="img" aria-label={label} />
+      <div ref={container} role="img" aria-label={label} />
     </figure>
   )
 }

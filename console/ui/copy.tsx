@@ -22,7 +22,7 @@ export function CopyButton({
   )
 }
 
-/** A command for the terminal. */
+/** Shows a shell command with a copy button. */
 export function Command({ text }: { readonly text: string }): VNode {
   return (
     <div class="command">
@@ -34,7 +34,7 @@ export function Command({ text }: { readonly text: string }): VNode {
 
 async function copy(text: string): Promise<void> {
   if (isSecureContext) return navigator.clipboard.writeText(text)
-  // A page that came over plain HTTP from another machine has no `navigator.clipboard`.
+  // `navigator.clipboard` is unavailable outside secure contexts (plain HTTP from another host).
   const fill = (event: ClipboardEvent): void => {
     event.clipboardData?.setData('text/plain', text)
     event.preventDefault()

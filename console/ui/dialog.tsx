@@ -1,19 +1,19 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import { Problem } from './states.tsx'
+import { ErrorNotice } from './states.tsx'
 
 interface DialogProps {
   readonly title: string
   readonly isWide?: boolean
-  /** Ignores Escape. Browsers let a second Escape through, so the user is never trapped. */
-  readonly isHeld?: boolean
+  /** Ignores Escape. Browsers still close the dialog on a second Escape, so the user is never trapped. */
+  readonly ignoresEscape?: boolean
   readonly onClose: () => void
   readonly children: ComponentChildren
 }
 
-/** Open while it is rendered. The browser keeps the focus inside, closes it on Escape and gives the focus back. */
-export function Dialog({ title, isWide, isHeld, onClose, children }: DialogProps): VNode {
+/** A modal dialog, open while mounted. The browser traps focus, closes it on Escape and restores focus. */
+export function Dialog({ title, isWide, ignoresEscape, onClose, children }: DialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {
     const element = dialog.current!
@@ -25,7 +25,7 @@ export function Dialog({ title, isWide, isHeld, onClose, children }: DialogProps
       ref={dialog}
       class={isWide ? 'wide' : ''}
       aria-label={title}
-      onCancel={(event) => (isHeld && event.cancelable ? event.preventDefault() : onClose())}
+      onCancel={(event) => (ignoresEscape && event.cancelable ? event.preventDefault() : onClose())}
     >
       <h2>{title}</h2>
       {children}
@@ -34,11 +34,11 @@ export function Dialog({ title, isWide, isHeld, onClose, children }: DialogProps
 }
 
 interface FormDialogProps extends DialogProps {
-  /** The label of the button. */
+  /** The label of the submit button. */
   readonly submit: string
   readonly isDangerous?: boolean
   readonly isDisabled?: boolean
-  /** Gets the text of each field by its name. The dialog closes on success, and else shows the error. */
+  /** Receives a getter for the form's fields. The dialog closes on success and shows the error on failure. */
   readonly onSubmit: (field: (name: string) => string) => Promise<unknown>
 }
 
@@ -49,16 +49,16 @@ export function FormDialog(props: FormDialogProps): VNode {
     setBusy(true)
     setError(null)
     try {
-      await props.onSubmit(fieldsOf(form))
-      // Another dialog may have taken the place of this one.
+      await props.onSubmit(formFields(form))
+      // Another dialog may have replaced this one in the meantime.
       if (form.isConnected) props.onClose()
     } finally {
       setBusy(false)
     }
   }
-  // Nothing takes a sent request back, and a closed dialog could not tell of its failure.
+  // Stay open while busy: a sent request cannot be cancelled, and a closed dialog could not show its error.
   return (
-    <Dialog {...props} isHeld={isBusy}>
+    <Dialog {...props} ignoresEscape={isBusy}>
       <form
         class="stack"
         onSubmit={(event) => {
@@ -67,7 +67,7 @@ export function FormDialog(props: FormDialogProps): VNode {
         }}
       >
         {props.children}
-        <Problem error={error} />
+        <ErrorNotice error={error} />
         <div class="row end">
           <button type="button" disabled={isBusy} onClick={props.onClose}>
             Cancel
@@ -85,7 +85,7 @@ export function FormDialog(props: FormDialogProps): VNode {
   )
 }
 
-/** Asks for the name of a thing before it is destroyed. */
+/** Confirms a destructive action by making the user type the resource's name. */
 export function ConfirmDialog(props: FormDialogProps & { readonly name: string }): VNode {
   const [typed, setTyped] = useState('')
   return (
@@ -106,7 +106,7 @@ export function ConfirmDialog(props: FormDialogProps & { readonly name: string }
   )
 }
 
-/** A control with its label. */
+/** A form control with its label. */
 export function Field(props: {
   readonly label: string
   readonly hint?: string
@@ -122,7 +122,7 @@ export function Field(props: {
   )
 }
 
-export function fieldsOf(form: HTMLFormElement): (name: string) => string {
+export function formFields(form: HTMLFormElement): (name: string) => string {
   const data = new FormData(form)
   return (name) => (data.get(name) as string | null) ?? ''
 }

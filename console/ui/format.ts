@@ -1,4 +1,4 @@
-// Numbers and times as the page shows them. null stands for an unknown value.
+// Display formatting of numbers and times. null means an unknown value.
 
 const UNKNOWN = '–'
 const COUNT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
@@ -34,12 +34,12 @@ function scaled(value: number | null, units: readonly (readonly [string, number]
   return `${Number((value / size).toFixed(size === 1 || value / size >= 100 ? 0 : 1))} ${unit}`
 }
 
-/** Gives a function that writes `2026-12-10 09:30:00.123`. Making one is slow, calling it is fast. */
+/** Returns a formatter for `2026-12-10 09:30:00.123`. Reuse it: creating one is slow. */
 export function timeFormat(timeZone: string): (ms: number) => string {
-  // Swedish dates are those of ISO 8601.
+  // The Swedish locale formats dates as ISO 8601.
   const format = new Intl.DateTimeFormat('sv-SE', { timeZone, dateStyle: 'short', timeStyle: 'medium' })
   return (ms) =>
-    // A producer may give a record a time that no calendar has.
+    // A producer can set a timestamp outside the valid date range.
     ms < 0 || Number.isNaN(new Date(ms).getTime())
       ? String(ms)
       : `${format.format(ms)}.${String(Math.floor(ms % 1000)).padStart(3, '0')}`

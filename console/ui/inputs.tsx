@@ -2,15 +2,15 @@ import type { VNode } from 'preact'
 import { useTimeZone } from '../app/preferences.ts'
 import { Field } from './dialog.tsx'
 
-interface Bound<Value> {
+interface InputProps<Value> {
   readonly label: string
   readonly value: Value
   readonly onChange: (value: Value) => void
 }
 
-/** @param props.choices the text for each value */
+/** @param props.choices maps each value to its label */
 export function Select<Value extends string>(
-  props: Bound<Value> & { readonly choices: Readonly<Record<Value, string>> },
+  props: InputProps<Value> & { readonly choices: Readonly<Record<Value, string>> },
 ): VNode {
   return (
     <select
@@ -40,7 +40,7 @@ export function TextField({
   value,
   placeholder,
   onChange,
-}: Bound<string> & { readonly placeholder?: string }): VNode {
+}: InputProps<string> & { readonly placeholder?: string }): VNode {
   return (
     <Field label={label}>
       <input
@@ -54,8 +54,8 @@ export function TextField({
   )
 }
 
-/** It may stay empty only if `whenEmpty` tells what that means. */
-export function IntegerField(props: Bound<string> & { readonly whenEmpty?: string }): VNode {
+/** Required unless `whenEmpty` is set; that placeholder says what an empty field means. */
+export function IntegerField(props: InputProps<string> & { readonly whenEmpty?: string }): VNode {
   return (
     <Field label={props.label}>
       <input
@@ -70,8 +70,8 @@ export function IntegerField(props: Bound<string> & { readonly whenEmpty?: strin
   )
 }
 
-/** The value is a wall time of zoned-time.ts. */
-export function TimeField({ label, value, onChange }: Bound<string>): VNode {
+/** The value is a wall-clock time in the selected time zone; see zoned-time.ts. */
+export function TimeField({ label, value, onChange }: InputProps<string>): VNode {
   return (
     <Field label={`${label} (${useTimeZone()})`}>
       <input

@@ -11,7 +11,7 @@ interface Titled {
   readonly children: ComponentChildren
 }
 
-/** A view with its heading. The heading takes the focus, so that a screen reader tells of the new view. */
+/** A view with its heading. The heading receives focus, so that screen readers announce the new view. */
 export function Page(
   props: Titled & { readonly parent?: { readonly label: string; readonly href: string } },
 ): VNode {
@@ -60,7 +60,7 @@ export function Badge({
   return <span class={`badge ${tone}`}>{children}</span>
 }
 
-/** One figure inside `<dl class="stats">`. */
+/** One statistic inside `<dl class="stats">`. */
 export function Stat(props: {
   readonly label: string
   readonly tone?: Tone

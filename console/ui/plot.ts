@@ -1,11 +1,11 @@
-// The only file that imports uPlot. The page loads it with the first chart.
+// The only module that imports uPlot. It is lazy-loaded with the first chart.
 import UPlot from 'uplot'
 import 'uplot/dist/uPlot.min.css'
 import { byteSize, timeFormat } from './format.ts'
 
 export interface PlotData {
   readonly timesMs: readonly number[]
-  /** Each has a value for each time; null leaves a gap. */
+  /** Each series has one value per entry of `timesMs`; null leaves a gap. */
   readonly series: readonly { readonly label: string; readonly values: readonly (number | null)[] }[]
   readonly format: (value: number) => string
 }
@@ -22,15 +22,15 @@ const DECIMAL_STEPS = Array.from({ length: 16 }, (_, i) => [1, 2, 5].map((step) 
 const SPAN_MIN_MS = 30_000
 
 export function createPlot(
-  place: HTMLElement,
+  container: HTMLElement,
   options: { readonly timeZone: string; readonly lines: number },
 ): Plot {
   let format: PlotData['format'] = String
   const time = timeFormat(options.timeZone)
-  const size = () => ({ width: place.clientWidth, height: place.clientHeight })
+  const size = () => ({ width: container.clientWidth, height: container.clientHeight })
   const axis = {
-    stroke: () => getComputedStyle(place).color,
-    font: `12px ${getComputedStyle(place).fontFamily}`,
+    stroke: () => getComputedStyle(container).color,
+    font: `12px ${getComputedStyle(container).fontFamily}`,
     ticks: { show: false },
     grid: { stroke: '#8888882a', width: 1 },
   }
@@ -39,7 +39,7 @@ export function createPlot(
     fill: i === 0 ? `${stroke}1a` : 'transparent',
     width: 2,
     dash: i === 0 ? [] : [6, 4],
-    // One value makes no line.
+    // A single sample draws no line, so show it as a point.
     points: { show: ({ data: [times] }: UPlot) => times.length === 1, fill: stroke },
   }))
   const plot = new UPlot(
@@ -69,10 +69,10 @@ export function createPlot(
       ],
     },
     [[], ...lines.map(() => [])],
-    place,
+    container,
   )
   const observer = new ResizeObserver(() => plot.setSize(size()))
-  observer.observe(place)
+  observer.observe(container)
   return {
     show(data) {
       format = data.format

@@ -3,7 +3,7 @@ import { printableLine } from '../../src/base/printable.ts'
 import { VltavaError } from '../../src/client/browser.ts'
 import type { Polled } from '../app/poll.ts'
 
-/** The children say what to do. */
+/** An empty-state message. The children suggest what to do next. */
 export function Empty({
   title,
   children,
@@ -19,8 +19,8 @@ export function Empty({
   )
 }
 
-/** Shows nothing for null. */
-export function Problem({
+/** Shows an error message; renders nothing if `error` is null. */
+export function ErrorNotice({
   error,
   children,
 }: {
@@ -40,19 +40,19 @@ export function Problem({
   )
 }
 
-/** The last answer of a poll, below the reason why it is stale. */
+/** Renders the last result of a poll, with the latest error (if any) above it. */
 export function Loaded<T>(props: {
   readonly polled: Polled<T>
   readonly children: (value: T) => ComponentChildren
 }): VNode {
   const { value, error } = props.polled
-  const isSilent = error instanceof VltavaError && /CONNECTION|TIMED_OUT|UNREACHABLE/.test(error.code)
+  const isUnreachable = error instanceof VltavaError && /CONNECTION|TIMED_OUT|UNREACHABLE/.test(error.code)
   return (
     <>
-      <Problem error={error}>
-        {isSilent &&
+      <ErrorNotice error={error}>
+        {isUnreachable &&
           'The cluster does not answer, so this view is out of date. Check that the brokers run; the page keeps trying.'}
-      </Problem>
+      </ErrorNotice>
       {value !== null && props.children(value)}
       {value === null && error === null && (
         <p class="empty" role="status">

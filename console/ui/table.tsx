@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from 'preact'
 import { setQuery, useRoute } from '../app/route.ts'
 import { count } from './format.ts'
 
-/** The browser lays out only this many rows, however long the list is. */
+/** Rows per page. This bounds the layout cost of long lists. */
 const PAGE_ROWS = 50
 const NATURAL = new Intl.Collator('en', { numeric: true })
 
@@ -10,33 +10,33 @@ export interface Column<Row> {
   readonly title: string
   readonly cell: (row: Row) => ComponentChildren
   readonly sortBy?: (row: Row) => string | number
-  /** Aligned to the right, and sorted with the largest first. */
+  /** Right-aligns the column and sorts it in descending order first. */
   readonly isNumber?: boolean
 }
 
 interface TableProps<Row> {
-  /** Names the table for screen readers. */
+  /** The accessible name of the table. */
   readonly label: string
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
   readonly keyOf: (row: Row) => string | number
-  /** Stands before `sort` and `page` in the address, where a view has several tables. */
+  /** Prefix of the `sort` and `page` URL parameters, for views with several tables. */
   readonly prefix?: string
 }
 
-/** Sorts and pages its rows, and keeps both in the address. */
+/** A sortable, paginated table that stores its sort order and page in the URL. */
 export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TableProps<Row>): VNode {
   const { query } = useRoute()
   const sort = query.get(`${prefix}sort`) ?? ''
-  const isDown = sort.startsWith('-')
+  const isDescending = sort.startsWith('-')
   const sorted = columns.find(({ title }) => title === sort.replace(/^-/, ''))
   const pages = Math.ceil(rows.length / PAGE_ROWS)
   const page = Math.max(1, Math.min(pages, Math.floor(Number(query.get(`${prefix}page`))) || 1))
   const first = (page - 1) * PAGE_ROWS
-  const shown = inOrder(rows, sorted?.sortBy, isDown).slice(first, first + PAGE_ROWS)
-  const turnTo = (next: number): void => setQuery({ [`${prefix}page`]: String(next) })
+  const shown = sortRows(rows, sorted?.sortBy, isDescending).slice(first, first + PAGE_ROWS)
+  const goToPage = (next: number): void => setQuery({ [`${prefix}page`]: String(next) })
   const sortBy = (column: Column<Row>): void => {
-    const sign = (column === sorted ? !isDown : column.isNumber) ? '-' : ''
+    const sign = (column === sorted ? !isDescending : column.isNumber) ? '-' : ''
     setQuery({ [`${prefix}sort`]: sign + column.title, [`${prefix}page`]: null })
   }
   return (
@@ -48,8 +48,8 @@ export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TablePr
               <th
                 key={column.title}
                 scope="col"
-                class={classOf(column)}
-                aria-sort={column === sorted ? (isDown ? 'descending' : 'ascending') : undefined}
+                class={cellClass(column)}
+                aria-sort={column === sorted ? (isDescending ? 'descending' : 'ascending') : undefined}
               >
                 {column.sortBy ? (
                   <button type="button" onClick={() => sortBy(column)}>
@@ -66,7 +66,7 @@ export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TablePr
           {shown.map((row) => (
             <tr key={keyOf(row)}>
               {columns.map((column) => (
-                <td key={column.title} class={classOf(column)}>
+                <td key={column.title} class={cellClass(column)}>
                   {column.cell(row)}
                 </td>
               ))}
@@ -77,10 +77,10 @@ export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TablePr
       {pages > 1 && (
         <nav class="row end pager" aria-label={`Pages of ${label}`}>
           <span role="status">{`${count(first + 1)} to ${count(first + shown.length)} of ${count(rows.length)}`}</span>
-          <button type="button" disabled={page === 1} onClick={() => turnTo(page - 1)}>
+          <button type="button" disabled={page === 1} onClick={() => goToPage(page - 1)}>
             Previous
           </button>
-          <button type="button" disabled={page === pages} onClick={() => turnTo(page + 1)}>
+          <button type="button" disabled={page === pages} onClick={() => goToPage(page + 1)}>
             Next
           </button>
         </nav>
@@ -89,19 +89,23 @@ export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TablePr
   )
 }
 
-function classOf({ isNumber }: { readonly isNumber?: boolean }): string | undefined {
+function cellClass({ isNumber }: { readonly isNumber?: boolean }): string | undefined {
   return isNumber ? 'number' : undefined
 }
 
-function inOrder<Row>(rows: readonly Row[], sortBy: Column<Row>['sortBy'], isDown: boolean): readonly Row[] {
+function sortRows<Row>(
+  rows: readonly Row[],
+  sortBy: Column<Row>['sortBy'],
+  isDescending: boolean,
+): readonly Row[] {
   if (sortBy === undefined) return rows
   return rows.toSorted((one, other) => {
-    const [a, b] = isDown ? [sortBy(other), sortBy(one)] : [sortBy(one), sortBy(other)]
+    const [a, b] = isDescending ? [sortBy(other), sortBy(one)] : [sortBy(one), sortBy(other)]
     return typeof a === 'number' && typeof b === 'number' ? a - b : NATURAL.compare(String(a), String(b))
   })
 }
 
-/** Keeps its text in the parameter `q` of the address. */
+/** A search input bound to the URL parameter `q`. */
 export function SearchBox({ label }: { readonly label: string }): VNode {
   const { query } = useRoute()
   return (
@@ -115,8 +119,8 @@ export function SearchBox({ label }: { readonly label: string }): VNode {
   )
 }
 
-/** Whether a name holds the text of the search box, in any case. */
+/** Returns a predicate that tests whether a name contains the search box's text, ignoring case. */
 export function useSearch(): (name: string) => boolean {
-  const wanted = (useRoute().query.get('q') ?? '').trim().toLowerCase()
-  return (name) => name.toLowerCase().includes(wanted)
+  const term = (useRoute().query.get('q') ?? '').trim().toLowerCase()
+  return (name) => name.toLowerCase().includes(term)
 }

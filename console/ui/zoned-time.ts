@@ -1,17 +1,17 @@
-// A field of the type datetime-local knows no time zone. These functions read and fill it in the chosen one.
+// Converts between timestamps and the values of `datetime-local` inputs, which have no time zone.
 import { timeFormat } from './format.ts'
 
 const DAY_MS = 86_400_000
 
-export function wallTimeOf(ms: number, timeZone: string): string {
+export function formatWallTime(ms: number, timeZone: string): string {
   return timeFormat(timeZone)(ms).slice(0, 19).replace(' ', 'T')
 }
 
 /**
- * A change of the clocks repeats or skips an hour. Such a time means the earlier moment, so that no record is missed.
- * @returns NaN if the text is no time.
+ * A daylight saving change repeats or skips an hour. Such times resolve to the earlier instant, so no record is missed.
+ * @returns epoch milliseconds, or NaN if `wallTime` is invalid.
  */
-export function momentOf(wallTime: string, timeZone: string): number {
+export function parseWallTime(wallTime: string, timeZone: string): number {
   const asUtcMs = Date.parse(`${wallTime}Z`)
   if (asUtcMs < 2 * DAY_MS) return 0
   const format = timeFormat(timeZone)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { assignmentText, effectsOf, effectText } from '../../console/groups/group-text.ts'
-import { type ResetChoice, resetOf } from '../../console/groups/reset-choice.ts'
-import { momentOf } from '../../console/ui/zoned-time.ts'
+import { assignmentText, effectText, resetEffects } from '../../console/groups/group-text.ts'
+import { type ResetChoice, toResetOptions } from '../../console/groups/reset-choice.ts'
+import { parseWallTime } from '../../console/ui/zoned-time.ts'
 
 describe('a typed time', () => {
   it.each([
@@ -13,14 +13,14 @@ describe('a typed time', () => {
     ['2026-03-08T02:30', 'America/New_York', '2026-03-08T06:30Z'],
     ['1900-01-01T00:00', 'UTC', '1970-01-01T00:00Z'],
   ])('%s in %s -> %s', (typed, zone, moment) => {
-    expect(momentOf(typed, zone)).toBe(Date.parse(moment))
+    expect(parseWallTime(typed, zone)).toBe(Date.parse(moment))
   })
 })
 
 describe('the reset form', () => {
   const blank: ResetChoice = { target: 'end', topic: '', partition: '', offset: '', records: '', time: '' }
 
-  it.each<[Partial<ResetChoice>, ReturnType<typeof resetOf>]>([
+  it.each<[Partial<ResetChoice>, ReturnType<typeof toResetOptions>]>([
     [{ partition: '1' }, { to: 'end', topics: ['t', 'u'] }],
     [
       { target: 'back', records: '5', topic: 't' },
@@ -39,7 +39,7 @@ describe('the reset form', () => {
     [{ target: 'back', records: '-1' }, null],
     [{ topic: 't', partition: '1.5' }, null],
   ])('%j -> %j', (choice, reset) => {
-    expect(resetOf({ ...blank, ...choice }, { timeZone: 'UTC', topics: ['t', 'u'] })).toEqual(reset)
+    expect(toResetOptions({ ...blank, ...choice }, { timeZone: 'UTC', topics: ['t', 'u'] })).toEqual(reset)
   })
 })
 
@@ -61,7 +61,9 @@ describe('texts about a group', () => {
   ])('from %j with a lag of %i to the end at 50 -> %s', (before, lag, text) => {
     const place = { topic: 't', partition: 0 }
     const resets = [{ ...place, before, position: 50, lag: 0 }]
-    expect(effectText(effectsOf(resets, [{ ...place, position: before, highWatermark: 50, lag }]))).toBe(text)
+    expect(effectText(resetEffects(resets, [{ ...place, position: before, highWatermark: 50, lag }]))).toBe(
+      text,
+    )
   })
 
   it('an assignment -> runs of partitions for each topic', () => {

@@ -1,7 +1,7 @@
 // The figures of the overview and of the list of topics, without a browser.
 import { execFileSync } from 'node:child_process'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { concernsOf } from '../../console/overview/attention.ts'
+import { clusterAlerts } from '../../console/overview/alerts.ts'
 import { EventFeed } from '../../console/overview/event-feed.ts'
 import { ratesBetween } from '../../console/overview/traffic.ts'
 import { topicRows } from '../../console/topics/topic-rows.ts'
@@ -56,7 +56,7 @@ describe('summaries of the console', () => {
       { ...broker, brokerId: 2, answer: { ...scarce, isDiskFull: true, offlineLogs: 1 } },
     ]
     expect(
-      concernsOf({ hasController: false, brokers, topics, stalledGroups: [] }).map(({ title }) => title),
+      clusterAlerts({ hasController: false, brokers, topics, stalledGroups: [] }).map(({ title }) => title),
     ).toEqual([
       'No controller is active',
       'Broker 2 has a full disk and refuses records',
@@ -77,7 +77,7 @@ describe('summaries of the console', () => {
       })
       .toEqual(['offline', 'under-replicated', 'at minimum', 'below minimum'])
     const { topics, metadataOffset } = await surveys.topics()
-    const concerns = concernsOf({
+    const concerns = clusterAlerts({
       hasController: true,
       brokers: await surveys.brokers(),
       topics,
@@ -89,14 +89,14 @@ describe('summaries of the console', () => {
       'Broker 3 is down',
       '9 partitions under-replicated',
     ])
-    expect(concernsOf({ hasController: false, brokers: [], topics, stalledGroups: [] })).toMatchObject([
+    expect(clusterAlerts({ hasController: false, brokers: [], topics, stalledGroups: [] })).toMatchObject([
       { title: 'No controller is active' },
     ])
     const offline = (await admin.listTopics())[0]!.partitions.findIndex(({ leader }) => leader === null)
     expect(concerns[0]!.command).toBe(`vltava explain alone/${offline} --bootstrap ${cluster.server(1).url}`)
     const feed = new EventFeed(admin)
     const events = await feed.readUpTo(metadataOffset)
-    expect(events.map(({ what }) => what)).toEqual(
+    expect(events.map(({ description }) => description)).toEqual(
       expect.arrayContaining([
         'Broker 3 was fenced.',
         expect.stringContaining('Broker 3 left the in-sync set'),
@@ -126,7 +126,7 @@ describe('summaries of the console', () => {
 
   it('SEC-19: a group with signs of the shell in its name -> one word of the offered command', () => {
     const group = `a b'; echo $(echo c) \\ "d"`
-    const [concern] = concernsOf({ hasController: true, brokers: [], topics: [], stalledGroups: [group] })
+    const [concern] = clusterAlerts({ hasController: true, brokers: [], topics: [], stalledGroups: [group] })
     expect(execFileSync('sh', ['-c', `printf '%s|' ${concern!.command}`]).toString()).toBe(
       `vltava|group|describe|${group}|`,
     )
@@ -134,7 +134,7 @@ describe('summaries of the console', () => {
 
   it('a group that falls behind, with a bidi control in its name -> a concern without the control', () => {
     const state = { hasController: true, brokers: [], topics: [], stalledGroups: [] }
-    expect(concernsOf({ ...state, fallingGroups: ['a\u202eb'] })).toMatchObject([
+    expect(clusterAlerts({ ...state, fallingGroups: ['a\u202eb'] })).toMatchObject([
       {
         title: '1 group falling behind',
         advice: expect.stringContaining('a\\u202eb'),
@@ -155,7 +155,7 @@ describe('summaries of the console', () => {
     }
     const quorum = [voter, { ...voter, nodeId: 8, silentMs: 50 }, { ...voter, nodeId: 9, isVoter: false }]
     expect(
-      concernsOf({ hasController: true, brokers: [], topics: [], quorum, stalledGroups: [] }),
+      clusterAlerts({ hasController: true, brokers: [], topics: [], quorum, stalledGroups: [] }),
     ).toMatchObject([{ title: 'Controller 7 does not vote' }])
   })
 

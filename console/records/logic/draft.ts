@@ -1,14 +1,14 @@
-// From the fields of the form to the records that it sends.
+// Converts the fields of the produce form to records, and sends them.
 import type { Client, ConsumerRecord, ProducerRecord, Receipt } from '../../../src/client/browser.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { bytesOfHex, bytesOfText, formatsOf, hexOf, textOf } from './formats.ts'
-import { recordOfJsonLine } from './json-lines.ts'
+import { decodeUtf8, detectFormats, encodeUtf8, parseHex, toHex } from './formats.ts'
+import { parseJsonLine } from './json-lines.ts'
 import { PASTED_LINES_MAX } from './limits.ts'
 
-/** Long enough for a failover, short enough for a person who waits. */
-const DELIVERY_MS = 20_000
+/** The delivery timeout: long enough for a failover, short enough for interactive use. */
+const DELIVERY_TIMEOUT_MS = 20_000
 
-export type Outgoing = Omit<ProducerRecord, 'topic'>
+export type OutgoingRecord = Omit<ProducerRecord, 'topic'>
 
 export interface DraftBytes {
   readonly text: string
@@ -19,7 +19,7 @@ export interface Draft {
   readonly key: DraftBytes
   readonly value: DraftBytes
   readonly headers: readonly { readonly key: string; readonly value: DraftBytes }[]
-  /** Empty: by the key. */
+  /** Empty means partition by key. */
   readonly partition: string
   readonly isPartitionCopied: boolean
 }
@@ -32,8 +32,8 @@ export const EMPTY_DRAFT: Draft = {
   isPartitionCopied: false,
 }
 
-/** Sending this draft gives the same bytes. */
-export function draftOf(record: ConsumerRecord): Draft {
+/** Creates a draft that reproduces the record's bytes exactly. */
+export function recordToDraft(record: ConsumerRecord): Draft {
   return {
     key: editable(record.key, /[\r\n]/),
     value: editable(record.value, /\r/),
@@ -43,7 +43,7 @@ export function draftOf(record: ConsumerRecord): Draft {
   }
 }
 
-/** Another key does not belong in the partition of the copied record. An erased key is none, as in a new form. */
+/** Sets the key and clears a partition that was copied from another record. Erasing the key makes it null. */
 export function withKey(draft: Draft, key: DraftBytes): Draft {
   const isErased = key.as === 'text' && key.text === '' && draft.key.text !== ''
   return {
@@ -53,28 +53,28 @@ export function withKey(draft: Draft, key: DraftBytes): Draft {
   }
 }
 
-/** @param lost the line ends that a browser changes in this field. */
+/** @param lost matches the line endings that the browser would alter in this field; such data is edited as hex. */
 function editable(bytes: Uint8Array | null, lost: RegExp): DraftBytes {
   if (bytes === null) return { text: '', as: 'null' }
-  const text = textOf(bytes)
-  return formatsOf(bytes)[0] === 'hex' || lost.test(text)
-    ? { text: hexOf(bytes), as: 'hex' }
+  const text = decodeUtf8(bytes)
+  return detectFormats(bytes)[0] === 'hex' || lost.test(text)
+    ? { text: toHex(bytes), as: 'hex' }
     : { text, as: 'text' }
 }
 
-/** @throws Error that names the field. */
-export function recordOfDraft({ key, value, headers, partition }: Draft): Outgoing {
+/** @throws Error naming the invalid field. */
+export function draftToRecord({ key, value, headers, partition }: Draft): OutgoingRecord {
   return {
-    key: bytesOf(key, 'The key'),
-    value: bytesOf(value, 'The value'),
-    headers: headers.map((one) => ({ key: one.key, value: bytesOf(one.value, `Header "${one.key}"`) })),
+    key: encodeField(key, 'The key'),
+    value: encodeField(value, 'The value'),
+    headers: headers.map((one) => ({ key: one.key, value: encodeField(one.value, `Header "${one.key}"`) })),
     partition: partition === '' ? undefined : Number(partition),
   }
 }
 
-function bytesOf({ text, as }: DraftBytes, field: string): Uint8Array | null {
+function encodeField({ text, as }: DraftBytes, field: string): Uint8Array | null {
   if (as === 'null') return null
-  const bytes = as === 'hex' ? bytesOfHex(text) : bytesOfText(text)
+  const bytes = as === 'hex' ? parseHex(text) : encodeUtf8(text)
   if (bytes === null)
     throw new Error(`${field} is not hex. Write two digits for each byte, such as 00 ff, or choose Text.`)
   return bytes
@@ -84,10 +84,10 @@ export type LineFormat = 'values' | 'keyed' | 'records'
 
 export interface PastedLine {
   readonly line: string
-  readonly record: Outgoing
+  readonly record: OutgoingRecord
 }
 
-/** Skips empty lines. @throws Error that names the first bad line. */
+/** Parses one record per non-empty line. @throws Error naming the first invalid line. */
 export function parsePasted(text: string, format: LineFormat): readonly PastedLine[] {
   const lines = [...text.split(/\r?\n/).entries()].filter(([, line]) => line.trim() !== '')
   if (lines.length === 0) throw new Error('There is nothing to send. Paste one record on each line.')
@@ -97,18 +97,18 @@ export function parsePasted(text: string, format: LineFormat): readonly PastedLi
     )
   return lines.map(([index, line]) => {
     try {
-      return { line, record: recordOfLine(line, format) }
+      return { line, record: parseLine(line, format) }
     } catch (cause) {
       throw new Error(`Line ${index + 1}: ${(cause as Error).message}. Nothing was sent.`, { cause })
     }
   })
 }
 
-function recordOfLine(line: string, format: LineFormat): Outgoing {
+function parseLine(line: string, format: LineFormat): OutgoingRecord {
   if (format === 'values') return { value: line }
   if (format === 'records') {
-    // This topic may have other partitions, and its retention may delete a record with an old time at once.
-    const { key, value, headers } = recordOfJsonLine(line)
+    // Drop the partition and timestamp: this topic may have other partitions, and retention could delete an old record at once.
+    const { key, value, headers } = parseJsonLine(line)
     return { key, value, headers }
   }
   const colon = line.indexOf(':')
@@ -116,13 +116,16 @@ function recordOfLine(line: string, format: LineFormat): Outgoing {
   return { key: line.slice(0, colon), value: line.slice(colon + 1) }
 }
 
-/** @returns the outcome of each record. */
+/** @returns the result of each send, in order. */
 export async function sendAll(
   client: Client,
   topic: string,
-  records: readonly Outgoing[],
+  records: readonly OutgoingRecord[],
 ): Promise<readonly PromiseSettledResult<Receipt>[]> {
-  const producer = client.producer({ deliveryTimeoutMs: DELIVERY_MS, maxBlockMs: DELIVERY_MS })
+  const producer = client.producer({
+    deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
+    maxBlockMs: DELIVERY_TIMEOUT_MS,
+  })
   try {
     return await Promise.allSettled(records.map((record) => producer.send({ ...record, topic })))
   } finally {
@@ -130,16 +133,16 @@ export async function sendAll(
   }
 }
 
-/** @returns null if all records arrived. */
-export function failureOf(outcomes: readonly PromiseSettledResult<unknown>[]): string | null {
+/** @returns an error message, or null if all sends succeeded. */
+export function failureMessage(outcomes: readonly PromiseSettledResult<unknown>[]): string | null {
   const errors = outcomes.flatMap((one) => (one.status === 'rejected' ? toVltavaError(one.reason) : []))
   if (errors[0] === undefined) return null
-  const share =
+  const summary =
     outcomes.length > 1
       ? `${errors.length} of ${outcomes.length} records failed, and their lines remain above. `
       : ''
-  const doubt = errors.every(({ definite }) => definite)
+  const duplicateWarning = errors.every(({ definite }) => definite)
     ? ''
     : ' A record may have arrived all the same; search before you send it again.'
-  return share + errors[0].message + doubt
+  return summary + errors[0].message + duplicateWarning
 }

@@ -1,15 +1,20 @@
-// JSON.parse rounds integers above 2^53, and ids often are that large. This file keeps each number as it is written.
+// Lossless JSON handling. JSON.parse rounds integers above 2^53, such as large ids, so numbers are kept as strings.
 
 const STRING = String.raw`"[^"\\]*(?:\\.[^"\\]*)*"`
 const NUMBER = String.raw`-?\d[\d.eE+-]*`
-/** Without a limit, the indentation of nested lists would grow with the square of the text. */
+/** Caps the indentation, which would otherwise make the output quadratic in the size of deeply nested input. */
 const INDENT_LEVELS_MAX = 20
 
-/** Each text, also a name, begins with `s`. A number is a text that begins with `n`. */
-export type Marked = string | boolean | null | readonly Marked[] | { readonly [name: string]: Marked }
+/** A JSON value with type prefixes: strings and keys start with `s`, and numbers are strings that start with `n`. */
+export type TaggedJson =
+  | string
+  | boolean
+  | null
+  | readonly TaggedJson[]
+  | { readonly [name: string]: TaggedJson }
 
 export function isJson(text: string): boolean {
-  // A throw costs microseconds, and a search meets millions of values.
+  // Cheap precheck: an exception costs microseconds, and a search may test millions of values.
   if (!/^\s*(?:[[{"\d-]|true|false|null)/.test(text)) return false
   try {
     JSON.parse(text)
@@ -20,14 +25,14 @@ export function isJson(text: string): boolean {
 }
 
 /** @returns undefined if the text is not JSON. */
-export function parseMarked(text: string): Marked | undefined {
+export function parseTagged(text: string): TaggedJson | undefined {
   if (!isJson(text)) return undefined
-  const mark = (token: string): string => (token[0] === '"' ? `"s${token.slice(1)}` : `"n${token}"`)
-  return JSON.parse(text.replace(new RegExp(`${STRING}|${NUMBER}`, 'g'), mark)) as Marked
+  const tag = (token: string): string => (token[0] === '"' ? `"s${token.slice(1)}` : `"n${token}"`)
+  return JSON.parse(text.replace(new RegExp(`${STRING}|${NUMBER}`, 'g'), tag)) as TaggedJson
 }
 
-/** Negative, zero or positive; NaN for values that have no order, such as a text and a number. */
-export function compareMarked(a: Marked, b: Marked): number {
+/** Returns a negative number, zero or a positive number; NaN for incomparable values, such as a string and a number. */
+export function compareTagged(a: TaggedJson, b: TaggedJson): number {
   if (a === b) return 0
   if (typeof a !== 'string' || typeof b !== 'string' || a[0] !== b[0]) return Number.NaN
   if (a[0] === 's') return a < b ? -1 : 1
@@ -35,7 +40,7 @@ export function compareMarked(a: Marked, b: Marked): number {
   return /^-?\d+$/.test(x) && /^-?\d+$/.test(y) ? Number(BigInt(x) - BigInt(y)) : Number(x) - Number(y)
 }
 
-/** Changes only the white space of valid JSON. It stops once the result is longer than `maxChars`. */
+/** Pretty-prints valid JSON, changing only whitespace. Stops once the output exceeds `maxChars`. */
 export function indentJson(text: string, maxChars: number): string {
   let depth = 0
   let result = ''

@@ -1,13 +1,13 @@
 import { equalBytes } from '../../../src/base/bytes.ts'
 import type { ConsumerRecord } from '../../../src/client/browser.ts'
-import { bytesOfHex, bytesOfText, textOf } from './formats.ts'
+import { decodeUtf8, encodeUtf8, parseHex } from './formats.ts'
 import { compileJsonCondition } from './json-path.ts'
 
-/** A record must meet each field that is not empty. */
+/** A record must match every non-empty field. */
 export interface FilterFields {
-  /** The whole key. */
+  /** Matches the key exactly. */
   readonly key: string
-  /** A part of the key, the value or a header, in any case. */
+  /** A case-insensitive substring of the key, the value or a header. */
   readonly text: string
   /** `name`, `name=value` or `name: value`. */
   readonly header: string
@@ -16,30 +16,30 @@ export interface FilterFields {
 
 export type RecordFilter = (record: ConsumerRecord) => boolean
 
-/** @throws Error for a JSON path that it cannot read. */
+/** @throws Error if the JSON path is invalid. */
 export function compileFilter({ key, text, header, json }: FilterFields): RecordFilter {
-  // The cheap tests come first.
+  // Run the cheapest predicates first.
   const tests: RecordFilter[] = []
   if (key !== '') {
     const isKey = equalTo(key)
     tests.push((record) => isKey(record.key))
   }
   if (header !== '') {
-    // A name may hold a colon, so both readings count.
-    const readings = ['=', ':'].map((separator) => hasHeader(header, separator))
-    tests.push((record) => readings.some((test) => test(record)))
+    // A header name may contain a colon, so try both separators.
+    const variants = ['=', ':'].map((separator) => hasHeader(header, separator))
+    tests.push((record) => variants.some((test) => test(record)))
   }
   if (text !== '') tests.push(contains(text.toLowerCase()))
   if (json !== '') {
-    const holds = compileJsonCondition(json)
-    tests.push(({ value }) => value !== null && holds(textOf(value)))
+    const matchesJson = compileJsonCondition(json)
+    tests.push(({ value }) => value !== null && matchesJson(decodeUtf8(value)))
   }
   return (record) => tests.every((test) => test(record))
 }
 
-/** Rows show binary data as 0x…, so that form finds it. A paste often brings a space along. */
+/** Also matches the trimmed string (pasted input often has stray spaces) and the 0x… form in which rows show binary data. */
 function equalTo(text: string): (bytes: Uint8Array | null) => boolean {
-  const forms = [bytesOfText(text), bytesOfText(text.trim()), /^\s*0x/.test(text) ? bytesOfHex(text) : null]
+  const forms = [encodeUtf8(text), encodeUtf8(text.trim()), /^\s*0x/.test(text) ? parseHex(text) : null]
   return (bytes) => bytes !== null && forms.some((form) => form !== null && equalBytes(form, bytes))
 }
 
@@ -51,7 +51,7 @@ function hasHeader(header: string, separator: string): RecordFilter {
 
 function contains(part: string): RecordFilter {
   const isIn = (bytes: Uint8Array | null): boolean =>
-    bytes !== null && textOf(bytes).toLowerCase().includes(part)
+    bytes !== null && decodeUtf8(bytes).toLowerCase().includes(part)
   return ({ key, value, headers }) =>
     isIn(key) || isIn(value) || headers.some((one) => one.key.toLowerCase().includes(part) || isIn(one.value))
 }

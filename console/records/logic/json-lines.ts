@@ -1,4 +1,4 @@
-// Binds the JSON lines of `vltava consume --json` to a browser. A value is text in them, so its numbers stay exact.
+// Browser codecs for the JSON Lines format of `vltava consume --json`. Values are strings, so their numbers stay exact.
 import type { ConsumerRecord } from '../../../src/client/browser.ts'
 import {
   type JsonCodecs,
@@ -6,7 +6,7 @@ import {
   recordFromJson,
   recordToJson,
 } from '../../../src/client/common/record-json.ts'
-import { bytesOfText } from './formats.ts'
+import { encodeUtf8 } from './formats.ts'
 
 const CODECS: JsonCodecs = {
   toBase64: (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')),
@@ -17,20 +17,20 @@ const CODECS: JsonCodecs = {
       return null
     }
   },
-  fromText: bytesOfText,
+  fromText: encodeUtf8,
   parseTime: (text) => (Number.isNaN(Date.parse(text)) ? null : Date.parse(text)),
 }
 
-export function jsonLineOf(record: ConsumerRecord): string {
+export function toJsonLine(record: ConsumerRecord): string {
   return JSON.stringify(recordToJson(record, CODECS))
 }
 
-/** Each partition comes in the order of its offsets, so sending the lines again ends with the newest value of each key. */
-export function jsonLinesOf(records: readonly ConsumerRecord[]): string {
+/** Sorts by partition and offset, so that producing the lines again leaves each key with its latest value. */
+export function toJsonLines(records: readonly ConsumerRecord[]): string {
   const ordered = records.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset)
-  return ordered.map((record) => `${jsonLineOf(record)}\n`).join('')
+  return ordered.map((record) => `${toJsonLine(record)}\n`).join('')
 }
 
-export function recordOfJsonLine(line: string): RecordFromJson {
-  return recordFromJson(bytesOfText(line), CODECS)
+export function parseJsonLine(line: string): RecordFromJson {
+  return recordFromJson(encodeUtf8(line), CODECS)
 }

@@ -1,16 +1,16 @@
-// A condition on a JSON value: a path, and optionally an operator with a value. Libraries for JSONPath compare rounded numbers.
-import { compareMarked, isJson, type Marked, parseMarked } from './exact-json.ts'
+// JSON filter: a path with an optional operator and value. JSONPath libraries are not used because they round large numbers.
+import { compareTagged, isJson, parseTagged, type TaggedJson } from './exact-json.ts'
 
 const STEP = /^(?:(\.\.|\.)([^\s.[\]=!<>~]+)|\[(-?\d+|\*)\]|\["([^"]*)"\]|\['([^']*)'\])/
 const COMPARISON = /^(===?|!==?|<=|>=|[=<>~])\s*([^=<>\s].*)$/s
-/** Taken as a text, it would search the whole topic and find nothing. */
+/** Detects compound conditions. Parsed as a string operand, they would scan the whole topic and match nothing. */
 const SECOND_CONDITION = /&&|\|\||(?:\s(?:and|or)|,)\s+\S+\s*[=<>~!]/i
 
-type Step = (value: Marked) => readonly Marked[]
+type Step = (value: TaggedJson) => readonly TaggedJson[]
 
 const childrenOf: Step = (value) => (typeof value === 'object' && value !== null ? Object.values(value) : [])
 
-/** @throws Error that shows the part that it cannot read. */
+/** @throws Error quoting the part that cannot be parsed. */
 export function compileJsonCondition(condition: string): (text: string) => boolean {
   let rest = condition
     .trim()
@@ -28,18 +28,18 @@ export function compileJsonCondition(condition: string): (text: string) => boole
       )
     rest = rest.slice(whole.length)
   }
-  const accepts = comparisonOf(rest.trim())
+  const accepts = compileComparison(rest.trim())
   return (text) => {
-    const root = parseMarked(text)
+    const root = parseTagged(text)
     return root !== undefined && steps.reduce((values, step) => values.flatMap(step), [root]).some(accepts)
   }
 }
 
 function member(name: string): Step {
-  const marked = `s${name}`
+  const tagged = `s${name}`
   return (value) =>
-    typeof value === 'object' && value !== null && Object.hasOwn(value, marked)
-      ? [Reflect.get(value, marked)]
+    typeof value === 'object' && value !== null && Object.hasOwn(value, tagged)
+      ? [Reflect.get(value, tagged)]
       : []
 }
 
@@ -47,20 +47,20 @@ function element(index: number): Step {
   return (value) => (Array.isArray(value) && value.at(index) !== undefined ? [value.at(index)] : [])
 }
 
-/** People also write `items[0]` as `items.0`. */
+/** Accepts `items.0` as well as `items[0]`. */
 function memberOrElement(digits: string): Step {
   const steps = [member(digits), element(Number(digits))]
   return (value) => steps.flatMap((step) => step(value))
 }
 
-/** Includes the value. A loop, because a record may nest deeper than the stack. */
-function descendantsOf(value: Marked): readonly Marked[] {
+/** Returns the value and all its descendants. Iterative, because deep nesting could overflow the stack. */
+function descendantsOf(value: TaggedJson): readonly TaggedJson[] {
   const all = [value]
   for (const one of all) for (const child of childrenOf(one)) all.push(child)
   return all
 }
 
-function comparisonOf(text: string): (value: Marked) => boolean {
+function compileComparison(text: string): (value: TaggedJson) => boolean {
   if (text === '') return () => true
   const [, operator, given] = COMPARISON.exec(text) ?? []
   if (
@@ -73,18 +73,18 @@ function comparisonOf(text: string): (value: Marked) => boolean {
       `The JSON path is unclear at "${text}". Write one condition, such as $.user.id = 42 or $.items[*].price > 10. The operators are =, !=, <, <=, >, >= and ~ (contains).`,
     )
   const bare = `s${given.replace(/^'(.*)'$/s, '$1')}`
-  const wanted = isJson(given) ? (parseMarked(given) as Marked) : bare
+  const operand = isJson(given) ? (parseTagged(given) as TaggedJson) : bare
   if (operator === '~') {
-    const part = (typeof wanted === 'string' ? wanted : bare).slice(1).toLowerCase()
+    const part = (typeof operand === 'string' ? operand : bare).slice(1).toLowerCase()
     return (value) => typeof value === 'string' && value.slice(1).toLowerCase().includes(part)
   }
-  // The user may not know whether the producer writes an id as 42 or as "42".
-  const isEqual = (value: Marked): boolean => value === bare || compareMarked(value, wanted) === 0
+  // Match both 42 and "42": the user may not know which form the producer writes.
+  const isEqual = (value: TaggedJson): boolean => value === bare || compareTagged(value, operand) === 0
   if (operator[0] === '=') return isEqual
   if (operator[0] === '!') return (value) => !isEqual(value)
   const sign = operator[0] === '<' ? -1 : 1
   return (value) => {
-    const order = sign * compareMarked(value, wanted)
+    const order = sign * compareTagged(value, operand)
     return order > 0 || (order === 0 && operator.length === 2)
   }
 }

@@ -1,9 +1,9 @@
-// Walks through a range of one partition in either direction, and holds the matches until their turn.
+// Scans an offset range of one partition, forward or backward, and buffers the matches until they are merged.
 import type { ConsumerRecord, Offset, PartitionIndex, ReadResult } from '../../../src/client/browser.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import type { RecordFilter } from './filter.ts'
-import { detached, memoryBytesOf } from './held-rows.ts'
 import { READ_MAX_BYTES, READ_RECORDS_MAX } from './limits.ts'
+import { copyRecord, estimateMemoryBytes } from './row-buffer.ts'
 
 type Page = Pick<ReadResult, 'records' | 'nextOffset' | 'highWatermark'>
 
@@ -12,22 +12,22 @@ export interface LogSource {
   logStart(partition: PartitionIndex): Promise<Offset>
 }
 
-/** The end is exclusive. */
-export interface Range {
+/** An offset range; `end` is exclusive. */
+export interface OffsetRange {
   readonly partition: PartitionIndex
   readonly start: Offset
   readonly end: Offset
 }
 
-export interface Walk {
+export interface ScanOptions {
   readonly source: LogSource
   readonly filter: RecordFilter
   readonly isBackward: boolean
 }
 
-interface CursorOptions extends Walk {
+interface CursorOptions extends ScanOptions {
   readonly firstStep: number
-  /** The cursor holds one match in any case. */
+  /** Byte limit of the buffered matches. One match is always allowed, whatever its size. */
   readonly heldMaxBytes: number
 }
 
@@ -36,13 +36,13 @@ export class PartitionCursor {
   readonly #partition: PartitionIndex
   #start: Offset
   #end: Offset
-  /** Offsets of the next read. It grows quickly, which also crosses the gaps of a compacted log. */
+  /** The number of offsets in the next read. It grows exponentially, which also skips the gaps of a compacted log quickly. */
   #step: number
-  /** The next one stands last. */
+  /** Buffered matches in reverse order: the next one is last. */
   #matches: ConsumerRecord[] = []
   #reachedMs: number
 
-  constructor(range: Range, options: CursorOptions) {
+  constructor(range: OffsetRange, options: CursorOptions) {
     this.#options = options
     this.#partition = range.partition
     this.#start = range.start
@@ -59,7 +59,7 @@ export class PartitionCursor {
     return this.#matches.length > 0
   }
 
-  /** The cursor with the lowest rank has its turn: by the time of its next match, or else by how far it has read. */
+  /** Merge priority, lowest first: based on the timestamp of the next match, or else of the last record scanned. */
   get rank(): number {
     const timeMs = this.#matches.at(-1)?.timestampMs ?? this.#reachedMs
     return this.#options.isBackward ? -timeMs : timeMs
@@ -69,13 +69,13 @@ export class PartitionCursor {
     return this.#matches.pop()!
   }
 
-  /** For a cursor without a match. After a failure it stands where it stood. */
+  /** Reads the next chunk. Call only when no match is buffered. On failure the cursor does not move. */
   async advance(): Promise<void> {
     try {
-      this.#keep(await (this.#options.isBackward ? this.#readBackward() : this.#readForward()))
+      this.#bufferMatches(await (this.#options.isBackward ? this.#readBackward() : this.#readForward()))
     } catch (error) {
       if (toVltavaError(error).code !== 'OFFSET_OUT_OF_RANGE') throw error
-      // Retention may have overtaken the search.
+      // Retention may have deleted the range during the search.
       const start = await this.#options.source.logStart(this.#partition)
       if (start <= this.#start) throw error
       this.#start = start
@@ -89,12 +89,12 @@ export class PartitionCursor {
     return records
   }
 
-  /** A log is read forward only. If a step takes several reads, only the last one counts. */
+  /** Logs can only be read forward. If the chunk takes several reads, only the last one's records are returned. */
   async #readBackward(): Promise<readonly ConsumerRecord[]> {
     let from = Math.max(this.#start, this.#end - this.#step)
     let page = await this.#read(from)
-    const bytes = page.records.reduce((sum, record) => sum + memoryBytesOf(record), 0)
-    // The next step leaves room, because a read brings whole batches.
+    const bytes = page.records.reduce((sum, record) => sum + estimateMemoryBytes(record), 0)
+    // Leave headroom in the next read, because reads return whole batches.
     const growth = Math.min(4, READ_RECORDS_MAX / page.records.length, (0.7 * READ_MAX_BYTES) / bytes)
     const step = Math.max(1, Math.floor((Math.min(page.nextOffset, this.#end) - from) * growth))
     while (page.nextOffset < this.#end) {
@@ -117,17 +117,17 @@ export class PartitionCursor {
     )
   }
 
-  #keep(records: readonly ConsumerRecord[]): void {
+  #bufferMatches(records: readonly ConsumerRecord[]): void {
     const { filter, heldMaxBytes, isBackward } = this.#options
     const matches: ConsumerRecord[] = []
     let bytes = 0
     for (const record of records) {
       this.#reachedMs = record.timestampMs
       if (!filter(record)) continue
-      matches.push(detached(record))
-      bytes += memoryBytesOf(record)
+      matches.push(copyRecord(record))
+      bytes += estimateMemoryBytes(record)
       if (bytes < heldMaxBytes) continue
-      // The rest is read again later.
+      // The buffer is full; the remaining records are read again later.
       if (isBackward) this.#end = record.offset
       else this.#start = record.offset + 1
       this.#step = records.indexOf(record) + 1

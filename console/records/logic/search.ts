@@ -1,38 +1,38 @@
-// Searches the records that a topic had when the search began, a page of matches at a time.
+// Searches a topic up to the high watermarks at the start of the search, one page of matches at a time.
 import type { Offset, PartitionIndex, PartitionOffsets } from '../../../src/client/browser.ts'
 import { startOffsetOf } from '../../../src/client/cluster/start-position.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { HeldRows, memoryBytesOf } from './held-rows.ts'
-import { HELD_MAX_BYTES, PAGE_ROWS, READ_MAX_BYTES } from './limits.ts'
+import { BUFFER_MAX_BYTES, PAGE_ROWS, READ_MAX_BYTES } from './limits.ts'
 import type { LogSource } from './partition-cursor.ts'
-import type { Phase, Reading, ReadingOptions, ReadingState } from './reading.ts'
+import type { Phase, ReaderOptions, ReaderState, RecordReader } from './reader.ts'
+import { estimateMemoryBytes, RowBuffer } from './row-buffer.ts'
 import { TimeMerge } from './time-merge.ts'
 
-/** Longer than a failover. After it, the search goes on without the partitions that have no leader. */
+/** Longer than a failover. After this timeout the search skips the partitions that have no leader. */
 const LEADERS_WAIT_MS = 6_000
 
-/** A search from the end goes backward. */
+/** Where a search starts. From `end` it scans backward. */
 export type SearchStart = 'end' | 'beginning' | Offset | { readonly timestampMs: number }
 
-export class Search implements Reading {
-  readonly #options: ReadingOptions
+export class Search implements RecordReader {
+  readonly #options: ReaderOptions
   readonly #start: SearchStart
-  readonly #held = new HeldRows()
+  readonly #buffer = new RowBuffer()
   #merge: TimeMerge | null = null
   #phase: Phase = 'starting'
   #error: unknown = null
   #unreachable: readonly PartitionIndex[] = []
-  /** Stays true after a stop until the reads in flight have ended. */
+  /** Stays true after `stop()` until the in-flight reads finish. */
   #isBusy = false
 
-  constructor(options: ReadingOptions, start: SearchStart) {
+  constructor(options: ReaderOptions, start: SearchStart) {
     this.#options = options
     this.#start = start
   }
 
-  state(): ReadingState {
+  state(): ReaderState {
     const { totalOffsets = 0, unreadOffsets: unread = 0 } = this.#merge ?? {}
-    const { rows, added: matches } = this.#held
+    const { rows, added: matches } = this.#buffer
     return {
       phase: this.#phase,
       rows,
@@ -45,15 +45,15 @@ export class Search implements Reading {
   }
 
   start(): void {
-    this.#enter('running')
-    if (!this.#isBusy) this.#fillPage().catch((error: unknown) => this.#enter('failed', error))
+    this.#setPhase('running')
+    if (!this.#isBusy) this.#fillPage().catch((error: unknown) => this.#setPhase('failed', error))
   }
 
   stop(): void {
-    this.#enter('stopped')
+    this.#setPhase('stopped')
   }
 
-  #enter(phase: Phase, error: unknown = null): void {
+  #setPhase(phase: Phase, error: unknown = null): void {
     this.#phase = phase
     this.#error = error
     this.#options.onPhase()
@@ -64,18 +64,18 @@ export class Search implements Reading {
     try {
       this.#merge ??= await this.#open()
       const merge = this.#merge
-      // Large records end a page early, or its last rows would push out the first ones unseen.
+      // End a page of large records early; otherwise its last rows would evict the first before they are seen.
       for (let rows = 0, bytes = 0; this.#phase === 'running'; ) {
-        if (merge.isDone) return this.#enter('done')
-        if (rows === PAGE_ROWS || bytes > HELD_MAX_BYTES / 2) return this.#enter('paused')
+        if (merge.isDone) return this.#setPhase('done')
+        if (rows === PAGE_ROWS || bytes > BUFFER_MAX_BYTES / 2) return this.#setPhase('paused')
         const record = merge.take()
         if (record === null) {
           await merge.advance()
           continue
         }
-        this.#held.add(record)
+        this.#buffer.add(record)
         rows++
-        bytes += memoryBytesOf(record)
+        bytes += estimateMemoryBytes(record)
       }
     } finally {
       this.#isBusy = false
@@ -85,7 +85,7 @@ export class Search implements Reading {
   async #open(): Promise<TimeMerge> {
     const { client, topic, filter } = this.#options
     const isBackward = this.#start === 'end'
-    const ranges = [...(await this.#logs())].map(([partition, log]) => ({
+    const ranges = [...(await this.#listOffsets())].map(([partition, log]) => ({
       partition,
       start: Math.max(log.logStartOffset, isBackward ? 0 : startOffsetOf(this.#start, log)),
       end: log.highWatermark,
@@ -99,7 +99,7 @@ export class Search implements Reading {
     return new TimeMerge(ranges, { source, filter, isBackward })
   }
 
-  async #logs(): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
+  async #listOffsets(): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
     const { client, topic, partition } = this.#options
     const query = {
       topic,

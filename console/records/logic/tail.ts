@@ -1,22 +1,22 @@
-// Follows new records, and keeps the last matches.
+// Live tail: consumes new records and keeps the most recent matches.
 import type { Clock } from '../../../src/base/clock.ts'
 import type { Consumer } from '../../../src/client/browser.ts'
-import { detached, HeldRows } from './held-rows.ts'
-import { HELD_ROWS_MAX, READ_MAX_BYTES } from './limits.ts'
-import type { Phase, Reading, ReadingOptions, ReadingState } from './reading.ts'
+import { BUFFER_ROWS_MAX, READ_MAX_BYTES } from './limits.ts'
+import type { Phase, ReaderOptions, ReaderState, RecordReader } from './reader.ts'
+import { copyRecord, RowBuffer } from './row-buffer.ts'
 
 /**
- * A busy tail reads for a moment and then rests, so that a few large fetches bring all records. A fetch that waits for
- * `minBytes` costs the broker more: it looks at the partitions again after each produce.
+ * A busy tail alternates between reading and pausing, so that records arrive in a few large fetches. Using `minBytes` would cost
+ * the broker more, because it rechecks the partitions after each produce.
  */
 const READ_MS = 40
-const REST_MS = 460
-const PROBLEM_AFTER_MS = 2_000
+const PAUSE_MS = 460
+const UNREACHABLE_AFTER_MS = 2_000
 
-export class Tail implements Reading {
-  readonly #options: ReadingOptions
+export class Tail implements RecordReader {
+  readonly #options: ReaderOptions
   readonly #clock: Clock
-  #held = new HeldRows()
+  #buffer = new RowBuffer()
   #consumer: Consumer | null = null
   #abort = new AbortController()
   #phase: Phase = 'starting'
@@ -24,46 +24,48 @@ export class Tail implements Reading {
   #read = 0
   #matches = 0
 
-  constructor(options: ReadingOptions, clock: Clock) {
+  constructor(options: ReaderOptions, clock: Clock) {
     this.#options = options
     this.#clock = clock
   }
 
-  state(): ReadingState {
+  state(): ReaderState {
     const partitions = this.#abort.signal.aborted ? [] : (this.#consumer?.health().partitions ?? [])
     return {
       phase: this.#phase,
-      rows: this.#held.rows.toReversed().sort((a, b) => b.timestampMs - a.timestampMs),
+      rows: this.#buffer.rows.toReversed().sort((a, b) => b.timestampMs - a.timestampMs),
       matches: this.#matches,
       read: this.#read,
       unread: partitions.reduce((sum, { lagRecords }) => sum + (lagRecords ?? 0), 0),
-      unreachable: partitions.flatMap((one) => (one.failingForMs >= PROBLEM_AFTER_MS ? one.partition : [])),
+      unreachable: partitions.flatMap((one) =>
+        one.failingForMs >= UNREACHABLE_AFTER_MS ? one.partition : [],
+      ),
       error: this.#error,
     }
   }
 
-  /** Each start clears the rows, because they would hide the gap since the stop. */
+  /** Clears the rows, which would otherwise hide the gap since the tail was stopped. */
   start(): void {
     this.#abort.abort()
     this.#abort = new AbortController()
-    this.#held = new HeldRows()
+    this.#buffer = new RowBuffer()
     this.#read = 0
     this.#matches = 0
-    this.#enter('starting')
+    this.#setPhase('starting')
     const { signal } = this.#abort
     this.#follow(signal).catch((error: unknown) => {
       if (signal.aborted) return
       this.#abort.abort()
-      this.#enter('failed', error)
+      this.#setPhase('failed', error)
     })
   }
 
   stop(): void {
     this.#abort.abort()
-    this.#enter('stopped')
+    this.#setPhase('stopped')
   }
 
-  #enter(phase: Phase, error: unknown = null): void {
+  #setPhase(phase: Phase, error: unknown = null): void {
     this.#phase = phase
     this.#error = error
     this.#options.onPhase()
@@ -80,36 +82,36 @@ export class Tail implements Reading {
       signal,
     })
     this.#consumer = consumer
-    // The loop does not wait for a partition without a leader, and throws the errors that last.
+    // Ignore errors from `ready()`: the loop below skips leaderless partitions and throws on permanent errors.
     const onReady = (): void => {
-      if (!signal.aborted) this.#enter('running')
+      if (!signal.aborted) this.#setPhase('running')
     }
     consumer.ready().then(onReady, onReady)
-    let isRestPlanned = false
+    let isPauseScheduled = false
     for await (const { records } of consumer.batches()) {
       if (signal.aborted) return
-      if (!isRestPlanned) {
-        isRestPlanned = true
-        this.#planRest(consumer, () => {
-          isRestPlanned = false
+      if (!isPauseScheduled) {
+        isPauseScheduled = true
+        this.#schedulePause(consumer, () => {
+          isPauseScheduled = false
         })
       }
       const matches = records.filter(filter)
       this.#read += records.length
       this.#matches += matches.length
-      for (const record of matches.slice(-HELD_ROWS_MAX)) this.#held.add(detached(record))
+      for (const record of matches.slice(-BUFFER_ROWS_MAX)) this.#buffer.add(copyRecord(record))
     }
   }
 
-  /** A tail that is behind does not rest. */
-  #planRest(consumer: Consumer, onOver: () => void): void {
+  /** Pauses the consumer after READ_MS, unless it is lagging. */
+  #schedulePause(consumer: Consumer, onDone: () => void): void {
     this.#clock.setTimer(READ_MS, () => {
       if (consumer.isClosed) return
-      if (consumer.health().partitions.some(({ lagRecords }) => (lagRecords ?? 0) > 0)) return onOver()
+      if (consumer.health().partitions.some(({ lagRecords }) => (lagRecords ?? 0) > 0)) return onDone()
       consumer.pause()
-      this.#clock.setTimer(REST_MS, () => {
+      this.#clock.setTimer(PAUSE_MS, () => {
         if (!consumer.isClosed) consumer.resume()
-        onOver()
+        onDone()
       })
     })
   }

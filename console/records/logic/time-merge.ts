@@ -1,19 +1,19 @@
 import type { ConsumerRecord } from '../../../src/client/browser.ts'
-import { HELD_MAX_BYTES, PAGE_ROWS, PARALLEL_READS_MAX } from './limits.ts'
-import { PartitionCursor, type Range, type Walk } from './partition-cursor.ts'
+import { BUFFER_MAX_BYTES, PAGE_ROWS, PARALLEL_READS_MAX } from './limits.ts'
+import { type OffsetRange, PartitionCursor, type ScanOptions } from './partition-cursor.ts'
 
-/** Merges partitions by time. Each keeps the order of its offsets, even if the clocks of its producers disagree. */
+/** Merges partitions by timestamp. Offset order within a partition is preserved even if producer clocks disagree. */
 export class TimeMerge {
   readonly totalOffsets: number
   #cursors: readonly PartitionCursor[]
 
-  constructor(ranges: readonly Range[], walk: Walk) {
-    const filled = ranges.filter(({ start, end }) => start < end)
+  constructor(ranges: readonly OffsetRange[], scan: ScanOptions) {
+    const nonEmpty = ranges.filter(({ start, end }) => start < end)
     const shares = {
-      firstStep: Math.ceil((2 * PAGE_ROWS) / filled.length),
-      heldMaxBytes: HELD_MAX_BYTES / filled.length,
+      firstStep: Math.ceil((2 * PAGE_ROWS) / nonEmpty.length),
+      heldMaxBytes: BUFFER_MAX_BYTES / nonEmpty.length,
     }
-    this.#cursors = filled.map((range) => new PartitionCursor(range, { ...walk, ...shares }))
+    this.#cursors = nonEmpty.map((range) => new PartitionCursor(range, { ...scan, ...shares }))
     this.totalOffsets = this.unreadOffsets
   }
 
@@ -25,23 +25,23 @@ export class TimeMerge {
     return this.#cursors.length === 0
   }
 
-  /** @returns null at the end, and while a partition may have an earlier match that `advance` has yet to read. */
+  /** @returns the next match; null when done, or when `advance` must first read a partition that may have an earlier one. */
   take(): ConsumerRecord | null {
     const record = this.#cursors[0]?.hasMatch ? this.#cursors[0].take() : null
-    if (record !== null) this.#order()
+    if (record !== null) this.#sortCursors()
     return record
   }
 
-  /** Reads on in the partitions that are furthest behind. Calls must not overlap. */
+  /** Reads more from the partitions that are furthest behind. Calls must not overlap. */
   async advance(): Promise<void> {
     const due = this.#cursors.filter((cursor) => !cursor.hasMatch).slice(0, PARALLEL_READS_MAX)
     const results = await Promise.allSettled(due.map((cursor) => cursor.advance()))
-    this.#order()
+    this.#sortCursors()
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
   /** The list is almost sorted, so this takes linear time. */
-  #order(): void {
+  #sortCursors(): void {
     this.#cursors = this.#cursors
       .filter((cursor) => cursor.hasMatch || cursor.unreadOffsets > 0)
       .sort((a, b) => a.rank - b.rank || Number(b.hasMatch) - Number(a.hasMatch))

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { compileFilter } from '../../../console/records/logic/filter.ts'
-import { bytesOfText } from '../../../console/records/logic/formats.ts'
+import { encodeUtf8 } from '../../../console/records/logic/formats.ts'
 import { compileJsonCondition } from '../../../console/records/logic/json-path.ts'
 import { NO_FILTER, sample } from './sample.ts'
 
@@ -66,10 +66,10 @@ describe('JSON path', () => {
 
 describe('record filter', () => {
   const headers = [
-    { key: 'trace', value: bytesOfText('x=Y') },
+    { key: 'trace', value: encodeUtf8('x=Y') },
     { key: 'none', value: null },
   ]
-  const record = sample({ key: bytesOfText('k-42'), value: bytesOfText(ORDER), headers })
+  const record = sample({ key: encodeUtf8('k-42'), value: encodeUtf8(ORDER), headers })
 
   it.each([
     [{ key: 'k-42' }, true],

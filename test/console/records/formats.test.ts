@@ -1,15 +1,20 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
-  draftOf,
+  draftToRecord,
   EMPTY_DRAFT,
-  failureOf,
+  failureMessage,
   parsePasted,
-  recordOfDraft,
+  recordToDraft,
   withKey,
 } from '../../../console/records/logic/draft.ts'
-import { bytesOfText, formatsOf, formatted, previewOf } from '../../../console/records/logic/formats.ts'
-import { jsonLineOf, jsonLinesOf } from '../../../console/records/logic/json-lines.ts'
+import {
+  detectFormats,
+  encodeUtf8,
+  formatBytes,
+  previewText,
+} from '../../../console/records/logic/formats.ts'
+import { toJsonLine, toJsonLines } from '../../../console/records/logic/json-lines.ts'
 import { PASTED_LINES_MAX, SHOWN_MAX_CHARS } from '../../../console/records/logic/limits.ts'
 import { recordToJson } from '../../../src/cli/records/record-json.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -23,33 +28,33 @@ describe('formats', () => {
     ['a\u202eb', 'text', 'a\\u202eb'],
     [`a${'ž'.repeat(200)}`, 'text', `a${'ž'.repeat(119)}…`],
   ])('value %# -> its best format and its line', (text, format, line) => {
-    expect([formatsOf(bytesOfText(text))[0], previewOf(bytesOfText(text))]).toEqual([format, line])
+    expect([detectFormats(encodeUtf8(text))[0], previewText(encodeUtf8(text))]).toEqual([format, line])
   })
 
   it.each(['text', 'json'] as const)('%s: bidi, C1 and line separators -> escaped', (format) => {
-    expect(formatted(bytesOfText('"a\u202e\u2067\u009b\u2028"'), format).text).toBe(
+    expect(formatBytes(encodeUtf8('"a\u202e\u2067\u009b\u2028"'), format).text).toBe(
       '"a\\u202e\\u2067\\u009b\\u2028"',
     )
   })
 
   it('JSON: large numbers, repeated and numeric names -> as written', () => {
-    expect(formatted(bytesOfText('{"2":9007199254740993,"1":1.0,"1":1e999}'), 'json').text).toBe(
+    expect(formatBytes(encodeUtf8('{"2":9007199254740993,"1":1.0,"1":1e999}'), 'json').text).toBe(
       '{\n  "2": 9007199254740993,\n  "1": 1.0,\n  "1": 1e999\n}',
     )
   })
 
   it('JSON: any value -> indented as by JSON.stringify', () => {
     const isSame = (value: unknown): boolean =>
-      formatted(bytesOfText(JSON.stringify(value)), 'json').text === JSON.stringify(value, null, 2)
+      formatBytes(encodeUtf8(JSON.stringify(value)), 'json').text === JSON.stringify(value, null, 2)
     fc.assert(fc.property(fc.jsonValue(), isSame), { seed: 1 })
   })
 
   it('hex: bytes -> place, digits and letters', () => {
-    expect(formatted(Uint8Array.of(0, 65, 255), 'hex').text).toMatch(/^000000 {2}00 41 ff +\.A\.\n$/)
+    expect(formatBytes(Uint8Array.of(0, 65, 255), 'hex').text).toMatch(/^000000 {2}00 41 ff +\.A\.\n$/)
   })
 
   it.each(['json', 'text', 'hex'] as const)('%s: a huge value -> cut, and says so', (format) => {
-    const { text, isCut } = formatted(bytesOfText('['.repeat(200_000) + ']'.repeat(200_000)), format)
+    const { text, isCut } = formatBytes(encodeUtf8('['.repeat(200_000) + ']'.repeat(200_000)), format)
     expect([text.length, isCut]).toEqual([SHOWN_MAX_CHARS, true])
   })
 })
@@ -60,7 +65,7 @@ describe('records to send', () => {
       fc.string({ unit: fc.constantFrom('a', 'ž', '😀', '"', '\n', '\r', '\ufffd') }),
       fc.constantFrom('\ufeffa', '', '{"a":9007199254740993}'),
     )
-    const bytes = fc.option(fc.oneof(fc.uint8Array(), texts.map(bytesOfText)))
+    const bytes = fc.option(fc.oneof(fc.uint8Array(), texts.map(encodeUtf8)))
     const contents = fc.record({
       key: bytes,
       value: bytes,
@@ -68,36 +73,36 @@ describe('records to send', () => {
     })
     const property = fc.property(contents, (content) => {
       const record = sample(content)
-      expect(recordOfDraft(draftOf(record))).toEqual({ ...content, partition: 0 })
-      expect(parsePasted(jsonLineOf(record), 'records')[0]!.record).toEqual(content)
-      expect(JSON.parse(jsonLineOf(record))).toEqual(recordToJson(record))
+      expect(draftToRecord(recordToDraft(record))).toEqual({ ...content, partition: 0 })
+      expect(parsePasted(toJsonLine(record), 'records')[0]!.record).toEqual(content)
+      expect(JSON.parse(toJsonLine(record))).toEqual(recordToJson(record))
     })
     fc.assert(property, { seed: 1, numRuns: 30 })
   })
 
   it('line ends that a field would change -> edited as hex', () => {
-    const { key, value } = draftOf(sample({ key: bytesOfText('a\n'), value: bytesOfText('a\r\n') }))
+    const { key, value } = recordToDraft(sample({ key: encodeUtf8('a\n'), value: encodeUtf8('a\r\n') }))
     expect([key.text, value.text]).toEqual(['61 0a', '61 0d 0a'])
   })
 
   it('a copy with another key -> goes to the partition of that key, unless one was typed', () => {
-    const copy = draftOf(sample({ key: bytesOfText('a'), partition: 2 }))
+    const copy = recordToDraft(sample({ key: encodeUtf8('a'), partition: 2 }))
     const key = { text: 'b', as: 'text' } as const
     expect(withKey(copy, key).partition).toBe('')
     expect(withKey({ ...copy, isPartitionCopied: false }, key).partition).toBe('2')
-    expect(recordOfDraft(withKey(copy, { ...key, text: '' })).key).toBeNull()
+    expect(draftToRecord(withKey(copy, { ...key, text: '' })).key).toBeNull()
   })
 
   it.each([true, false])(
     'a failure that is definite: %s -> only an open one warns of a duplicate',
     (definite) => {
       const reason = new VltavaError('REQUEST_TIMED_OUT', 'Late.', { definite })
-      expect(failureOf([{ status: 'rejected', reason }])!.includes('may have arrived')).toBe(!definite)
+      expect(failureMessage([{ status: 'rejected', reason }])!.includes('may have arrived')).toBe(!definite)
     },
   )
 
   it('a download: rows with the newest first -> lines with the oldest first', () => {
-    expect(jsonLinesOf([sample({ offset: 2 }), sample({ offset: 1 })]).match(/"offset":\d/g)).toEqual([
+    expect(toJsonLines([sample({ offset: 2 }), sample({ offset: 1 })]).match(/"offset":\d/g)).toEqual([
       '"offset":1',
       '"offset":2',
     ])
@@ -121,6 +126,6 @@ describe('records to send', () => {
   })
 
   it.each(['0', 'zz'])('bad hex %s -> names the field', (text) => {
-    expect(() => recordOfDraft({ ...EMPTY_DRAFT, key: { text, as: 'hex' } })).toThrow('The key is not hex')
+    expect(() => draftToRecord({ ...EMPTY_DRAFT, key: { text, as: 'hex' } })).toThrow('The key is not hex')
   })
 })

@@ -1,22 +1,23 @@
 // Search and tail against brokers in virtual time.
 import { describe, expect, it } from 'vitest'
 import { sendAll } from '../../../console/records/logic/draft.ts'
-import { textOf } from '../../../console/records/logic/formats.ts'
-import type { Reading, ReadingOptions } from '../../../console/records/logic/reading.ts'
+import { decodeUtf8 } from '../../../console/records/logic/formats.ts'
+import type { ReaderOptions, RecordReader } from '../../../console/records/logic/reader.ts'
 import { Search } from '../../../console/records/logic/search.ts'
 import { Tail } from '../../../console/records/logic/tail.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 
 const numbers = (start: number, end: number): number[] =>
   Array.from({ length: end - start }, (_, i) => start + i)
-const shown = (reading: Reading): number[] => reading.state().rows.map(({ value }) => Number(textOf(value!)))
+const shown = (reading: RecordReader): number[] =>
+  reading.state().rows.map(({ value }) => Number(decodeUtf8(value!)))
 
 interface Scene {
   readonly sim: Simulation
-  readonly options: ReadingOptions
+  readonly options: ReaderOptions
   readonly baseMs: number
   readonly send: (start: number, end: number) => Promise<unknown>
-  readonly page: (reading: Reading) => Promise<number[]>
+  readonly page: (reading: RecordReader) => Promise<number[]>
 }
 
 async function withRecords(replicationFactor: number, task: (scene: Scene) => Promise<void>): Promise<void> {

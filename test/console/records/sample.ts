@@ -1,4 +1,4 @@
-import { bytesOfText } from '../../../console/records/logic/formats.ts'
+import { encodeUtf8 } from '../../../console/records/logic/formats.ts'
 import type { ConsumerRecord } from '../../../src/client/browser.ts'
 
 export const NO_FILTER = { key: '', text: '', header: '', json: '' } as const
@@ -11,7 +11,7 @@ export function sample(fields: Partial<ConsumerRecord> = {}): ConsumerRecord {
     leaderEpoch: 0,
     timestampMs: 0,
     key: null,
-    value: bytesOfText('v'),
+    value: encodeUtf8('v'),
     headers: [],
     ...fields,
   }

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { detached, HeldRows } from '../../../console/records/logic/held-rows.ts'
-import { HELD_MAX_BYTES, READ_MAX_BYTES } from '../../../console/records/logic/limits.ts'
+import { BUFFER_MAX_BYTES, READ_MAX_BYTES } from '../../../console/records/logic/limits.ts'
 import { type LogSource, PartitionCursor } from '../../../console/records/logic/partition-cursor.ts'
+import { copyRecord, RowBuffer } from '../../../console/records/logic/row-buffer.ts'
 import { TimeMerge } from '../../../console/records/logic/time-merge.ts'
 import { type ConsumerRecord, VltavaError } from '../../../src/client/browser.ts'
 import { sample } from './sample.ts'
@@ -113,10 +113,10 @@ describe.each([false, true])('merge by time, backward: %s', (isBackward) => {
 describe('held rows', () => {
   it.each([
     [1, 1_000],
-    [HELD_MAX_BYTES / 4, 3],
-    [HELD_MAX_BYTES, 1],
+    [BUFFER_MAX_BYTES / 4, 3],
+    [BUFFER_MAX_BYTES, 1],
   ])('values of %d bytes -> the last %d', (bytes, kept) => {
-    const held = new HeldRows()
+    const held = new RowBuffer()
     const value = new Uint8Array(bytes)
     for (const record of logOf(1_500)) held.add({ ...record, value })
     expect([held.added, offsetsOf(held.rows)]).toEqual([1_500, offsetsOf(logOf(1_500).slice(-kept))])
@@ -124,7 +124,7 @@ describe('held rows', () => {
 
   it('a record of a large message -> keeps only its own bytes', () => {
     const view = new Uint8Array(1_000).subarray(0, 2)
-    const { key, value, headers } = detached(
+    const { key, value, headers } = copyRecord(
       sample({ key: view, value: view, headers: [{ key: 'h', value: view }] }),
     )
     expect([key, value, headers[0]!.value].map((bytes) => bytes!.buffer.byteLength)).toEqual([2, 2, 2])

@@ -2,8 +2,8 @@ import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { ConfigDescription } from '../../src/client/browser.ts'
-import { SOON, useClient } from '../app/client.ts'
-import { useMay } from '../app/permissions.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
+import { useIsAllowed } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
 import { byteSize, duration } from '../ui/format.ts'
@@ -17,7 +17,7 @@ const COLUMNS: readonly Column<ConfigDescription>[] = [
     title: 'Value',
     cell: (row) => (
       <>
-        {printableLine(row.value)} <small>{inWords(row)}</small>
+        {printableLine(row.value)} <small>{humanReadable(row)}</small>
       </>
     ),
   },
@@ -29,10 +29,10 @@ const COLUMNS: readonly Column<ConfigDescription>[] = [
   { title: 'Meaning', cell: ({ doc }) => <div class="prose muted">{withCode(doc)}</div> },
 ]
 
-export function Settings({ topic }: { readonly topic: string }): VNode {
+export function TopicConfigs({ topic }: { readonly topic: string }): VNode {
   const { admin } = useClient()
-  const may = useMay('topic', topic)
-  const polled = usePoll(useCallback(() => admin.describeConfigs(topic, SOON), [admin, topic]))
+  const may = useIsAllowed('topic', topic)
+  const polled = usePoll(useCallback(() => admin.describeConfigs(topic, SHORT_TIMEOUT), [admin, topic]))
   const [edited, setEdited] = useState<ConfigDescription | null>(null)
   const change: Column<ConfigDescription> = {
     title: 'Action',
@@ -47,7 +47,7 @@ export function Settings({ topic }: { readonly topic: string }): VNode {
     await admin.alterConfigs({
       topic,
       ...(value === '' ? { delete: [name] } : { set: { [name]: value } }),
-      ...SOON,
+      ...SHORT_TIMEOUT,
     })
     polled.refresh()
   }
@@ -80,7 +80,7 @@ function withCode(doc: string): (VNode | string)[] {
   return doc.split('`').map((part, i) => (i % 2 === 0 ? part : <code>{part}</code>))
 }
 
-function inWords({ name, value }: ConfigDescription): string {
+function humanReadable({ name, value }: ConfigDescription): string {
   const number = Number(value)
   if (number === -1 || number >= Number.MAX_SAFE_INTEGER) return '(no limit)'
   if (!(number >= 1_000)) return ''

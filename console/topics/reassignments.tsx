@@ -1,21 +1,21 @@
-// Moves the replicas of a partition, as `vltava partition reassign --throttle` does.
+// Partition reassignment, equivalent to `vltava partition reassign --throttle`.
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { listEntries } from '../../src/base/text-list.ts'
 import type { Admin, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
 import { toVltavaError } from '../../src/model/errors.ts'
 import { THROTTLE_SETTINGS, throttleOf } from '../../src/model/move-throttle.ts'
-import { SOON, useClient } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
-import { pauseFor, usePoll } from '../app/poll.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
 import { byteSize } from '../ui/format.ts'
-import { Problem } from '../ui/states.tsx'
+import { ErrorNotice } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 
 const MIB = 1024 * 1024
 
-export function MoveDialog(props: {
+export function ReassignDialog(props: {
   readonly topic: string
   readonly row: PartitionView
   readonly onClose: () => void
@@ -28,9 +28,9 @@ export function MoveDialog(props: {
   const { admin } = useClient()
   const mayThrottle = usePermissions().cluster.includes('alter-configs')
   const move = async (field: (name: string) => string): Promise<void> => {
-    const wanted = { topic, partition, replicas: listEntries(field('replicas')).map(Number) }
-    if (field('limit') === '') await reassign(admin, wanted)
-    else await reassignWithLimit(admin, wanted, Math.round(Number(field('limit')) * MIB))
+    const reassignment = { topic, partition, replicas: listEntries(field('replicas')).map(Number) }
+    if (field('limit') === '') await reassign(admin, reassignment)
+    else await reassignWithThrottle(admin, reassignment, Math.round(Number(field('limit')) * MIB))
   }
   return (
     <FormDialog
@@ -63,20 +63,20 @@ export function MoveDialog(props: {
   )
 }
 
-/** The moves under way and their limit; nothing without either. */
-export function Moves({ topic }: { readonly topic: string }): VNode {
+/** Shows the topic's in-progress reassignments and the replication throttle, if any. */
+export function Reassignments({ topic }: { readonly topic: string }): VNode {
   const { admin } = useClient()
   const allowed = usePermissions().cluster
-  const seesLimit = allowed.includes('describe-configs')
+  const canSeeThrottle = allowed.includes('describe-configs')
   const load = useCallback(
     () =>
       Promise.all([
-        admin.listReassignments(SOON),
-        seesLimit ? admin.brokers.describeConfigs(null, SOON) : [],
+        admin.listReassignments(SHORT_TIMEOUT),
+        canSeeThrottle ? admin.brokers.describeConfigs(null, SHORT_TIMEOUT) : [],
       ]),
-    [admin, seesLimit],
+    [admin, canSeeThrottle],
   )
-  const polled = usePoll(load, ([all]) => pauseFor(all.length))
+  const polled = usePoll(load, ([all]) => pollIntervalMs(all.length))
   const [error, setError] = useState<unknown>(null)
   const moves = polled.value?.[0].filter((move) => move.topic === topic) ?? []
   const limit = polled.value?.[1].find(
@@ -107,13 +107,13 @@ export function Moves({ topic }: { readonly topic: string }): VNode {
     })
   return (
     <>
-      <Problem error={error ?? polled.error} />
+      <ErrorNotice error={error ?? polled.error} />
       {limit && (
         <p class="row">
           Each broker moves at most {byteSize(Number(limit.value))} a second.
           {allowed.includes('alter-configs') &&
             button('Remove the limit', () =>
-              admin.brokers.alterConfigs({ broker: null, delete: THROTTLE_SETTINGS, ...SOON }),
+              admin.brokers.alterConfigs({ broker: null, delete: THROTTLE_SETTINGS, ...SHORT_TIMEOUT }),
             )}
         </p>
       )}
@@ -130,29 +130,32 @@ export function Moves({ topic }: { readonly topic: string }): VNode {
   )
 }
 
-/** The limit comes first, or the move would begin at full speed. It binds all moves, so a refusal puts the former one back. */
-async function reassignWithLimit(
+/**
+ * Sets the throttle first, so that the reassignment does not start at full speed. The throttle is cluster-wide, so the previous
+ * one is restored if the reassignment is rejected.
+ */
+async function reassignWithThrottle(
   admin: Admin,
-  wanted: WantedReplicas,
+  reassignment: WantedReplicas,
   bytesPerSecond: number,
 ): Promise<void> {
-  const former = (await admin.brokers.describeConfigs(null, SOON)).filter(
+  const former = (await admin.brokers.describeConfigs(null, SHORT_TIMEOUT)).filter(
     ({ name, isDefault }) => THROTTLE_SETTINGS.includes(name) && !isDefault,
   )
-  await admin.brokers.alterConfigs({ broker: null, set: throttleOf(bytesPerSecond), ...SOON })
+  await admin.brokers.alterConfigs({ broker: null, set: throttleOf(bytesPerSecond), ...SHORT_TIMEOUT })
   try {
-    await reassign(admin, wanted)
+    await reassign(admin, reassignment)
   } catch (error) {
     if (toVltavaError(error).definite) {
       const set = Object.fromEntries(former.map(({ name, value }) => [name, value]))
       const unset = THROTTLE_SETTINGS.filter((name) => !(name in set))
-      await admin.brokers.alterConfigs({ broker: null, set, delete: unset, ...SOON })
+      await admin.brokers.alterConfigs({ broker: null, set, delete: unset, ...SHORT_TIMEOUT })
     }
     throw error
   }
 }
 
-async function reassign(admin: Admin, wanted: WantedReplicas): Promise<void> {
-  const [result] = await admin.reassignPartitions([wanted], SOON)
+async function reassign(admin: Admin, reassignment: WantedReplicas): Promise<void> {
+  const [result] = await admin.reassignPartitions([reassignment], SHORT_TIMEOUT)
   if (result?.error) throw result.error
 }

@@ -1,34 +1,34 @@
 import type { ConsumerRecord } from '../../../src/client/browser.ts'
-import { HELD_MAX_BYTES, HELD_ROWS_MAX } from './limits.ts'
+import { BUFFER_MAX_BYTES, BUFFER_ROWS_MAX } from './limits.ts'
 
-/** Roughly the memory of the objects around the bytes of a record or header. */
+/** Estimated object overhead per record and per header. */
 const OVERHEAD_BYTES = 100
 
-export function memoryBytesOf({ key, value, headers }: ConsumerRecord): number {
+export function estimateMemoryBytes({ key, value, headers }: ConsumerRecord): number {
   let bytes = OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
   for (const header of headers) bytes += OVERHEAD_BYTES + header.key.length + (header.value?.length ?? 0)
   return bytes
 }
 
-/** The bytes of a fetched record are views, which would keep its whole message in memory. */
-export function detached(record: ConsumerRecord): ConsumerRecord {
+/** Deep-copies a record. Fetched bytes are views that would keep the whole response buffer in memory. */
+export function copyRecord(record: ConsumerRecord): ConsumerRecord {
   const copy = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
   const headers = record.headers.map(({ key, value }) => ({ key, value: copy(value) }))
   return { ...record, key: copy(record.key), value: copy(record.value), headers }
 }
 
-/** The rows that came last, within the limits of the page. */
-export class HeldRows {
+/** A buffer of the most recent rows, bounded by count and by bytes. */
+export class RowBuffer {
   readonly #rows: ConsumerRecord[] = []
   #bytes = 0
   #added = 0
 
-  /** In the order of their arrival. */
+  /** The rows in insertion order. */
   get rows(): readonly ConsumerRecord[] {
     return [...this.#rows]
   }
 
-  /** Includes the rows that have made room. */
+  /** The total number of rows added, including evicted ones. */
   get added(): number {
     return this.#added
   }
@@ -36,8 +36,8 @@ export class HeldRows {
   add(record: ConsumerRecord): void {
     this.#rows.push(record)
     this.#added++
-    this.#bytes += memoryBytesOf(record)
-    while (this.#rows.length > HELD_ROWS_MAX || (this.#bytes > HELD_MAX_BYTES && this.#rows.length > 1))
-      this.#bytes -= memoryBytesOf(this.#rows.shift()!)
+    this.#bytes += estimateMemoryBytes(record)
+    while (this.#rows.length > BUFFER_ROWS_MAX || (this.#bytes > BUFFER_MAX_BYTES && this.#rows.length > 1))
+      this.#bytes -= estimateMemoryBytes(this.#rows.shift()!)
   }
 }

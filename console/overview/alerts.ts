@@ -1,13 +1,13 @@
-// Decides what an operator should look at first. Pure.
+// Derives the overview's alerts from the cluster state. No I/O.
 import { printableLine } from '../../src/base/printable.ts'
 import type { QuorumMember } from '../../src/client/admin/quorum-admin.ts'
 import type { BrokerFigures, Surveyed, TopicHealth } from '../../src/client/admin/survey-admin.ts'
 import { byteSize, plural } from '../ui/format.ts'
 
-/** Many heartbeats of the quorum. */
-const SILENT_MS = 5_000
+/** A voter that is silent for this long (many Raft heartbeats) raises an alert. */
+const VOTER_SILENCE_MAX_MS = 5_000
 
-export interface Concern {
+export interface Alert {
   readonly tone: 'bad' | 'warn'
   readonly title: string
   readonly advice: string
@@ -23,36 +23,39 @@ export interface ClusterState {
   readonly fallingGroups?: readonly string[]
 }
 
-/** A broker that refuses the survey or does not know it has answered, so it is up. */
-export function stateOf({ fenced, error }: Surveyed<unknown>): 'up' | 'down' | 'no answer' {
+/** A broker that rejects the request as unauthorized or unsupported has responded, so it counts as up. */
+export function brokerStatus({ fenced, error }: Surveyed<unknown>): 'up' | 'down' | 'no answer' {
   if (fenced) return 'down'
   return error === null || /AUTHORIZATION|UNSUPPORTED/.test(error.code) ? 'up' : 'no answer'
 }
 
-export function sumOf(topics: readonly TopicHealth[], field: Counted | 'partitions' | 'atMinimum'): number {
+export function sumField(
+  topics: readonly TopicHealth[],
+  field: Counted | 'partitions' | 'atMinimum',
+): number {
   return topics.reduce((sum, topic) => sum + topic[field], 0)
 }
 
 type Counted = 'offline' | 'belowMinimum' | 'underReplicated'
 
-/** The most urgent first. */
-export function concernsOf(cluster: ClusterState): readonly Concern[] {
+/** Returns the alerts, most urgent first. */
+export function clusterAlerts(cluster: ClusterState): readonly Alert[] {
   const { hasController, brokers, topics, stalledGroups, fallingGroups = [] } = cluster
-  const concerns: Concern[] = []
+  const alerts: Alert[] = []
   if (!hasController) {
     const advice = 'No leader can be elected and no topic changed. Start a majority of the controllers.'
-    concerns.push({ tone: 'bad', title: 'No controller is active', advice, command: 'broker list' })
+    alerts.push({ tone: 'bad', title: 'No controller is active', advice, command: 'broker list' })
   }
-  // Without a controller the counts miss every later failure, and would promise that writes go on.
-  const partitions = hasController ? [...ofPartitions(topics)] : []
-  concerns.push(...partitions.filter(({ tone }) => tone === 'bad'))
-  concerns.push(...brokers.flatMap((broker) => [...ofBroker(broker)]))
-  concerns.push(...partitions.filter(({ tone }) => tone === 'warn'))
+  // Without a controller the partition counts are stale, and could wrongly suggest that writes still succeed.
+  const partitions = hasController ? [...partitionAlerts(topics)] : []
+  alerts.push(...partitions.filter(({ tone }) => tone === 'bad'))
+  alerts.push(...brokers.flatMap((broker) => [...brokerAlerts(broker)]))
+  alerts.push(...partitions.filter(({ tone }) => tone === 'warn'))
   for (const { nodeId, isVoter, silentMs } of cluster.quorum ?? []) {
-    const isTold = brokers.some((broker) => broker.brokerId === nodeId && stateOf(broker) !== 'up')
-    if (isTold || !isVoter || (silentMs !== null && silentMs < SILENT_MS)) continue
+    const isReported = brokers.some((broker) => broker.brokerId === nodeId && brokerStatus(broker) !== 'up')
+    if (isReported || !isVoter || (silentMs !== null && silentMs < VOTER_SILENCE_MAX_MS)) continue
     const advice = 'Elections need a majority of the controllers. Start it again, or replace the voter.'
-    concerns.push({
+    alerts.push({
       tone: 'warn',
       title: `Controller ${nodeId} does not vote`,
       advice,
@@ -63,30 +66,30 @@ export function concernsOf(cluster: ClusterState): readonly Concern[] {
   if (group !== undefined) {
     const title = `${plural(stalledGroups.length, 'group')} stalled`
     const advice = `Records wait for ${printableLine(group)}, but its members do not move on. Check their logs.`
-    concerns.push({ tone: 'warn', title, advice, command: `group describe ${shellWord(group)}` })
+    alerts.push({ tone: 'warn', title, advice, command: `group describe ${shellQuote(group)}` })
   }
   const [falling] = fallingGroups
   if (falling !== undefined) {
     const title = `${plural(fallingGroups.length, 'group')} falling behind`
     const advice = `Records arrive faster than ${printableLine(falling)} processes them. Add members, or make its handler faster.`
-    concerns.push({ tone: 'warn', title, advice, command: `group describe ${shellWord(falling)}` })
+    alerts.push({ tone: 'warn', title, advice, command: `group describe ${shellQuote(falling)}` })
   }
-  const url = brokers.find((broker) => stateOf(broker) === 'up')?.url
-  const bootstrap = url === undefined ? '' : ` --bootstrap ${shellWord(url)}`
-  return concerns
-    .map((concern) => ({ ...concern, command: `vltava ${concern.command}${bootstrap}` }))
+  const url = brokers.find((broker) => brokerStatus(broker) === 'up')?.url
+  const bootstrap = url === undefined ? '' : ` --bootstrap ${shellQuote(url)}`
+  return alerts
+    .map((alert) => ({ ...alert, command: `vltava ${alert.command}${bootstrap}` }))
     .sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
 }
 
-function* ofPartitions(topics: readonly TopicHealth[]): Iterable<Concern> {
-  const isTight = topics.some(({ condition }) => condition === 'at minimum')
+function* partitionAlerts(topics: readonly TopicHealth[]): Iterable<Alert> {
+  const isAtMinIsr = topics.some(({ condition }) => condition === 'at minimum')
   const kinds = [
     ['offline', 'offline', 'Clients cannot read or write there. Start the brokers that hold the replicas.'],
     ['belowMinimum', 'below minimum', 'Writes with acks=all are refused until enough replicas are in sync.'],
     [
       'underReplicated',
       'under-replicated',
-      `A replica is down or behind.${isTight ? ' One more failure stops writes.' : ''}`,
+      `A replica is down or behind.${isAtMinIsr ? ' One more failure stops writes.' : ''}`,
     ],
   ] as const
   for (const [field, words, advice] of kinds) {
@@ -94,23 +97,23 @@ function* ofPartitions(topics: readonly TopicHealth[]): Iterable<Concern> {
     if (example === undefined) continue
     yield {
       tone: field === 'underReplicated' ? 'warn' : 'bad',
-      title: `${plural(sumOf(topics, field), 'partition')} ${words}`,
+      title: `${plural(sumField(topics, field), 'partition')} ${words}`,
       advice,
       command: `explain ${example.name}/${example.worstPartition}`,
     }
   }
 }
 
-function* ofBroker(broker: Surveyed<BrokerFigures>): Iterable<Concern> {
+function* brokerAlerts(broker: Surveyed<BrokerFigures>): Iterable<Alert> {
   const { brokerId, url, answer } = broker
   const name = `Broker ${brokerId}`
   const drain = `broker drain ${brokerId} --dry-run`
-  if (stateOf(broker) === 'down') {
+  if (brokerStatus(broker) === 'down') {
     const advice =
       'Start it again, in a local cluster with “vltava cluster up”. If it is gone for good, add a broker and plan the move of its replicas.'
     yield { tone: 'warn', title: `${name} is down`, advice, command: drain }
   }
-  if (stateOf(broker) === 'no answer') {
+  if (brokerStatus(broker) === 'no answer') {
     const advice = `Check that it runs, that this browser reaches ${url} and trusts its certificate, and that its allowed.origins has the address of this page.`
     yield { tone: 'warn', title: `${name} does not answer this page`, advice, command: 'broker list' }
   }
@@ -133,8 +136,8 @@ function* ofBroker(broker: Surveyed<BrokerFigures>): Iterable<Concern> {
   }
 }
 
-/** Any client can name a group, and people paste these commands into a shell. */
-function shellWord(text: string): string {
+/** Shell-quotes a string. Group names come from untrusted clients, and users paste these commands into a shell. */
+function shellQuote(text: string): string {
   return /^[\w./:-]+$/.test(text)
     ? text
     : `'${text.replaceAll(/['\\]/g, "'\\$&'").replaceAll(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, '?')}'`

@@ -1,0 +1,38 @@
+// This directory holds the DOM-free logic of the records view: search, live tail, filters and formats.
+// This file defines the interface shared by search and live tail.
+import type { Client, ConsumerRecord, PartitionIndex } from '../../../src/client/browser.ts'
+import type { RecordFilter } from './filter.ts'
+
+export interface ReaderOptions {
+  readonly client: Client
+  readonly topic: string
+  /** null means all partitions. */
+  readonly partition: PartitionIndex | null
+  readonly filter: RecordFilter
+  /** Called when the phase changes, but not when rows or counts change. */
+  readonly onPhase: () => void
+}
+
+/** `paused` means that a page of results is full. */
+export type Phase = 'starting' | 'running' | 'paused' | 'stopped' | 'done' | 'failed'
+
+export interface ReaderState {
+  readonly phase: Phase
+  readonly rows: readonly ConsumerRecord[]
+  /** The total number of matches, including rows evicted from `rows`. */
+  readonly matches: number
+  /** Progress so far. A search counts offsets, which exceed the number of records in a compacted log. */
+  readonly read: number
+  readonly unread: number
+  /** Partitions that could not be read; their records are missing from `rows`. */
+  readonly unreachable: readonly PartitionIndex[]
+  readonly error: unknown
+}
+
+export interface RecordReader {
+  state(): ReaderState
+  /** Starts or resumes reading. Errors are reported through `state()`. */
+  start(): void
+  /** Stops reading and keeps the rows. */
+  stop(): void
+}
