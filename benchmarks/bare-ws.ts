@@ -1,4 +1,4 @@
-// The yardstick: the same bytes, one way, over a bare WebSocket between two processes, in messages of one batch.
+// The baseline: sends the same bytes one way between two processes over a plain WebSocket, one batch per message.
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { type RawData, WebSocket, WebSocketServer } from 'ws'
@@ -8,7 +8,7 @@ export interface BareTransfer {
   readonly messageBytes: number
 }
 
-/** Transfers the bytes from a process of its own to this one; returns megabytes (10^6) per second. */
+/** Transfers the bytes from a child process to this one. Returns the throughput in MB/s (10^6 bytes). */
 export function bareTransfer({ bytes, messageBytes }: BareTransfer): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = new WebSocketServer({ host: '127.0.0.1', port: 0, perMessageDeflate: false }, () => {
@@ -37,12 +37,12 @@ export function bareTransfer({ bytes, messageBytes }: BareTransfer): Promise<num
   })
 }
 
-/** `ws` skips the masking of a message on both sides when the mask is zero. */
+/** Connects with an all-zero mask, so that `ws` skips masking on both sides. */
 export function bareSocket(url: string): WebSocket {
   return new WebSocket(url, { perMessageDeflate: false, generateMask: (mask) => mask.fill(0) })
 }
 
-/** The sending process. */
+/** Runs in the child process. */
 function send(port: number, bytes: number, messageBytes: number): void {
   const socket = bareSocket(`ws://127.0.0.1:${port}`)
   const message = Buffer.alloc(messageBytes, 'x')

@@ -1,5 +1,5 @@
 export interface BenchmarkOptions {
-  /** A quick run that proves that the benchmark works; its figures mean nothing. */
+  /** Smoke-test mode: a quick run whose results are not meaningful. */
   readonly small: boolean
   readonly print: (line: string) => void
 }

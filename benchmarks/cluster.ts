@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { freePorts } from '../dist/cli/local/free-ports.js'
 import { LocalCluster } from '../dist/cli/local/local-cluster.js'
 
-/** Until three brokers serve that start beside other work. */
+/** Startup timeout, long enough for three brokers on a busy machine. */
 export const READY_MS = 60_000
 
-/** Runs the task beside a cluster of real processes in a temporary directory. */
+/** Runs the task with a multi-process cluster (not yet started) in a temporary directory. */
 export async function withCluster<T>(
   brokers: number,
   task: (cluster: LocalCluster) => Promise<T>,
@@ -22,7 +22,7 @@ export async function withCluster<T>(
   }
 }
 
-/** The same, once all brokers serve. */
+/** Like `withCluster`, but starts the brokers and waits until they are ready. */
 export function withReadyCluster<T>(
   brokers: number,
   task: (cluster: LocalCluster) => Promise<T>,

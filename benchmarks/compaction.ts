@@ -1,6 +1,5 @@
-// The effect of a compaction on the rest of a broker: a log of 1 GiB is compacted on real files while another log of the same
-// process takes a steady load of batches, each checked, written and fsynced. The delay of the event loop is what everybody
-// else of the process feels; it is measured with and without the compaction.
+// Measures event loop delay with and without log compaction. A 1 GiB log on disk is compacted while another log in the same
+// process receives a steady load of batches, each validated, written and fsynced.
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { LogCleaner } from '../dist/broker/upkeep/log-cleaner.js'
 import { createNodeClock } from '../dist/platform/node/node-clock.js'
@@ -23,10 +22,10 @@ const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA'
 const VALUE_BYTES = 100
 const BATCH_BYTES = 64 * 1024
 const MIB = 1024 * 1024
-/** The load beside: batches of 64 KiB, with this pause between them (13 MB/s). */
+/** The background load appends one 64 KiB batch per period (13 MB/s). */
 const LOAD_PERIOD_MS = 5
 const LOAD_KEYS = 1_000
-const quiet = { debug() {}, info() {}, warn() {}, error() {}, child: () => quiet }
+const silentLogger = { debug() {}, info() {}, warn() {}, error() {}, child: () => silentLogger }
 
 interface Delay {
   readonly p50Ms: number
@@ -42,7 +41,7 @@ export async function benchmarkCompaction(
 ): Promise<Readonly<Record<string, unknown>>> {
   const logBytes = options.small ? 8 * MIB : 1024 * MIB
   const keys = options.small ? 5_000 : 500_000
-  // The active segment is not compacted, so there must be others.
+  // The active segment is never compacted, so the log needs several segments.
   const segmentBytes = logBytes / 16
   const path = await makeTemporaryDirectory('vltava-compaction-')
   try {
@@ -73,7 +72,7 @@ function openDirectory(path: string): Promise<LogDirectory> {
     process: createNodeProcess(),
     random: createNodeRandom(),
     cpu,
-    log: quiet,
+    log: silentLogger,
     nodeId: 1,
     settings: LOG_DIRECTORY_SETTINGS_DEFAULT,
     onFailure: (error) => {
@@ -90,8 +89,11 @@ function openLog(
   return directory.openPartition({ topicId: TOPIC_ID, partition }, { create: true, settings })
 }
 
-/** Batches of records whose keys go round. */
-function batchOf(firstKey: number, keys: number): { readonly batch: Uint8Array; readonly nextKey: number } {
+/** Builds a batch whose record keys cycle through `keys` values. */
+function buildBatch(
+  firstKey: number,
+  keys: number,
+): { readonly batch: Uint8Array; readonly nextKey: number } {
   const builder = new BatchBuilder({ cpu, maxBytes: BATCH_BYTES })
   const value = new Uint8Array(VALUE_BYTES)
   let key = firstKey
@@ -106,7 +108,7 @@ async function fill(
 ): Promise<void> {
   let key = 0
   for (let bytes = 0; bytes < logBytes; ) {
-    const { batch, nextKey } = batchOf(key, keys)
+    const { batch, nextKey } = buildBatch(key, keys)
     key = nextKey
     bytes += batch.length
     await log.appendAsLeader(batch, 1).written
@@ -114,9 +116,9 @@ async function fill(
   await log.flush()
 }
 
-/** Runs work beside a load; @returns the delay of the event loop meanwhile. */
+/** Runs `work` under the background load and returns the event loop delay during it. */
 async function underLoad(log: PartitionLog, work: () => Promise<void>): Promise<Delay> {
-  const { batch } = batchOf(0, LOAD_KEYS)
+  const { batch } = buildBatch(0, LOAD_KEYS)
   let isOver = false
   const load = async (): Promise<void> => {
     while (!isOver) {
@@ -142,7 +144,7 @@ async function underLoad(log: PartitionLog, work: () => Promise<void>): Promise<
   }
 }
 
-/** The cleaner of a broker, at work on one log until it has nothing more to do. */
+/** Runs the broker's log cleaner on one log until it finishes. */
 async function compactUnderLoad(logs: {
   readonly compacted: PartitionLog
   readonly loaded: PartitionLog
@@ -152,7 +154,7 @@ async function compactUnderLoad(logs: {
   const delay = await underLoad(loaded, async () => {
     await new Promise<void>((resolve, reject) => {
       const log = {
-        ...quiet,
+        ...silentLogger,
         info: (_event: string, fields: unknown) => {
           outcome = fields
           resolve()

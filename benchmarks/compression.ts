@@ -1,4 +1,5 @@
-// Gain and cost of each codec on full batches. Each line of the `.log` files in BENCH_LOGS is a record; without it the lines are made up.
+// Measures the compression ratio and speed of each codec on full batches. Records are the lines of the `.log` files in the
+// directory BENCH_LOGS, or synthetic lines if it is not set.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Cpu } from '../dist/base/cpu.js'
@@ -27,7 +28,7 @@ function readLines(directory: string | undefined): readonly string[] {
   return names.flatMap((name) => readFileSync(join(directory, name), 'utf8').split(/\r?\n/))
 }
 
-function batchesOf(lines: readonly string[], cpu: Cpu): readonly Uint8Array[] {
+function buildBatches(lines: readonly string[], cpu: Cpu): readonly Uint8Array[] {
   const builders: BatchBuilder[] = []
   for (const [i, line] of lines.entries()) {
     const record = { key: null, value: cpu.encodeUtf8(line), timestampMs: Math.floor(i / 100) }
@@ -38,12 +39,12 @@ function batchesOf(lines: readonly string[], cpu: Cpu): readonly Uint8Array[] {
   return builders.map((builder) => builder.build())
 }
 
-function bytesOf(batches: readonly Uint8Array[]): number {
+function totalBytes(batches: readonly Uint8Array[]): number {
   return batches.reduce((sum, { length }) => sum + length, 0)
 }
 
-/** Plain megabytes for each second of processor time, which other load on the machine hardly changes. */
-function rateOf(pass: () => unknown, plainBytes: number, small: boolean): number {
+/** Uncompressed megabytes per CPU second. CPU time is largely unaffected by other load on the machine. */
+function megabytesPerCpuSecond(pass: () => unknown, plainBytes: number, small: boolean): number {
   const passes = small ? 1 : Math.ceil(ROUND_BYTES / plainBytes)
   const rates = Array.from({ length: small ? 1 : ROUNDS }, () => {
     const before = process.cpuUsage()
@@ -59,8 +60,8 @@ export function benchmarkCompression({
   print,
 }: BenchmarkOptions): Promise<Readonly<Record<string, unknown>>> {
   const cpu = createNodeCpu()
-  const plain = batchesOf(readLines(process.env['BENCH_LOGS']), cpu)
-  const plainBytes = bytesOf(plain)
+  const plain = buildBatches(readLines(process.env['BENCH_LOGS']), cpu)
+  const plainBytes = totalBytes(plain)
   const results: Record<string, unknown> = { plainBytes }
   for (const name of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     if (cpu.codec(name).compress === null) {
@@ -69,9 +70,13 @@ export function benchmarkCompression({
     }
     const compress = (): Uint8Array[] => plain.map((batch) => compressBatch(batch, name, cpu))
     const compressed = compress()
-    const sizePercent = Math.round((100 * bytesOf(compressed)) / plainBytes)
-    const writeRate = rateOf(compress, plainBytes, small)
-    const readRate = rateOf(() => compressed.map((batch) => expandRecords(batch, cpu)), plainBytes, small)
+    const sizePercent = Math.round((100 * totalBytes(compressed)) / plainBytes)
+    const writeRate = megabytesPerCpuSecond(compress, plainBytes, small)
+    const readRate = megabytesPerCpuSecond(
+      () => compressed.map((batch) => expandRecords(batch, cpu)),
+      plainBytes,
+      small,
+    )
     print(
       `compression: ${name} leaves ${sizePercent} % of the bytes; a core writes ${writeRate} MB/s and reads ${readRate} MB/s`,
     )

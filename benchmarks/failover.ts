@@ -1,7 +1,6 @@
-// How long producers wait when a broker goes: the longest time between two acknowledged records of the partition it led.
-// Three broker processes, default settings, acks=all, one record under way at a time. The broker is killed (once one that is
-// not the active controller, once the one that is), or stopped without a word, or told to stop as in a rolling restart; or it
-// lives on and only its leadership is moved.
+// Measures producer unavailability during failover: the longest gap between two acknowledgements on a partition. Three broker
+// processes, default configs, acks=all, one record in flight. Scenarios: SIGKILL of the leader (as the active controller or not),
+// SIGSTOP of the leader, a rolling restart, and a planned leadership transfer.
 import { setTimeout as delay } from 'node:timers/promises'
 import { createClient } from '../dist/client/node.js'
 import type { BenchmarkOptions } from './benchmark.js'
@@ -13,21 +12,20 @@ type Cluster = Parameters<Parameters<typeof withReadyCluster<void>>[1]>[0]
 const BROKERS = 3
 const READY_MS = 60_000
 const STEADY_MS = 300
-const AFTERMATH_MS = 30_000
+const RECOVERY_TIMEOUT_MS = 30_000
 const MOVES = 50
-/** Processes that have just started run the code of a move for the first time; these moves are told apart. */
+/** The first leadership transfers run on cold (not yet JIT-compiled) code, and are reported separately. */
 const COLD_MOVES = 2
 
-/** The observations of one stream of records. */
-interface Stream {
+interface SendStats {
   acknowledged: number
   failed: number
   longestGapMs: number
 }
 
-/** Sends one record after the other to a partition until told to stop. */
-class Streamer {
-  readonly stream: Stream = { acknowledged: 0, failed: 0, longestGapMs: 0 }
+/** Sends records to a partition one at a time until stopped. */
+class SerialProducer {
+  readonly stats: SendStats = { acknowledged: 0, failed: 0, longestGapMs: 0 }
   readonly #done: Promise<void>
   #isStopped = false
 
@@ -35,25 +33,25 @@ class Streamer {
     this.#done = this.#run(client, target)
   }
 
-  async stop(): Promise<Stream> {
+  async stop(): Promise<SendStats> {
     this.#isStopped = true
     await this.#done
-    return this.stream
+    return this.stats
   }
 
   async #run(client: Client, target: { readonly topic: string; readonly partition: number }): Promise<void> {
     const producer = client.producer()
-    // The first one has the partition looked up and connections made.
+    // The first send includes the metadata lookup and connection setup, so it is not measured.
     let lastMs: number | null = null
     while (!this.#isStopped) {
       try {
         await producer.send({ ...target, value: 'x'.repeat(100) })
-        this.stream.acknowledged++
+        this.stats.acknowledged++
       } catch {
-        this.stream.failed++
+        this.stats.failed++
       }
       const nowMs = performance.now()
-      if (lastMs !== null) this.stream.longestGapMs = Math.max(this.stream.longestGapMs, nowMs - lastMs)
+      if (lastMs !== null) this.stats.longestGapMs = Math.max(this.stats.longestGapMs, nowMs - lastMs)
       lastMs = nowMs
     }
   }
@@ -65,7 +63,7 @@ interface Victim {
   readonly partition: number
 }
 
-/** A new topic whose partitions are led by all brokers, and the broker to harm with a partition that it leads. */
+/** Creates a topic with leaders on all brokers, and picks the broker to signal and a partition that it leads. */
 async function chooseVictim(client: Client, round: string, isController: boolean): Promise<Victim> {
   const topic = `failover-${round}`
   await client.admin.createTopic({ name: topic, partitions: BROKERS, replicationFactor: BROKERS })
@@ -76,7 +74,7 @@ async function chooseVictim(client: Client, round: string, isController: boolean
   return { broker: led.leader!, topic, partition: led.partition }
 }
 
-async function whenWhole(client: Client, topic: string): Promise<void> {
+async function waitForFullIsr(client: Client, topic: string): Promise<void> {
   const deadlineMs = performance.now() + READY_MS
   for (;;) {
     const { partitions } = await client.admin.describeTopic(topic)
@@ -86,25 +84,25 @@ async function whenWhole(client: Client, topic: string): Promise<void> {
   }
 }
 
-/** One round: harm under load, the longest gap, and everything as it was. */
+/** Injects one fault under load, measures the longest gap, and restores the cluster. */
 async function round(
   cluster: Cluster,
   fault: { readonly name: string; readonly isController: boolean; readonly harm: 'SIGKILL' | 'SIGSTOP' },
-): Promise<Stream> {
+): Promise<SendStats> {
   const client = createClient({ bootstrap: cluster.bootstrap })
   try {
     const victim = await chooseVictim(client, fault.name, fault.isController)
-    await whenWhole(client, victim.topic)
-    const streamer = new Streamer(client, victim)
+    await waitForFullIsr(client, victim.topic)
+    const streamer = new SerialProducer(client, victim)
     await delay(STEADY_MS)
     cluster.signal(victim.broker, fault.harm)
-    const before = streamer.stream.acknowledged
-    const deadlineMs = performance.now() + AFTERMATH_MS
-    while (streamer.stream.acknowledged < before + 20 && performance.now() < deadlineMs) await delay(10)
+    const before = streamer.stats.acknowledged
+    const deadlineMs = performance.now() + RECOVERY_TIMEOUT_MS
+    while (streamer.stats.acknowledged < before + 20 && performance.now() < deadlineMs) await delay(10)
     const stream = await streamer.stop()
     if (fault.harm === 'SIGSTOP') cluster.signal(victim.broker, 'SIGCONT')
-    await revive(cluster, victim.broker)
-    await whenWhole(client, victim.topic)
+    await restartBroker(cluster, victim.broker)
+    await waitForFullIsr(client, victim.topic)
     await client.admin.deleteTopic(victim.topic)
     return stream
   } finally {
@@ -112,8 +110,8 @@ async function round(
   }
 }
 
-/** One that was stopped without a word may end itself when it learns what happened meanwhile. */
-async function revive(cluster: Cluster, broker: number): Promise<void> {
+/** Restarts the broker if needed. A broker that was paused with SIGSTOP may exit after it resumes. */
+async function restartBroker(cluster: Cluster, broker: number): Promise<void> {
   await delay(100)
   cluster.start(broker)
   await cluster.whenReady(READY_MS)
@@ -129,7 +127,7 @@ async function rounds(
   },
 ): Promise<Readonly<Record<string, number>>> {
   const { what, harm, isController } = series
-  const streams: Stream[] = []
+  const streams: SendStats[] = []
   await withReadyCluster(BROKERS, async (cluster) => {
     for (let i = 0; i < (options.small ? 1 : series.count); i++) {
       const name = `${harm === 'SIGKILL' ? 'k' : 's'}${isController ? 'c' : 'b'}${i}`
@@ -139,11 +137,11 @@ async function rounds(
   return summary(options, what, streams)
 }
 
-/** Of streams that all saw the same. */
+/** Prints and returns the statistics of several rounds of one scenario. */
 function summary(
   options: BenchmarkOptions,
   what: string,
-  streams: readonly Stream[],
+  streams: readonly SendStats[],
 ): Readonly<Record<string, number>> {
   const gaps = streams.map(({ longestGapMs }) => longestGapMs)
   const failed = streams.reduce((sum, stream) => sum + stream.failed, 0)
@@ -160,17 +158,17 @@ function summary(
   return result
 }
 
-/** Every broker is told to stop and started again, one after the other, under load on all partitions. */
+/** Gracefully restarts each broker in turn, under load on all partitions. */
 async function rollingRestart(options: BenchmarkOptions): Promise<Readonly<Record<string, number>>> {
   return withReadyCluster(BROKERS, async (cluster) => {
     const client = createClient({ bootstrap: cluster.bootstrap })
     try {
       const topic = 'rolling'
       await client.admin.createTopic({ name: topic, partitions: BROKERS, replicationFactor: BROKERS })
-      await whenWhole(client, topic)
+      await waitForFullIsr(client, topic)
       const streamers = Array.from(
         { length: BROKERS },
-        (_, partition) => new Streamer(client, { topic, partition }),
+        (_, partition) => new SerialProducer(client, { topic, partition }),
       )
       await delay(STEADY_MS)
       for (const { id } of cluster.nodes) {
@@ -178,7 +176,7 @@ async function rollingRestart(options: BenchmarkOptions): Promise<Readonly<Recor
         if (!(await cluster.whenStopped(id, READY_MS))) throw new Error(`broker ${id} did not stop`)
         cluster.start(id)
         await cluster.whenReady(READY_MS)
-        await whenWhole(client, topic)
+        await waitForFullIsr(client, topic)
       }
       const streams = await Promise.all(streamers.map((streamer) => streamer.stop()))
       const failed = streams.reduce((sum, stream) => sum + stream.failed, 0)
@@ -194,7 +192,7 @@ async function rollingRestart(options: BenchmarkOptions): Promise<Readonly<Recor
   })
 }
 
-/** The leadership of a partition is moved to another replica under load, again and again. */
+/** Repeatedly transfers a partition's leadership to another replica, under load. */
 async function plannedMoves(
   options: BenchmarkOptions,
 ): Promise<Readonly<Record<string, Readonly<Record<string, number>>>>> {
@@ -203,9 +201,9 @@ async function plannedMoves(
     try {
       const topic = 'moves'
       await client.admin.createTopic({ name: topic, partitions: 1, replicationFactor: BROKERS })
-      await whenWhole(client, topic)
-      const moves = async (count: number): Promise<readonly Stream[]> => {
-        const streams: Stream[] = []
+      await waitForFullIsr(client, topic)
+      const moves = async (count: number): Promise<readonly SendStats[]> => {
+        const streams: SendStats[] = []
         for (let i = 0; i < count; i++) streams.push(await moveUnderLoad(client, topic))
         return streams
       }
@@ -221,10 +219,10 @@ async function plannedMoves(
   })
 }
 
-async function moveUnderLoad(client: Client, topic: string): Promise<Stream> {
+async function moveUnderLoad(client: Client, topic: string): Promise<SendStats> {
   const [partition] = (await client.admin.describeTopic(topic)).partitions
   const replica = partition!.isr.find((id) => id !== partition!.leader)!
-  const streamer = new Streamer(client, { topic, partition: 0 })
+  const streamer = new SerialProducer(client, { topic, partition: 0 })
   await delay(STEADY_MS)
   const [elected] = await client.admin.electLeaders({
     topic,
@@ -234,7 +232,7 @@ async function moveUnderLoad(client: Client, topic: string): Promise<Stream> {
   if (elected!.error !== null) throw elected!.error
   await delay(STEADY_MS)
   const stream = await streamer.stop()
-  await whenWhole(client, topic)
+  await waitForFullIsr(client, topic)
   return stream
 }
 

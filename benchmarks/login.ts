@@ -1,4 +1,4 @@
-// The time that a login takes from the event loop of a node, above that of an anonymous connection. Clients run in another thread.
+// Measures the event loop time that authentication adds to an anonymous connection. The clients run in a worker thread.
 import { once } from 'node:events'
 import { performance } from 'node:perf_hooks'
 import { Worker } from 'node:worker_threads'
@@ -11,14 +11,14 @@ import type { BenchmarkOptions } from './benchmark.js'
 import { median } from './cluster.js'
 
 const USER = { user: 'bench', password: 'the password of the benchmark' } as const
-const CLIENTS_AT_ONCE = 20
+const CONCURRENT_CLIENTS = 20
 
 const CLIENTS = `
 const { parentPort, workerData } = require('node:worker_threads')
 parentPort.on('message', async ({ options, waves }) => {
   const { createClient } = await import(workerData)
   for (let wave = 0; wave < waves; wave++) {
-    const clients = Array.from({ length: ${CLIENTS_AT_ONCE} }, () => createClient(options))
+    const clients = Array.from({ length: ${CONCURRENT_CLIENTS} }, () => createClient(options))
     await Promise.all(clients.map((client) => client.admin.permissions()))
     await Promise.all(clients.map((client) => client.close()))
   }
@@ -39,21 +39,21 @@ export async function benchmarkLogin({
     await cluster.client().admin.users.create({ name: USER.user, password: USER.password })
     const scopes = [{ resource: 'topic', name: 'bench', access: 'read' }] as const
     const { token } = await cluster.client({ auth: USER }).admin.tokens.create({ scopes })
-    const ways = [null, USER, { ...USER, mechanism: 'SCRAM-SHA-512' }, { token }].map((auth) => ({
+    const variants = [null, USER, { ...USER, mechanism: 'SCRAM-SHA-512' }, { token }].map((auth) => ({
       auth,
       timesMs: [] as number[],
     }))
     for (let round = 0; round < rounds; round++) {
-      for (const { auth, timesMs } of ways) {
+      for (const { auth, timesMs } of variants) {
         const before = performance.eventLoopUtilization()
         worker.postMessage({ options: { bootstrap: cluster.bootstrap, auth }, waves })
         await once(worker, 'message')
-        timesMs.push(performance.eventLoopUtilization(before).active / (waves * CLIENTS_AT_ONCE))
+        timesMs.push(performance.eventLoopUtilization(before).active / (waves * CONCURRENT_CLIENTS))
       }
     }
-    const [anonymousUs = 0, ...others] = ways.map(({ timesMs }) => Math.round(median(timesMs) * 1_000))
+    const [anonymousUs = 0, ...others] = variants.map(({ timesMs }) => Math.round(median(timesMs) * 1_000))
     const [scram256Us, scram512Us, tokenUs] = others.map((us) => us - anonymousUs)
-    const checkUs = await checkUsOf(cluster, rounds * waves * CLIENTS_AT_ONCE)
+    const checkUs = await measureScramUs(cluster, rounds * waves * CONCURRENT_CLIENTS)
     print(
       `login: an anonymous connection with one request takes ${anonymousUs} us of the event loop; SCRAM-SHA-256 adds ${scram256Us} us, SCRAM-SHA-512 ${scram512Us} us, a token ${tokenUs} us with their round trips; the check of SCRAM alone takes ${checkUs} us (target below 200)`,
     )
@@ -64,8 +64,8 @@ export async function benchmarkLogin({
   }
 }
 
-/** The median time of both steps of SCRAM in the node, without a network. */
-async function checkUsOf(cluster: TestCluster, logins: number): Promise<number> {
+/** The median server-side time of both SCRAM steps in microseconds, without network I/O. */
+async function measureScramUs(cluster: TestCluster, logins: number): Promise<number> {
   const { guard, environment } = cluster.server(1).broker!.flows
   const client = new ScramClient(environment.hashing, USER)
   const timesMs: number[] = []

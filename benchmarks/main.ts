@@ -64,26 +64,26 @@ async function main(args: readonly string[]): Promise<void> {
   const options = { small: { type: 'boolean', default: false }, ...PEER_FLAGS } as const
   const { values, positionals: names } = parseArgs({ args: [...args], options, allowPositionals: true })
   const { small } = values
-  // A wrong flag ends the run before its first benchmark.
+  // Validate the flags before running any benchmark.
   if (!names.includes('kafka')) planOf(values)
   const all: typeof BENCHMARKS = {
     ...BENCHMARKS,
     kafka: ({ print }) => benchmarkKafka(names.includes('kafka') ? values : { small }, print),
     peers: ({ print }) => benchmarkPeers(planOf(values), print),
   }
-  const unknown = names.filter((name) => !Object.keys(all).some((other) => isAskedFor(other, name)))
+  const unknown = names.filter((name) => !Object.keys(all).some((other) => matchesName(other, name)))
   if (unknown.length > 0)
     throw new UsageError(`unknown benchmark: ${unknown.join(', ')}; there are ${Object.keys(all).join(', ')}`)
   for (const [name, benchmark] of Object.entries(all)) {
-    if (names.length > 0 && !names.some((asked) => isAskedFor(name, asked))) continue
+    if (names.length > 0 && !names.some((requested) => matchesName(name, requested))) continue
     const result = await benchmark({ small, print: (line) => console.log(line) })
     console.log(JSON.stringify({ benchmark: name, node: process.version, small, ...result }))
   }
 }
 
-/** `storage` stands for all whose names begin with it. */
-function isAskedFor(name: string, asked: string): boolean {
-  return name === asked || name.startsWith(`${asked}-`)
+/** Matches a name or a prefix: `storage` selects all `storage-*` benchmarks. */
+function matchesName(name: string, requested: string): boolean {
+  return name === requested || name.startsWith(`${requested}-`)
 }
 
 await main(process.argv.slice(2)).catch((error: NodeJS.ErrnoException) => {

@@ -1,22 +1,21 @@
-// The cost of many idle partitions: three broker processes hold 10,000 idle partitions with three
-// replicas each. Processor time and memory of each broker while idle, how fast a client gets their metadata, how fast
-// 1,000 partitions are led again whose leader was killed.
+// Measures the cost of 10,000 idle partitions with replication factor 3 on three broker processes: each broker's CPU and memory,
+// a client's metadata load time, and the failover time of 1,000 partitions whose leader is killed.
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { createClient } from '../dist/client/node.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median, withReadyCluster } from './cluster.js'
-import { processorSeconds } from './processor-time.js'
+import { processCpuSeconds } from './cpu-time.js'
 
 const BROKERS = 3
 const READY_MS = 60_000
-/** Making a log takes some fsyncs, and there are 30,000. */
-const WHOLE_MS = 1_200_000
+/** Creating a log takes several fsyncs, and there are 30,000 logs. */
+const IN_SYNC_TIMEOUT_MS = 1_200_000
 const SETTLE_MS = 10_000
 const IDLE_MS = 20_000
 const METADATA_ROUNDS = 7
-/** Between two looks at who leads; each is about thousands of partitions, and the brokers have other things to do. */
-const LOOK_MS = 50
+/** The interval between leadership checks. Each covers thousands of partitions and adds load to the brokers. */
+const POLL_MS = 50
 const PARTITIONS_PER_CREATE = 1_000
 
 type Client = ReturnType<typeof createClient>
@@ -24,7 +23,7 @@ type Cluster = Parameters<Parameters<typeof withReadyCluster<void>>[1]>[0]
 
 interface BrokerCost {
   readonly broker: number
-  /** Of one core. */
+  /** Percent of one core. */
   readonly cpuPercent: number
   readonly residentMebibytes: number
 }
@@ -36,23 +35,23 @@ function residentMebibytes(pid: number): number {
 
 async function idleCosts(cluster: Cluster, idleMs: number): Promise<readonly BrokerCost[]> {
   const pids = cluster.nodes.map(({ id }) => cluster.node(id).process!.pid)
-  const before = pids.map(processorSeconds)
+  const before = pids.map(processCpuSeconds)
   const startMs = performance.now()
   await delay(idleMs)
   const seconds = (performance.now() - startMs) / 1_000
   return pids.map((pid, i) => ({
     broker: cluster.nodes[i]!.id,
-    cpuPercent: Math.round(((processorSeconds(pid) - before[i]!) / seconds) * 1_000) / 10,
+    cpuPercent: Math.round(((processCpuSeconds(pid) - before[i]!) / seconds) * 1_000) / 10,
     residentMebibytes: Math.round(residentMebibytes(pid)),
   }))
 }
 
-/** One topic after the other: brokers that make thousands of logs answer late. */
-async function makeWholeTopics(client: Client, name: string, partitions: number): Promise<void> {
+/** Creates one topic at a time, because brokers respond slowly while creating thousands of logs. */
+async function createTopicsInSync(client: Client, name: string, partitions: number): Promise<void> {
   for (let left = partitions; left > 0; left -= PARTITIONS_PER_CREATE) {
     const topic = `${name}-${partitions - left}`
     await createTopic(client, topic, Math.min(left, PARTITIONS_PER_CREATE))
-    await whenWhole(client, [topic])
+    await waitUntilInSync(client, [topic])
   }
 }
 
@@ -60,7 +59,7 @@ async function createTopic(client: Client, name: string, partitions: number): Pr
   try {
     await client.admin.createTopic({ name, partitions, replicationFactor: BROKERS, timeoutMs: READY_MS })
   } catch (error) {
-    // The answer to the first attempt came too late.
+    // A retry fails this way if the first attempt timed out but succeeded.
     if (!hasCode(error, 'TOPIC_ALREADY_EXISTS')) throw error
   }
 }
@@ -69,19 +68,20 @@ function hasCode(error: unknown, code: string): boolean {
   return error instanceof Error && 'code' in error && error.code === code
 }
 
-async function whenWhole(client: Client, topics: readonly string[]): Promise<void> {
-  const deadlineMs = performance.now() + WHOLE_MS
+async function waitUntilInSync(client: Client, topics: readonly string[]): Promise<void> {
+  const deadlineMs = performance.now() + IN_SYNC_TIMEOUT_MS
   for (const topic of topics) {
-    while (!(await isWhole(client, topic))) {
-      if (performance.now() > deadlineMs) throw new Error(`${topic} is not whole after ${WHOLE_MS} ms`)
+    while (!(await isInSync(client, topic))) {
+      if (performance.now() > deadlineMs)
+        throw new Error(`${topic} is not whole after ${IN_SYNC_TIMEOUT_MS} ms`)
       await delay(500)
     }
   }
 }
 
-async function isWhole(client: Client, topic: string): Promise<boolean> {
+async function isInSync(client: Client, topic: string): Promise<boolean> {
   const { partitions } = await describe(client, topic)
-  // A new partition has its in-sync set from the start; that its logs are there shows when its followers have fetched.
+  // A new partition starts with a full ISR. Its logs are known to exist only once the followers have fetched.
   return partitions.every(
     ({ isr, leader, replicaStates }) =>
       isr.length === BROKERS &&
@@ -95,17 +95,17 @@ async function describe(client: Client, topic: string): ReturnType<Client['admin
     try {
       return await client.admin.describeTopic(topic, { timeoutMs: READY_MS })
     } catch (error) {
-      // The broker that was asked may be behind with thousands of logs to make.
+      // The broker's metadata may lag while it creates thousands of logs.
       if (!hasCode(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
     }
   }
 }
 
-/** A client that knows nothing yet, from its first request to the metadata of all topics in its hands. */
+/** The time a new client takes to load the metadata of all topics. */
 async function metadataMs(cluster: Cluster): Promise<number> {
   const client = createClient({ bootstrap: cluster.bootstrap })
   try {
-    // The connection is made before; its cost does not grow with the partitions.
+    // Connect before timing: that cost does not depend on the partition count.
     await client.admin.describeCluster()
     const startMs = performance.now()
     await client.admin.listTopics()
@@ -115,8 +115,8 @@ async function metadataMs(cluster: Cluster): Promise<number> {
   }
 }
 
-/** Kills a broker; @returns after how long each partition that it led has another leader, as a client sees it. */
-async function ledAgainMs(
+/** Kills a broker and measures the time until a client sees a new leader for every partition that it led. */
+async function measureFailover(
   cluster: Cluster,
   size: { readonly partitions: number },
 ): Promise<{ readonly led: number; readonly ms: number }> {
@@ -124,7 +124,7 @@ async function ledAgainMs(
   try {
     const topic = 'led-by-one'
     await createTopic(client, topic, size.partitions * BROKERS)
-    await whenWhole(client, [topic])
+    await waitUntilInSync(client, [topic])
     const { controllerId } = await client.admin.describeCluster()
     const victim = cluster.nodes.find(({ id }) => id !== controllerId)!.id
     const before = await describe(client, topic)
@@ -132,14 +132,14 @@ async function ledAgainMs(
     cluster.signal(victim, 'SIGKILL')
     const startMs = performance.now()
     for (;;) {
-      // Metadata alone; a description would ask the brokers for the offsets of all partitions each time.
+      // Use metadata only: `describeTopic` would request the offsets of all partitions on every poll.
       const listed = await client.admin.listTopics({ timeoutMs: READY_MS })
       const partitions = listed.find(({ name }) => name === topic)?.partitions ?? []
       if (partitions.length > 0 && partitions.every(({ leader }) => leader !== null && leader !== victim))
         break
-      if (performance.now() - startMs > WHOLE_MS)
-        throw new Error(`${topic} is not led again after ${WHOLE_MS} ms`)
-      await delay(LOOK_MS)
+      if (performance.now() - startMs > IN_SYNC_TIMEOUT_MS)
+        throw new Error(`${topic} is not led again after ${IN_SYNC_TIMEOUT_MS} ms`)
+      await delay(POLL_MS)
     }
     return { led, ms: Math.round(performance.now() - startMs) }
   } finally {
@@ -154,7 +154,7 @@ async function idlePartitions(options: BenchmarkOptions): Promise<Readonly<Recor
     const client = createClient({ bootstrap: cluster.bootstrap })
     const startMs = performance.now()
     try {
-      await makeWholeTopics(client, 'idle', count)
+      await createTopicsInSync(client, 'idle', count)
     } finally {
       await client.close()
     }
@@ -183,7 +183,7 @@ async function idlePartitions(options: BenchmarkOptions): Promise<Readonly<Recor
 
 async function killedLeader(options: BenchmarkOptions): Promise<Readonly<Record<string, unknown>>> {
   return withReadyCluster(BROKERS, async (cluster) => {
-    const { led, ms } = await ledAgainMs(cluster, { partitions: options.small ? 10 : 1_000 })
+    const { led, ms } = await measureFailover(cluster, { partitions: options.small ? 10 : 1_000 })
     options.print(
       `partitions: ${led} led by one broker are led again ${ms} ms after it was killed (target 2,000)`,
     )

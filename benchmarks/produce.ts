@@ -1,6 +1,6 @@
-// Produce throughput through the client library: 100-byte records, three replicas, acks=all, fsync before each
-// acknowledgement, three broker processes and the producer on the same machine. Beside it, in the same run, the bytes
-// of the same records over a bare WebSocket.
+// Measures produce throughput through the client library: 100-byte records, three replicas, acks=all, fsync before each
+// acknowledgement, with three broker processes and the producer on one machine. The baseline, measured in the same run, sends the
+// same bytes over a plain WebSocket.
 import { createClient } from '../dist/client/node.js'
 import type { VltavaError } from '../dist/model/errors.js'
 import { bareTransfer } from './bare-ws.js'
@@ -32,7 +32,7 @@ export async function benchmarkProduce(
       produced.push(await produceRound(client, records))
     }
     await client.close()
-    // The first round warms up files, connections and compiled code.
+    // Discard the first round, which warms up files, connections and the JIT.
     const rate = median(produced.slice(1).map((round) => round.recordsPerSecond))
     const bareMegabytes = median(bare.slice(1))
     const failed = produced.reduce((sum, round) => sum + round.failed, 0)

@@ -1,6 +1,6 @@
-// How fast one partition is replicated: a partition with one replica is filled, then gets a second replica on another broker,
-// which fetches all of it, checks, writes and fsyncs it. Beside it, in the same run and in turn, the same bytes over a bare
-// WebSocket between two processes.
+// Measures the replication throughput of one partition. A filled partition gets a second replica on another broker, which
+// fetches, validates, writes and fsyncs all of it. The baseline, in alternating rounds, sends the same bytes between two
+// processes over a plain WebSocket.
 import { setTimeout as delay } from 'node:timers/promises'
 import { createClient } from '../dist/client/node.js'
 import { bareTransfer } from './bare-ws.js'
@@ -8,10 +8,10 @@ import type { BenchmarkOptions } from './benchmark.js'
 import { median, withReadyCluster } from './cluster.js'
 
 const ROUNDS = 5
-const DONE_MS = 300_000
-const LOOK_MS = 5
+const TIMEOUT_MS = 300_000
+const POLL_MS = 5
 const BATCH_BYTES = 256 * 1024
-/** As `replica.fetch.max.bytes` is by itself. */
+/** The default of `replica.fetch.max.bytes`. */
 const MESSAGE_BYTES = 4 * 1024 * 1024
 const RECORD_BYTES = 1_000
 
@@ -27,7 +27,7 @@ export async function benchmarkReplication(
     try {
       const bare: number[] = []
       const replicated: number[] = []
-      // The first round warms up files, connections and compiled code.
+      // The first round warms up files, connections and the JIT.
       for (let round = 0; round <= rounds; round++) {
         bare.push(await bareTransfer({ bytes, messageBytes: MESSAGE_BYTES }))
         replicated.push(await replicationRound(client, { topic: `replicated-${round}`, bytes }))
@@ -52,7 +52,7 @@ export async function benchmarkReplication(
   })
 }
 
-/** @returns megabytes (10^6) per second, from the order to copy until the new replica is in sync. */
+/** @returns the throughput in MB/s (10^6 bytes), from the reassignment request until the new replica joins the ISR. */
 async function replicationRound(
   client: Client,
   load: { readonly topic: string; readonly bytes: number },
@@ -69,15 +69,16 @@ async function replicationRound(
   ])
   if (started!.error !== null) throw started!.error
   while (!(await isCopied(client, topic))) {
-    if (performance.now() - startMs > DONE_MS) throw new Error(`${topic} was not copied within ${DONE_MS} ms`)
-    await delay(LOOK_MS)
+    if (performance.now() - startMs > TIMEOUT_MS)
+      throw new Error(`${topic} was not copied within ${TIMEOUT_MS} ms`)
+    await delay(POLL_MS)
   }
   const seconds = (performance.now() - startMs) / 1_000
   await client.admin.deleteTopic(topic)
   return load.bytes / 1e6 / seconds
 }
 
-/** By metadata alone: offsets would have to be asked for at the broker that is busy. */
+/** Uses metadata only: requesting offsets would add load to the busy broker. */
 async function isCopied(client: Client, topic: string): Promise<boolean> {
   const listed = (await client.admin.listTopics()).find(({ name }) => name === topic)
   return listed?.partitions[0]?.isr.length === 2

@@ -1,4 +1,4 @@
-// The cost of one check among 1,000 rules, as a request pays it.
+// Measures the per-request cost of an authorization check against 1,000 ACLs.
 import { silentLog } from '../dist/base/log.js'
 import { AuditLog } from '../dist/guard/common/audit-log.js'
 import { KnownMetadata } from '../dist/guard/common/known-metadata.js'
@@ -9,14 +9,14 @@ import { ManualClock } from '../dist/testing/process/manual-clock.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median } from './cluster.js'
 
-const RULES = 1_000
+const ACL_COUNT = 1_000
 const ROUNDS = 7
 const ROUND_CHECKS = 500_000
 
-/** Half of the rules are prefixes, and every seventh denies. */
-function authorizerOf(usersCount: number): Authorizer {
+/** Half of the ACLs are prefixed, and every seventh is a deny. */
+function buildAuthorizer(usersCount: number): Authorizer {
   const acls = Array.from(
-    { length: RULES },
+    { length: ACL_COUNT },
     (_, i): Acl => ({
       principal: `User:app-${i % usersCount}`,
       host: '*',
@@ -25,7 +25,7 @@ function authorizerOf(usersCount: number): Authorizer {
       resource: 'topic',
       ...(i % 2 === 0
         ? { pattern: 'prefixed', name: `company.team-${i}.` }
-        : { pattern: 'literal', name: topicOf(i) }),
+        : { pattern: 'literal', name: topicName(i) }),
     }),
   )
   const metadata = new KnownMetadata()
@@ -34,24 +34,24 @@ function authorizerOf(usersCount: number): Authorizer {
   return new Authorizer({ isOn: true, superUsers: new Set(['User:admin']), metadata, audit })
 }
 
-function topicOf(i: number): string {
+function topicName(i: number): string {
   return ['company', `team-${i}`, 'orders'].join('.')
 }
 
-/** In processor time, which other load on the machine hardly changes. */
+/** Measured in CPU time, which is largely unaffected by other load on the machine. */
 function microsecondsPerCheck(usersCount: number, small: boolean): number {
-  const authorizer = authorizerOf(usersCount)
-  const requests = Array.from({ length: RULES }, (_, i) => ({
+  const authorizer = buildAuthorizer(usersCount)
+  const requests = Array.from({ length: ACL_COUNT }, (_, i) => ({
     caller: { login: { principal: `User:app-${i % usersCount}`, scopes: null }, host: '10.0.0.1' },
-    topic: topicOf(i),
+    topic: topicName(i),
   }))
-  const checks = small ? 50 * RULES : ROUND_CHECKS
+  const checks = small ? 50 * ACL_COUNT : ROUND_CHECKS
   const costs = Array.from({ length: small ? 3 : ROUNDS }, () => {
     const before = process.cpuUsage()
     for (let i = 0; i < checks; i++) {
-      const { caller, topic } = requests[i % RULES]!
+      const { caller, topic } = requests[i % ACL_COUNT]!
       const isAllowed = authorizer.rightsOf(caller, 'kafka', 'Produce').may('write', 'topic', topic)
-      if (isAllowed === ((i % RULES) % 7 === 0)) throw new Error(`the verdict on ${topic} is wrong`)
+      if (isAllowed === ((i % ACL_COUNT) % 7 === 0)) throw new Error(`the verdict on ${topic} is wrong`)
     }
     const { user, system } = process.cpuUsage(before)
     return (user + system) / checks
@@ -66,7 +66,7 @@ export function benchmarkRules({
   const manyUsersMicroseconds = microsecondsPerCheck(100, small)
   const oneUserMicroseconds = microsecondsPerCheck(1, small)
   print(
-    `rules: a check among ${RULES} rules takes ${manyUsersMicroseconds} us if 100 users share them, ${oneUserMicroseconds} us if one has all`,
+    `rules: a check among ${ACL_COUNT} rules takes ${manyUsersMicroseconds} us if 100 users share them, ${oneUserMicroseconds} us if one has all`,
   )
-  return Promise.resolve({ rules: RULES, manyUsersMicroseconds, oneUserMicroseconds })
+  return Promise.resolve({ rules: ACL_COUNT, manyUsersMicroseconds, oneUserMicroseconds })
 }

@@ -1,4 +1,4 @@
-// Cold start of one broker, from the start of its process to the first 200 of /readyz, and its memory when idle.
+// Measures a broker's cold start (from process spawn until /readyz returns 200) and its idle memory.
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { BenchmarkOptions } from './benchmark.js'

@@ -1,4 +1,4 @@
-// Appends to one log beside bare writes of the same sizes to one file: without fsync, and with one before every answer.
+// Compares log appends with raw file writes of the same sizes, without fsync and with an fsync before each acknowledgement.
 import { closeSync, fdatasync, openSync, unlinkSync, writev } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -9,10 +9,10 @@ import {
   makeBatches,
   medianSeconds,
   openBenchLog,
-  rateOf,
   round,
   type Timed,
   timed,
+  toMegabytesPerSecond,
   withDirectory,
 } from './storage-fixtures.js'
 
@@ -20,11 +20,11 @@ const writevAsync = promisify(writev)
 const fdatasyncAsync = promisify(fdatasync)
 
 const BATCH_BYTES = 64 * 1024
-/** Appends that wait at once: what several producers or followers have under way. */
+/** Concurrent appends, as from several producers or followers. */
 const IN_FLIGHT = 16
 const ROUNDS = 7
 
-interface Work {
+interface Workload {
   readonly batches: readonly Uint8Array[]
   readonly appends: number
   readonly isSynced: boolean
@@ -47,7 +47,7 @@ export async function benchmarkAppend(options: BenchmarkOptions): Promise<Readon
 
 async function compareAppends(
   options: BenchmarkOptions,
-  { work, rounds, name }: { readonly work: Work; readonly rounds: number; readonly name: string },
+  { work, rounds, name }: { readonly work: Workload; readonly rounds: number; readonly name: string },
 ) {
   const ours: Timed[] = []
   const bare: Timed[] = []
@@ -63,8 +63,8 @@ async function compareAppends(
   }
   const bytes = work.appends * work.batches[0]!.length
   const { ratio, cpuRatio } = compare(ours, bare)
-  const rate = rateOf(bytes, medianSeconds(ours))
-  const bareRate = rateOf(bytes, medianSeconds(bare))
+  const rate = toMegabytesPerSecond(bytes, medianSeconds(ours))
+  const bareRate = toMegabytesPerSecond(bytes, medianSeconds(bare))
   options.print(
     `storage-append, ${name}: ${rate} MB/s in batches of 64 KiB, ${round(roundSize, 1)} of them a write; ` +
       `${ratio} of bare writev${work.isSynced ? ' and fdatasync' : ''} of the same sizes (${bareRate} MB/s; target 0.7), ` +
@@ -79,7 +79,7 @@ async function compareAppends(
   }
 }
 
-async function appendToLog(directory: string, { batches, appends, isSynced }: Work) {
+async function appendToLog(directory: string, { batches, appends, isSynced }: Workload) {
   const { fileSystem, counts } = countingFileSystem()
   const flushMessages = isSynced ? 1 : Number.MAX_SAFE_INTEGER
   const { log, close } = await openBenchLog({ fileSystem, path: directory, settings: { flushMessages } })
@@ -103,10 +103,10 @@ async function appendToLog(directory: string, { batches, appends, isSynced }: Wo
   return { time, roundSize: counts.writtenParts / groups }
 }
 
-/** The same bytes in as many calls. */
+/** The baseline: writes the same bytes in the same number of system calls. */
 async function writeBare(
   directory: string,
-  { work, roundSize }: { readonly work: Work; readonly roundSize: number },
+  { work, roundSize }: { readonly work: Workload; readonly roundSize: number },
 ): Promise<Timed> {
   const { batches, appends, isSynced } = work
   const path = join(directory, 'bare')

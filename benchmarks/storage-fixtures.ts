@@ -1,4 +1,4 @@
-// Shared parts of the storage benchmarks: batches, logs on the real disk, and a file system that counts.
+// Fixtures for the storage benchmarks: batches, on-disk logs, and a file system that counts operations.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -28,7 +28,7 @@ export async function withDirectory<T>(task: (directory: string) => Promise<T>):
   }
 }
 
-/** Batches of almost this size, of 100-byte records, each in a buffer of its own as they come from the network. */
+/** Builds batches of 100-byte records, up to `batchBytes` each. Each has its own buffer, like batches from the network. */
 export function makeBatches(count: number, batchBytes: number): Uint8Array[] {
   const builder = new BatchBuilder({ cpu, maxBytes: batchBytes })
   const value = new Uint8Array(100).fill(120)
@@ -43,7 +43,7 @@ export function makeBatches(count: number, batchBytes: number): Uint8Array[] {
 
 export interface OperationCounts {
   opens: number
-  /** Handles that are open now, and the most there were at once. */
+  /** Open file handles: the current and the peak count. */
   handles: number
   handlesMax: number
   reads: number
@@ -54,7 +54,7 @@ export interface OperationCounts {
   syncs: number
 }
 
-/** Counts what reaches the disk; costs next to nothing. */
+/** Wraps a file system to count its operations, with negligible overhead. */
 export function countingFileSystem(fileSystem: FileSystem = new NodeFileSystem()): {
   readonly fileSystem: FileSystem
   readonly counts: OperationCounts
@@ -118,7 +118,7 @@ function countingHandle(handle: FileHandle, counts: OperationCounts): FileHandle
 
 export interface BenchLogOptions {
   readonly fileSystem: FileSystem
-  /** A data directory; it holds one log. */
+  /** The data directory, which holds one log. */
   readonly path: string
   readonly settings?: Partial<LogSettings>
   readonly tailCacheBytes?: number
@@ -126,21 +126,20 @@ export interface BenchLogOptions {
 
 export interface BenchLog {
   readonly log: PartitionLog
-  /** The directory of its files. */
+  /** The directory of the log's files. */
   readonly logPath: string
   readonly close: () => Promise<void>
 }
 
-/** The one place that says how a data directory is opened. */
 export function openDataDirectory(options: {
   readonly fileSystem: FileSystem
   readonly path: string
   readonly tailCacheBytes?: number
-  /** Default 3, as with the thread pool that Node has by itself. */
+  /** Maximum concurrent fsyncs. Default 3, which suits Node's default thread pool. */
   readonly flushesMax?: number
 }): Promise<LogDirectory> {
   const { fileSystem, path, tailCacheBytes = 64 * MEBIBYTE, flushesMax = 3 } = options
-  const ports = {
+  const directoryOptions = {
     fileSystem,
     path,
     process: createNodeProcess(),
@@ -154,10 +153,10 @@ export function openDataDirectory(options: {
       throw error
     },
   }
-  return LogDirectory.open(ports)
+  return LogDirectory.open(directoryOptions)
 }
 
-/** Opens a log, made when there is none, with everything that a broker puts around it. */
+/** Opens or creates a log inside a `LogDirectory`, as a broker does. */
 export async function openBenchLog(options: BenchLogOptions): Promise<BenchLog> {
   const directory = await openDataDirectory(options)
   const partition = { topicId: TOPIC_ID, partition: 0 }
@@ -172,11 +171,11 @@ export async function openBenchLog(options: BenchLogOptions): Promise<BenchLog> 
 
 export interface Timed {
   readonly seconds: number
-  /** Of all threads of this process, user and system. */
+  /** User and system CPU time of all threads of this process. */
   readonly cpuSeconds: number
 }
 
-/** How long a task takes, and how much of the processors. */
+/** Measures a task's wall-clock and CPU time. */
 export async function timed(task: () => Promise<void>): Promise<Timed> {
   const cpuBefore = process.cpuUsage()
   const startMs = performance.now()
@@ -186,7 +185,7 @@ export async function timed(task: () => Promise<void>): Promise<Timed> {
   return { seconds, cpuSeconds: (user + system) / 1e6 }
 }
 
-/** The ratio of two rates for the same work, by time and by processor time: medians over rounds that took turns. */
+/** Throughput relative to the baseline, by wall-clock and by CPU time: medians over interleaved rounds. */
 export function compare(ours: readonly Timed[], bare: readonly Timed[]) {
   const rounds = ours.map((round, i) => ({
     time: bare[i]!.seconds / round.seconds,
@@ -211,7 +210,7 @@ export function round(value: number, digits: number): number {
   return Math.round(value * 10 ** digits) / 10 ** digits
 }
 
-/** Megabytes (10^6) a second, for people. */
-export function rateOf(bytes: number, seconds: number): number {
+/** Rounded throughput in MB/s (10^6 bytes). */
+export function toMegabytesPerSecond(bytes: number, seconds: number): number {
   return Math.round(bytes / 1e6 / seconds)
 }

@@ -1,4 +1,4 @@
-// Reads from one log: its tail from memory, and all of it from disk beside bare reads of the same sizes.
+// Measures log reads from the tail cache and from disk. Disk reads are compared with raw file reads of the same sizes.
 import { closeSync, openSync, read } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -13,9 +13,9 @@ import {
   medianSeconds,
   type OperationCounts,
   openBenchLog,
-  rateOf,
   type Timed,
   timed,
+  toMegabytesPerSecond,
   withDirectory,
 } from './storage-fixtures.js'
 
@@ -34,7 +34,7 @@ export async function benchmarkRead(options: BenchmarkOptions): Promise<Readonly
 async function fill(log: PartitionLog, bytes: number): Promise<void> {
   const batches = makeBatches(Math.ceil(Math.min(bytes, 32 * MEBIBYTE) / BATCH_BYTES), BATCH_BYTES)
   for (let written = 0, i = 0; written < bytes; i++) {
-    // A hot tail keeps the buffers, so that each append needs one of its own.
+    // The tail cache retains appended buffers, so each append needs its own.
     const batch = batches[i % batches.length]!
     await log.appendAsLeader(i < batches.length ? batch : batch.slice(), 1).written
     written += batch.length
@@ -63,12 +63,12 @@ async function readAll(log: PartitionLog, visit: (bytes: Uint8Array) => void): P
 let recordsPerBatch = 0
 let batchLength = 0
 
-/** All batches are alike, so that the benchmark need not look into them. */
+/** All batches are identical, so the record count follows from the length. */
 function recordsIn(part: Uint8Array): number {
   return Math.round(part.length / batchLength) * recordsPerBatch
 }
 
-function learn(batch: Uint8Array): void {
+function setBatchShape(batch: Uint8Array): void {
   batchLength = batch.length
   recordsPerBatch = new DataView(batch.buffer, batch.byteOffset).getInt32(57)
 }
@@ -76,7 +76,7 @@ function learn(batch: Uint8Array): void {
 async function readHot(directory: string, options: BenchmarkOptions) {
   const { fileSystem, counts } = countingFileSystem()
   const { log, close } = await openBenchLog({ fileSystem, path: directory })
-  learn(makeBatches(1, BATCH_BYTES)[0]!)
+  setBatchShape(makeBatches(1, BATCH_BYTES)[0]!)
   const total = options.small ? MEBIBYTE : 32 * MEBIBYTE
   await fill(log, total)
   const passes = options.small ? 1 : 20
@@ -89,8 +89,8 @@ async function readHot(directory: string, options: BenchmarkOptions) {
   const checked = await run((bytes) => void cpu.crc32c(bytes))
   const operations = counts.reads + counts.opens - before.reads - before.opens
   await close()
-  const rate = rateOf(total * passes, views.seconds)
-  const checkedRate = rateOf(total * passes, checked.seconds)
+  const rate = toMegabytesPerSecond(total * passes, views.seconds)
+  const checkedRate = toMegabytesPerSecond(total * passes, checked.seconds)
   options.print(
     `storage-read, hot tail: ${rate} MB/s as views in fetches of 1 MiB, ${checkedRate} MB/s with a checksum over every byte ` +
       `(target 2,000), ${operations} file operations`,
@@ -103,7 +103,7 @@ async function readCold(directory: string, options: BenchmarkOptions) {
   const settings = { flushMessages: Number.MAX_SAFE_INTEGER }
   const opened = await openBenchLog({ fileSystem, path: directory, settings, tailCacheBytes: 0 })
   const { log, logPath, close } = opened
-  learn(makeBatches(1, BATCH_BYTES)[0]!)
+  setBatchShape(makeBatches(1, BATCH_BYTES)[0]!)
   const total = options.small ? 4 * MEBIBYTE : 512 * MEBIBYTE
   await fill(log, total)
   const path = join(logPath, `${'0'.padStart(20, '0')}.log`)
@@ -128,22 +128,22 @@ async function readCold(directory: string, options: BenchmarkOptions) {
     reused.push(times[2]!)
   }
   await close()
-  const readTwice = counts.readBytes / (bytes * (rounds + 1))
+  const readAmplification = counts.readBytes / (bytes * (rounds + 1))
   const toFresh = compare(ours, fresh)
   const toReused = compare(ours, reused)
-  const rate = rateOf(bytes, medianSeconds(ours))
-  const bareRate = rateOf(bytes, medianSeconds(fresh))
+  const rate = toMegabytesPerSecond(bytes, medianSeconds(ours))
+  const bareRate = toMegabytesPerSecond(bytes, medianSeconds(fresh))
   options.print(
     `storage-read, cold: ${rate} MB/s in fetches of 1 MiB, ${toFresh.ratio} of bare reads into fresh buffers (${bareRate} MB/s; ` +
       `target 0.7; ${toFresh.cpuRatio} by processor time), ${toReused.ratio} of those into one buffer; ` +
-      `${readTwice.toFixed(2)} bytes read for each returned`,
+      `${readAmplification.toFixed(2)} bytes read for each returned`,
   )
   return {
     megabytesPerSecond: rate,
     bareMegabytesPerSecond: bareRate,
     ...toFresh,
     ratioToOneBuffer: toReused.ratio,
-    bytesReadPerByte: readTwice,
+    bytesReadPerByte: readAmplification,
   }
 }
 

@@ -1,5 +1,5 @@
-// Opening a log of one large segment after a stop that was not clean, nothing of it known to have been flushed: the scan
-// beside reading the file and its checksum, and what it costs to write the sound batches again.
+// Measures recovery of one large segment after an unclean shutdown with no recovery point: the scan, compared with reading and
+// checksumming the file, and the cost of rewriting the valid batches.
 import { closeSync, openSync, read, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -13,10 +13,10 @@ import {
   medianOf,
   medianSeconds,
   openBenchLog,
-  rateOf,
   round,
   type Timed,
   timed,
+  toMegabytesPerSecond,
   withDirectory,
 } from './storage-fixtures.js'
 
@@ -44,9 +44,9 @@ export async function benchmarkRecovery(
       bare.push(read)
     }
     const { ratio, cpuRatio } = compare(scans, bare)
-    const scanRate = rateOf(bytes, medianSeconds(scans))
-    const bareRate = rateOf(bytes, medianSeconds(bare))
-    const rewriteRate = rateOf(bytes, medianOf(rewrites))
+    const scanRate = toMegabytesPerSecond(bytes, medianSeconds(scans))
+    const bareRate = toMegabytesPerSecond(bytes, medianSeconds(bare))
+    const rewriteRate = toMegabytesPerSecond(bytes, medianOf(rewrites))
     options.print(
       `storage-recovery: scans ${scanRate} MB/s of a segment of ${Math.round(bytes / MEBIBYTE)} MiB, ${ratio} of reading it with ` +
         `CRC-32C (${bareRate} MB/s; target 0.5; ${cpuRatio} by processor time); writing it again and syncing ${rewriteRate} MB/s`,
@@ -80,9 +80,9 @@ async function write(
   return { bytes, path: join(logPath, SEGMENT) }
 }
 
-/** The scan ends where the first batch is written again. */
+/** Recovers the log. The first segment write marks the end of the scan. */
 async function recover(path: string): Promise<{ readonly scan: Timed; readonly rewriteSeconds: number }> {
-  // Nothing is known to have been flushed then.
+  // Without a recovery point, the whole log must be scanned.
   rmSync(join(path, 'recovery-points'))
   const { fileSystem } = countingFileSystem()
   const cpuBefore = process.cpuUsage()

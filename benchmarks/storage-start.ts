@@ -1,4 +1,4 @@
-// A clean start with many partitions: a process of its own opens a data directory with 1,000 logs of 10 segments each.
+// Measures startup after a clean shutdown: a child process opens a data directory with 1,000 logs of 10 segments each.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, readdirSync } from 'node:fs'
 import { open, readdir, readFile } from 'node:fs/promises'
@@ -21,11 +21,11 @@ import {
 
 const SEGMENTS = 10
 const ROUNDS = 5
-/** As `vltava serve` runs: 16 threads, of which a quarter stays free of fsyncs. */
+/** Matches `vltava serve`: a thread pool of 16, of which fsyncs may use three quarters. */
 const THREADS = 16
 const FLUSHES_MAX = (THREADS * 3) / 4
 
-export interface Start {
+export interface StartupStats {
   readonly openMs: number
   readonly partitionsMs: number
   readonly cpuMs: number
@@ -33,7 +33,7 @@ export interface Start {
   readonly rssMebibytes: number
   readonly rssBeforeMebibytes: number
   readonly handles: number
-  /** Handles after one read in each of the sealed segments, in turn. */
+  /** Open file handles after one read from each sealed segment. */
   readonly handlesAfterReads: number
   readonly handlesMax: number
   readonly rssAfterReadsMebibytes: number
@@ -46,9 +46,9 @@ export async function benchmarkStorageStart(
   const rounds = options.small ? 1 : ROUNDS
   return withDirectory(async (path) => {
     await makeData(path, partitions)
-    const starts: Start[] = []
+    const starts: StartupStats[] = []
     for (let i = 0; i < rounds; i++) starts.push(await startInChild(path))
-    const middle = (pick: (start: Start) => number): number => Math.round(medianOf(starts.map(pick)))
+    const middle = (pick: (start: StartupStats) => number): number => Math.round(medianOf(starts.map(pick)))
     const startMs = middle(({ openMs, partitionsMs }) => openMs + partitionsMs)
     const bareMs = middle((start) => start.bareMs)
     const rssMebibytes = middle((start) => start.rssMebibytes)
@@ -72,7 +72,7 @@ export async function benchmarkStorageStart(
   })
 }
 
-/** One log is written, the others are copies: 10,000 segments with their fsyncs would take minutes. */
+/** Writes one log and copies it: writing 10,000 segments with fsyncs would take minutes. */
 async function makeData(path: string, partitions: number): Promise<void> {
   const directory = await openDataDirectory({ path, fileSystem: new NodeFileSystem() })
   const [batch] = makeBatches(1, 4_096)
@@ -97,7 +97,7 @@ async function makeData(path: string, partitions: number): Promise<void> {
   }
 }
 
-async function startInChild(path: string): Promise<Start> {
+async function startInChild(path: string): Promise<StartupStats> {
   const env = { ...process.env, UV_THREADPOOL_SIZE: String(THREADS) }
   const { stdout } = await promisify(execFile)(
     process.execPath,
@@ -106,7 +106,7 @@ async function startInChild(path: string): Promise<Start> {
       env,
     },
   )
-  return JSON.parse(stdout) as Start
+  return JSON.parse(stdout) as StartupStats
 }
 
 function residentMebibytes(): number {
@@ -114,8 +114,8 @@ function residentMebibytes(): number {
 }
 
 /**
- * The least work with a directory and an active segment for each log, all at once: list the
- * directory, sync it, open the last segment, read its header and the epochs.
+ * The baseline: the minimum file operations to open all logs concurrently. For each log, list and sync the directory, open the
+ * last segment, and read its header and the leader epochs.
  */
 async function bareOperations(path: string): Promise<number> {
   const topic = join(path, 'topics', TOPIC_ID)
@@ -136,8 +136,8 @@ async function bareOperations(path: string): Promise<number> {
   return performance.now() - startMs
 }
 
-/** The child: opens everything as a broker does, then reads in every segment in turn. */
-async function openAll(path: string): Promise<Start> {
+/** Runs in the child process: opens all logs as a broker does, then reads from every segment. */
+async function openAll(path: string): Promise<StartupStats> {
   const { fileSystem, counts } = countingFileSystem()
   const rssBeforeMebibytes = residentMebibytes()
   const bareMs = await bareOperations(path)

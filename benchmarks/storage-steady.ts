@@ -1,4 +1,4 @@
-// Minutes of appends at a steady rate while the oldest segments are dropped: memory and open files must not grow.
+// Soak test: appends at a steady rate for minutes while old segments are deleted. Memory and open files must not grow.
 import { readdirSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { PartitionLog } from '../dist/storage/partition-log/partition-log.js'
@@ -17,7 +17,7 @@ const BYTES_PER_SECOND = 50e6
 const MINUTES = Number(process.env['BENCH_MINUTES'] ?? 2)
 const STEP_MS = 20
 const SAMPLE_MS = 1_000
-/** Bytes of a segment, and how many of them stay. */
+/** The segment size, and the number of segments retained. */
 const SEGMENT_BYTES = 32 * MEBIBYTE
 const KEPT_SEGMENTS = 4
 
@@ -27,7 +27,7 @@ interface Sample {
   readonly files: number
 }
 
-/** Trimming is a part of retention; a build without it cannot run this. */
+/** `trimTo` is optional so that the benchmark also runs, without deleting segments, on builds that lack retention. */
 type TrimmableLog = PartitionLog & { trimTo?(offset: number): Promise<void> }
 
 export async function benchmarkSteady(options: BenchmarkOptions): Promise<Readonly<Record<string, unknown>>> {
@@ -39,14 +39,14 @@ export async function benchmarkSteady(options: BenchmarkOptions): Promise<Readon
     const isTrimmed = (log as TrimmableLog).trimTo !== undefined
     const { samples, megabytes } = await run(log, { durationMs, isTrimmed })
     await close()
-    // The first third fills caches and compiles code.
+    // Skip the first third, which warms up caches and the JIT.
     const settled = samples.slice(Math.floor(samples.length / 3))
     const rssSlope = round(
-      slopeOf(settled, ({ rssMebibytes }) => rssMebibytes),
+      slopePerMinute(settled, ({ rssMebibytes }) => rssMebibytes),
       2,
     )
     const filesSlope = round(
-      slopeOf(settled, ({ files }) => files),
+      slopePerMinute(settled, ({ files }) => files),
       2,
     )
     const { rssMebibytes, files } = samples.at(-1)!
@@ -87,7 +87,7 @@ async function run(
     await Promise.all(waiting)
     if (elapsedMs - sampledMs >= SAMPLE_MS) {
       sampledMs = elapsedMs
-      if (isTrimmed) await log.trimTo!(startOfKept(log))
+      if (isTrimmed) await log.trimTo!(retainedStartOffset(log))
       const rssMebibytes = Math.round(process.memoryUsage.rss() / MEBIBYTE)
       samples.push({ minutes: elapsedMs / 60_000, rssMebibytes, files: readdirSync('/proc/self/fd').length })
     }
@@ -96,23 +96,23 @@ async function run(
   return { samples, megabytes: bytes / 1e6 }
 }
 
-/** Keeps the share of the offsets that the last segments hold: all batches are alike. */
-function startOfKept(log: PartitionLog): number {
+/** Estimates the first offset of the last KEPT_SEGMENTS segments, given that all batches are identical. */
+function retainedStartOffset(log: PartitionLog): number {
   const recordsPerByte = 550 / BATCH_BYTES
   const kept = Math.round(KEPT_SEGMENTS * SEGMENT_BYTES * recordsPerByte)
   return Math.max(log.logStartOffset, log.logEndOffset - kept)
 }
 
-/** How much a value grows in a minute, by least squares. */
-function slopeOf(samples: readonly Sample[], figureOf: (sample: Sample) => number): number {
+/** The growth of a value per minute, by least-squares regression. */
+function slopePerMinute(samples: readonly Sample[], metric: (sample: Sample) => number): number {
   const n = samples.length
   const meanX = samples.reduce((sum, { minutes }) => sum + minutes, 0) / n
-  const meanY = samples.reduce((sum, sample) => sum + figureOf(sample), 0) / n
-  let above = 0
-  let below = 0
+  const meanY = samples.reduce((sum, sample) => sum + metric(sample), 0) / n
+  let covariance = 0
+  let variance = 0
   for (const sample of samples) {
-    above += (sample.minutes - meanX) * (figureOf(sample) - meanY)
-    below += (sample.minutes - meanX) ** 2
+    covariance += (sample.minutes - meanX) * (metric(sample) - meanY)
+    variance += (sample.minutes - meanX) ** 2
   }
-  return below === 0 ? 0 : above / below
+  return variance === 0 ? 0 : covariance / variance
 }

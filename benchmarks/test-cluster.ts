@@ -1,4 +1,4 @@
-// A cluster of three brokers inside one process, as tests start it: until it serves, and until nothing of it is left.
+// Measures the startup and shutdown time of the three-broker in-process cluster that tests use.
 import { startCluster } from '../dist/testing/index.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median } from './cluster.js'
@@ -21,7 +21,7 @@ export async function benchmarkTestCluster(
       const startMs = performance.now()
       const cluster = await startCluster({ brokers: 3, ...kind.options })
       starts.push(performance.now() - startMs)
-      // The remains of a test: connections to all brokers, and logs with something in them.
+      // Create the state that a typical test leaves behind: connections to all brokers and non-empty logs.
       const client = cluster.client()
       await client.admin.createTopic({ name: 'test', partitions: 3 })
       await client.producer().send({ topic: 'test', value: 'x' })

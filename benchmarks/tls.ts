@@ -1,4 +1,5 @@
-// The cost of TLS: the rounds of produce.ts on two clusters in turn, one plain, one with TLS for the client and between the brokers.
+// Measures TLS overhead: alternates the rounds of produce.ts between a plaintext cluster and one with client and inter-broker
+// TLS.
 import { localClientTls } from '../dist/cli/local/local-tls.js'
 import { type Client, createClient } from '../dist/client/node.js'
 import type { BenchmarkOptions } from './benchmark.js'

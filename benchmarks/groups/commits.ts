@@ -1,7 +1,7 @@
 // How many commits one coordinator stores when each member commits after every record.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Benchmark } from '../benchmark.js'
-import { processorSeconds } from '../processor-time.js'
+import { processCpuSeconds } from '../cpu-time.js'
 import { againstGoal, fill, GROUP, type Stage, TOPIC, until, withStage } from './common.js'
 
 /** Enough records for five times the goal. */
@@ -42,8 +42,8 @@ async function measure(
     return {
       commits,
       atMs: performance.now(),
-      members: processorSeconds(process.pid),
-      coordinator: processorSeconds(pid),
+      members: processCpuSeconds(process.pid),
+      coordinator: processCpuSeconds(pid),
     }
   }
   const before = await sample()

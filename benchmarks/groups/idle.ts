@@ -2,7 +2,7 @@
 import { count } from '../../dist/cli/terminal/output.js'
 import type { GroupConsumer } from '../../dist/client/node.js'
 import type { Benchmark } from '../benchmark.js'
-import { corePercent } from '../processor-time.js'
+import { corePercent } from '../cpu-time.js'
 import { againstGoal, GROUP, type Stage, TOPIC, until, withStage } from './common.js'
 
 const MEMBERS = 10

@@ -1,6 +1,6 @@
 // kafka-producer-perf-test and kafka-consumer-perf-test with their defaults, against each system in turn.
 import { randomUUID } from 'node:crypto'
-import { jvmCompilerSeconds, processorSeconds } from '../processor-time.js'
+import { jvmCompilerSeconds, processCpuSeconds } from '../cpu-time.js'
 import type { Figures } from './figures.js'
 import type { JavaTools } from './java-tools.js'
 import { createTopic, deleteTopic, type System } from './systems.js'
@@ -85,6 +85,6 @@ export class Turns {
   }
 
   #brokerSeconds(): number {
-    return this.system.pids().reduce((sum, pid) => sum + processorSeconds(pid) - jvmCompilerSeconds(pid), 0)
+    return this.system.pids().reduce((sum, pid) => sum + processCpuSeconds(pid) - jvmCompilerSeconds(pid), 0)
   }
 }

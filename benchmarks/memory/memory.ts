@@ -4,7 +4,7 @@ import { count } from '../../dist/cli/terminal/output.js'
 import { createClient } from '../../dist/client/node.js'
 import type { MemoryBudgetName } from '../../dist/model/memory-budgets.js'
 import type { Benchmark } from '../benchmark.js'
-import { processorSeconds } from '../processor-time.js'
+import { processCpuSeconds } from '../cpu-time.js'
 import {
   countWarnings,
   LIMIT_BYTES,
@@ -90,7 +90,7 @@ export const benchmarkBrokerMemory: Benchmark = ({ small, print }) =>
       const missing = await stage.ledger.countMissing(client)
       await scrape()
       const { acknowledgedRecords, acknowledgedBytes } = stage.ledger
-      const cpuSeconds = cluster.nodes.reduce((sum, node) => sum + processorSeconds(node.process!.pid), 0)
+      const cpuSeconds = cluster.nodes.reduce((sum, node) => sum + processCpuSeconds(node.process!.pid), 0)
       print(
         `  ${count(acknowledgedRecords)} records with ${count(acknowledgedBytes / 1e6)} MB were acknowledged, ${missing} are missing; the brokers took ${count(cpuSeconds)} s of processor time`,
       )

@@ -1,6 +1,6 @@
 // One contender in one scenario: it takes turns and keeps their figures.
 import { setTimeout as delay } from 'node:timers/promises'
-import { jvmCompilerSeconds, processorSeconds } from '../processor-time.js'
+import { jvmCompilerSeconds, processCpuSeconds } from '../cpu-time.js'
 import type { Arena, Setup } from './arena.js'
 import type { ClientProcess } from './client-process.js'
 import type { Answer, Order } from './clients/order.js'
@@ -109,6 +109,6 @@ export class Entry implements Result {
 function stopwatch(pids: readonly number[]): () => { readonly all: number; readonly compiling: number } {
   const sum = (secondsOf: (pid: number) => number): number =>
     pids.reduce((seconds, pid) => seconds + secondsOf(pid), 0)
-  const [all, compiling] = [sum(processorSeconds), sum(jvmCompilerSeconds)]
-  return () => ({ all: sum(processorSeconds) - all, compiling: sum(jvmCompilerSeconds) - compiling })
+  const [all, compiling] = [sum(processCpuSeconds), sum(jvmCompilerSeconds)]
+  return () => ({ all: sum(processCpuSeconds) - all, compiling: sum(jvmCompilerSeconds) - compiling })
 }

@@ -1,0 +1,42 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
+
+/** The clock tick rate (USER_HZ) of /proc/<pid>/stat. It is 100 on every Linux platform that Node supports. */
+const TICKS_PER_SECOND = 100
+
+/** User and system CPU time of all threads of a process; NaN except on Linux. */
+export function processCpuSeconds(pid: number): number {
+  return process.platform === 'linux'
+    ? parseCpuSeconds(readFileSync(`/proc/${pid}/stat`, 'utf8'))
+    : Number.NaN
+}
+
+/** The CPU time of a JVM's JIT compiler threads; 0 for other programs. */
+export function jvmCompilerSeconds(pid: number): number {
+  if (process.platform !== 'linux') return 0
+  let seconds = 0
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    try {
+      const stat = readFileSync(`/proc/${pid}/task/${thread}/stat`, 'utf8')
+      if (/\(C[12] Compiler/.test(stat)) seconds += parseCpuSeconds(stat)
+    } catch {
+      // The thread exited after the directory was listed.
+    }
+  }
+  return seconds
+}
+
+/** A process's CPU usage in percent of one core, measured over `durationMs` after waiting half as long. */
+export async function corePercent(pid: number, durationMs: number): Promise<number> {
+  await delay(durationMs / 2)
+  const before = processCpuSeconds(pid)
+  const startMs = performance.now()
+  await delay(durationMs)
+  return Math.round(((processCpuSeconds(pid) - before) * 1e6) / (performance.now() - startMs)) / 10
+}
+
+function parseCpuSeconds(stat: string): number {
+  // The command name may contain spaces, so parse from the last closing parenthesis.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
+}
