@@ -1,4 +1,4 @@
-// A guestbook on any number of web servers. The cookie lets a guest see their own entry on each of them.
+// A guestbook for any number of web servers. A session token in a cookie gives read-your-writes on all of them.
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { createClient } from 'vltava/client'
@@ -23,7 +23,7 @@ async function answer(request, session) {
 
 function refusal(error) {
   console.error(error.message)
-  // The session has dropped the bad token, so the new cookie works.
+  // The session has discarded the invalid token, so the response sets a valid cookie.
   if (error.code === 'INVALID_TOKEN') return [400, 'Your cookie was not valid. Please try again.']
   return [503, `Please try again (${error.code}).`]
 }
