@@ -1,4 +1,4 @@
-// The rules of imports: the table, the packages, the adapters, cycles, and what a browser would load.
+// Import rules: layering, allowed packages, real adapters, cycles, and browser compatibility.
 import {
   COMPOSITION_ROOTS,
   folderOf,
@@ -10,12 +10,12 @@ import {
   ROOMS,
   roomOf,
 } from './layers.ts'
-import { importGraph, isRelative, loadsOf, type ModuleLoad, targetOf } from './module-loads.ts'
+import { importGraph, isRelative, loadsOf, type ModuleLoad, resolveSpecifier } from './module-loads.ts'
 import { type Finding, globalReferences, lineOf, type SourceTree } from './source-tree.ts'
 
-/** The version of the package is read at run time; it lies at the same depth from src and from dist. */
+/** These read the package version at run time. package.json has the same relative path from src and from dist. */
 const PACKAGE_JSON_READERS: readonly string[] = ['src/server/', 'src/cli/']
-/** Hides its loads from bundlers on purpose. The type of its parameter lists the packages. */
+/** Deliberately hides its imports from bundlers. Its parameter type lists the allowed packages. */
 const OPTIONAL_PACKAGE_LOADER = 'src/platform/node/optional-package.ts'
 
 function* relativeLoads(tree: SourceTree): Generator<{ path: string; target: string; load: ModuleLoad }> {
@@ -23,43 +23,43 @@ function* relativeLoads(tree: SourceTree): Generator<{ path: string; target: str
     if (!path.startsWith('src/')) continue
     for (const load of loadsOf(module)) {
       if (load.specifier !== null && isRelative(load.specifier)) {
-        yield { path, target: targetOf(path, load.specifier), load }
+        yield { path, target: resolveSpecifier(path, load.specifier), load }
       }
     }
   }
 }
 
-/** Every import inside src is one that the table allows. */
+/** Every import within src must be allowed by IMPORT_TABLE. */
 export function importTable(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const { path, target, load } of relativeLoads(tree)) {
-    const message = problemOfImport(tree, { path, target, load })
+    const message = importViolation(tree, { path, target, load })
     if (message !== null) findings.push({ path, line: load.line, rule: 'import-table', message })
   }
   return findings
 }
 
-/** Inside a folder of src imports go to lower rooms only, so that a reader can take the rooms one after the other. */
-export function rooms(tree: SourceTree): readonly Finding[] {
+/** Within a directory of src, a subdirectory may import only those listed before it, so they can be read in order. */
+export function subdirectoryOrder(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const { path, target, load } of relativeLoads(tree)) {
-    const folder = folderOf(path)
-    const order = ROOMS.get(folder)
-    if (order === undefined || folderOf(target) !== folder) continue
+    const directory = folderOf(path)
+    const order = ROOMS.get(directory)
+    if (order === undefined || folderOf(target) !== directory) continue
     const [from, to] = [roomOf(path), roomOf(target)]
-    const unknown = [from, to].find((room) => !order.includes(room))
+    const unknown = [from, to].find((subdirectory) => !order.includes(subdirectory))
     const message =
       unknown === undefined
-        ? `${from} may import ${order.slice(0, order.indexOf(from)).join(', ') || 'no other room'}; not ${to}`
-        : `'${unknown}' is no room of ${folder} (test/tidy/layers.ts)`
+        ? `${from} may import ${order.slice(0, order.indexOf(from)).join(', ') || 'no other subdirectory'}; not ${to}`
+        : `'${unknown}' is not a subdirectory of ${directory} (test/tidy/layers.ts)`
     if (unknown !== undefined || order.indexOf(to) > order.indexOf(from)) {
-      findings.push({ path, line: load.line, rule: 'rooms', message })
+      findings.push({ path, line: load.line, rule: 'subdirectory-order', message })
     }
   }
   return findings
 }
 
-function problemOfImport(
+function importViolation(
   tree: SourceTree,
   { path, target, load }: { path: string; target: string; load: ModuleLoad },
 ): string | null {
@@ -79,60 +79,62 @@ function problemOfImport(
   return fits ? null : `${from} may not import ${to} here: ${narrower.reason}`
 }
 
-/** Every folder of src has a row in the table, and files at its top are entries. */
-export function knownFolders({ files }: SourceTree): readonly Finding[] {
+/** Every directory of src must have a row in IMPORT_TABLE; the only top-level file is the package entry. */
+export function knownDirectories({ files }: SourceTree): readonly Finding[] {
   return files
     .filter(({ path }) => path.startsWith('src/') && !IMPORT_TABLE.has(folderOf(path)))
     .map(({ path }) => ({
       path,
       line: 1,
-      rule: 'known-folders',
+      rule: 'known-directories',
       message: `'${folderOf(path)}' has no row in the import table (test/tidy/layers.ts)`,
     }))
 }
 
-/** Packages are loaded only where their row says, and every load can be read from the text (SEC-59). */
+/** Packages may be imported only where PACKAGE_TABLE allows, and only with static specifiers (SEC-59). */
 export function packages(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
     if (!path.startsWith('src/')) continue
     for (const { line, specifier } of loadsOf(module)) {
-      const message = problemOfPackage(path, specifier)
+      const message = packageViolation(path, specifier)
       if (message !== null) findings.push({ path, line, rule: 'packages', message })
     }
   }
   return findings
 }
 
-function problemOfPackage(path: string, specifier: string | null): string | null {
+function packageViolation(path: string, specifier: string | null): string | null {
   if (specifier === null && path === OPTIONAL_PACKAGE_LOADER) return null
   if (specifier === null) return 'the loaded module cannot be read from the text'
   if (isRelative(specifier)) return null
   const name = packageNameOf(specifier)
-  const places = PACKAGE_TABLE.get(name)
-  if (specifier === 'node:vm' || places === undefined) return `'${specifier}' may not be imported`
-  return isAmong(path, places) ? null : `'${specifier}' may be imported only by ${places.join(', ')}`
+  const allowedPaths = PACKAGE_TABLE.get(name)
+  if (specifier === 'node:vm' || allowedPaths === undefined) return `'${specifier}' may not be imported`
+  return isAmong(path, allowedPaths)
+    ? null
+    : `'${specifier}' may be imported only by ${allowedPaths.join(', ')}`
 }
 
-/** 'ws', '@node-rs/crc32', or 'node:' for every built-in module; sub-paths belong to their package. */
+/** Returns the package of a specifier without its subpath, such as 'ws' or '@node-rs/crc32'; 'node:' for built-ins. */
 export function packageNameOf(specifier: string): string {
   if (specifier.startsWith('node:')) return 'node:'
   return specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
 }
 
-/** Real clocks, sockets and files are injected; only what wires a process together names them (SIM-1). */
+/** Real clocks, sockets and files must be injected: only composition roots may import their adapters (SIM-1). */
 export function realAdapters(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const { path, target, load } of relativeLoads(tree)) {
     if (!isAmong(target, REAL_ADAPTERS) || isAmong(path, REAL_ADAPTERS)) continue
     if (isAmong(path, COMPOSITION_ROOTS)) continue
-    const message = `${target} is a real adapter: take its port as an argument`
+    const message = `${target} is a real adapter: inject its interface instead`
     findings.push({ path, line: load.line, rule: 'real-adapters', message })
   }
   return findings
 }
 
-/** No file imports itself by way of others, not even for types. A file on several cycles is named in one. */
+/** Forbids import cycles, including type-only ones. A file in several cycles is reported once. */
 export function importCycles(tree: SourceTree): readonly Finding[] {
   const graph = importGraph(tree, () => true)
   const reported = new Set<string>()
@@ -150,7 +152,7 @@ export function importCycles(tree: SourceTree): readonly Finding[] {
 
 type Graph = ReadonlyMap<string, ReadonlyMap<string, number>>
 
-/** The files from `start` back to it, both ends included. */
+/** The shortest cycle through `start`, which appears at both ends; null if there is none. */
 function shortestCycle(graph: Graph, start: string): readonly string[] | null {
   for (const [path, chain] of chainsFrom(graph, start)) {
     if (graph.get(path)?.has(start)) return [...chain, start]
@@ -158,10 +160,10 @@ function shortestCycle(graph: Graph, start: string): readonly string[] | null {
   return null
 }
 
-/** Each file that `start` reaches, with the shortest chain to it, nearest first. */
+/** Maps each file reachable from `start` to its shortest import chain, nearest first. */
 function chainsFrom(graph: Graph, start: string): ReadonlyMap<string, readonly string[]> {
   const chains = new Map<string, readonly string[]>([[start, [start]]])
-  // A Map visits what is added while it is walked, so this is a breadth-first search.
+  // Map iteration visits entries added during the loop, so this is a breadth-first search.
   for (const [path, chain] of chains) {
     for (const target of graph.get(path)?.keys() ?? []) {
       if (!chains.has(target)) chains.set(target, [...chain, target])
@@ -172,7 +174,7 @@ function chainsFrom(graph: Graph, start: string): ReadonlyMap<string, readonly s
 
 export const BROWSER_ENTRY = 'src/client/browser.ts'
 
-/** Globals that a browser does not have, or has only because a bundler fakes them. */
+/** Globals that browsers lack unless a bundler polyfills them. */
 const NODE_GLOBALS: ReadonlySet<string> = new Set([
   'Buffer',
   'NodeJS',
@@ -187,7 +189,7 @@ const NODE_GLOBALS: ReadonlySet<string> = new Set([
   'clearImmediate',
 ])
 
-/** Code that a browser loads together with the client needs neither Node nor a package written for it. */
+/** Code reachable from the browser entry must not use Node's globals, built-in modules or Node-only packages. */
 export function browserReach(tree: SourceTree): readonly Finding[] {
   const rule = 'browser-reach'
   if (!tree.modules.has(BROWSER_ENTRY)) {

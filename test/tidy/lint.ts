@@ -11,7 +11,7 @@ interface Report {
   }[]
 }
 
-/** The findings of oxlint, with the configuration of this repository, in a file of src with this text: `line rule`. */
+/** Runs oxlint with this repository's configuration on `text` as a file in src. Returns `line rule` per finding. */
 export function lint(text: string): readonly string[] {
   const root = mkdtempSync(join(tmpdir(), 'vltava-lint-'))
   try {

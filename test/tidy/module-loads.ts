@@ -1,18 +1,18 @@
-// The loads of a module, in every form the language has, so that no form escapes the import rules.
+// Finds a module's imports in every syntactic form, so that none escapes the import rules.
 import { posix } from 'node:path'
 import ts from 'typescript'
 import { lineOf, type SourceTree, walk } from './source-tree.ts'
 
 export interface ModuleLoad {
   readonly line: number
-  /** Null where the text computes it; then the loaded module is unknown. */
+  /** null if the specifier is computed at run time. */
   readonly specifier: string | null
-  /** Whether nothing of it is left at run time. */
+  /** True if the import is erased at compile time. */
   readonly typeOnly: boolean
 }
 
-/** The one way to make a `require`; by its own name, so that what it loads can be read. */
-const MAKE_REQUIRE = 'createRequire'
+/** The only allowed way to obtain `require`. It must not be aliased, so that its uses can be analysed statically. */
+const CREATE_REQUIRE = 'createRequire'
 
 export function loadsOf(module: ts.SourceFile): readonly ModuleLoad[] {
   const loads: ModuleLoad[] = []
@@ -45,7 +45,7 @@ export function loadsOf(module: ts.SourceFile): readonly ModuleLoad[] {
   return loads
 }
 
-/** `require` itself and the variables that hold what createRequire returned. */
+/** Returns `require` and the names of the variables initialized by `createRequire`. */
 function requireNamesOf(module: ts.SourceFile): ReadonlySet<string> {
   const names = new Set(['require'])
   walk(module, (node) => {
@@ -53,7 +53,7 @@ function requireNamesOf(module: ts.SourceFile): ReadonlySet<string> {
       ts.isVariableDeclaration(node) &&
       ts.isIdentifier(node.name) &&
       node.initializer !== undefined &&
-      isMakeRequireCall(node.initializer)
+      isCreateRequireCall(node.initializer)
     ) {
       names.add(node.name.text)
     }
@@ -61,15 +61,15 @@ function requireNamesOf(module: ts.SourceFile): ReadonlySet<string> {
   return names
 }
 
-function isMakeRequireCall(node: ts.Node): boolean {
+function isCreateRequireCall(node: ts.Node): boolean {
   return (
-    ts.isCallExpression(node) && ts.isIdentifier(node.expression) && node.expression.text === MAKE_REQUIRE
+    ts.isCallExpression(node) && ts.isIdentifier(node.expression) && node.expression.text === CREATE_REQUIRE
   )
 }
 
 /** `import(x)`, `require(x)`, `require.resolve(x)` and `createRequire(url)(x)`. */
 function isLoadingCall({ expression }: ts.CallExpression, requires: ReadonlySet<string>): boolean {
-  if (expression.kind === ts.SyntaxKind.ImportKeyword || isMakeRequireCall(expression)) return true
+  if (expression.kind === ts.SyntaxKind.ImportKeyword || isCreateRequireCall(expression)) return true
   if (ts.isIdentifier(expression)) return requires.has(expression.text)
   return (
     ts.isPropertyAccessExpression(expression) &&
@@ -79,25 +79,25 @@ function isLoadingCall({ expression }: ts.CallExpression, requires: ReadonlySet<
   )
 }
 
-/** Whether a `require` or `createRequire` goes elsewhere than into a call, where its loads could not be followed. */
+/** Whether `require` or `createRequire` is used other than by a direct call, which defeats static analysis. */
 function escapes(node: ts.Identifier, requires: ReadonlySet<string>): boolean {
   const parent = node.parent
   if (ts.isTypeQueryNode(parent)) return false
-  if (node.text === MAKE_REQUIRE) {
+  if (node.text === CREATE_REQUIRE) {
     if (ts.isImportSpecifier(parent)) return parent.propertyName !== undefined
-    return !(ts.isCallExpression(parent) && parent.expression === node && isFollowed(parent))
+    return !(ts.isCallExpression(parent) && parent.expression === node && isTraceable(parent))
   }
   if (!requires.has(node.text)) return false
   if (ts.isCallExpression(parent)) return parent.expression !== node
-  // A member that bears the name, or a member of the function itself such as `require.resolve`.
+  // A member that merely has the same name, or a property of the function such as `require.resolve`.
   if (ts.isPropertyAccessExpression(parent) || ts.isClassElement(parent) || ts.isTypeElement(parent))
     return false
   if (ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent)) return parent.name !== node
   return true
 }
 
-/** Whether the result of createRequire is called at once or kept under a name. */
-function isFollowed(call: ts.CallExpression): boolean {
+/** Whether the result of `createRequire` is called immediately or assigned to a variable. */
+function isTraceable(call: ts.CallExpression): boolean {
   const parent = call.parent
   if (ts.isVariableDeclaration(parent)) return ts.isIdentifier(parent.name)
   return ts.isCallExpression(parent) && parent.expression === call
@@ -108,12 +108,12 @@ export function isRelative(specifier: string): boolean {
   return specifier.startsWith('.')
 }
 
-/** The path a relative specifier means. It need not exist. */
-export function targetOf(importer: string, specifier: string): string {
+/** Resolves a relative specifier to a repository path, which need not exist. */
+export function resolveSpecifier(importer: string, specifier: string): string {
   return posix.join(posix.dirname(importer), specifier)
 }
 
-/** The files of the tree that each module loads, with the line of the first load. */
+/** Maps each module to the files that it imports, each with the line of its first import. */
 export function importGraph(
   tree: SourceTree,
   follow: (load: ModuleLoad) => boolean,
@@ -123,8 +123,8 @@ export function importGraph(
     const targets = new Map<string, number>()
     for (const load of loadsOf(module)) {
       if (load.specifier === null || !isRelative(load.specifier) || !follow(load)) continue
-      // Benchmarks name each other by their compiled names.
-      const target = targetOf(path, load.specifier).replace(/\.js$/, '.ts')
+      // Benchmarks import each other with the `.js` extension.
+      const target = resolveSpecifier(path, load.specifier).replace(/\.js$/, '.ts')
       if (tree.modules.has(target) && !targets.has(target)) targets.set(target, load.line)
     }
     graph.set(path, targets)

@@ -1,12 +1,12 @@
-// The parts of the platform that code may use. Below the purity line: nothing that waits, tells the time or draws at random.
-// Above it: only through ports, so that a simulated run is the same run every time (SIM-1).
+// Restricts the use of platform APIs. Below the purity line: no asynchrony, clocks or randomness. Above it: only through injected
+// interfaces, so that simulations are deterministic (SIM-1).
 import ts from 'typescript'
 import { folderOf, isAmong, isBelowPurityLine } from './layers.ts'
 import { loadsOf } from './module-loads.ts'
 import { type Finding, globalReferences, lineOf, type SourceTree, walk } from './source-tree.ts'
 
-/** Time, timers, chance, the process, the network, and what the garbage collector decides. */
-const OUTSIDE_WORLD = [
+/** Sources of nondeterminism: clocks, timers, randomness, the process, the network and garbage collection. */
+const NONDETERMINISTIC_GLOBALS = [
   'Date',
   'performance',
   'setTimeout',
@@ -25,15 +25,15 @@ const OUTSIDE_WORLD = [
   'Worker',
   'WeakRef',
   'FinalizationRegistry',
-  // The global object reaches all of the above.
+  // The global object gives access to all of the above.
   'globalThis',
   'global',
   'window',
   'self',
 ] as const
 
-/** Only shells may use these: they make sense together with waiting. */
-const WAITING = [
+/** Globals for asynchronous I/O code, allowed only above the purity line. */
+const ASYNC_GLOBALS = [
   'Promise',
   'queueMicrotask',
   'clearTimeout',
@@ -46,24 +46,27 @@ const WAITING = [
   'Buffer',
 ] as const
 
-/** Globals of which one member alone is refused; they may not be handed on whole. */
-const REFUSED_MEMBERS: ReadonlyMap<string, string> = new Map([
+/** Globals with one forbidden member. Passing the whole object around is forbidden too. */
+const FORBIDDEN_MEMBERS: ReadonlyMap<string, string> = new Map([
   ['Math', 'random'],
   ['AbortSignal', 'timeout'],
 ])
 
-const REFUSED_BELOW: ReadonlySet<string> = new Set([...OUTSIDE_WORLD, ...WAITING, 'Math'])
-const REFUSED_ABOVE: ReadonlySet<string> = new Set([...OUTSIDE_WORLD, ...REFUSED_MEMBERS.keys()])
+const FORBIDDEN_BELOW: ReadonlySet<string> = new Set([...NONDETERMINISTIC_GLOBALS, ...ASYNC_GLOBALS, 'Math'])
+const FORBIDDEN_ABOVE: ReadonlySet<string> = new Set([
+  ...NONDETERMINISTIC_GLOBALS,
+  ...FORBIDDEN_MEMBERS.keys(),
+])
 
-/** The real ports: the code that the rest takes as an argument. */
-const REAL_PORTS: readonly string[] = [
+/** The platform implementations of the interfaces that other code has injected. */
+const PLATFORM_ADAPTERS: readonly string[] = [
   'src/platform/',
   'src/net/node/',
   'src/net/web/',
   'src/storage/files/node-file-system.ts',
 ]
 
-/** Built-in modules that hand out the same things under another name. */
+/** Built-in modules that are equivalent to a forbidden global. */
 const MODULES_LIKE_GLOBALS: ReadonlyMap<string, string> = new Map([
   ['node:timers', 'setTimeout'],
   ['node:timers/promises', 'setTimeout'],
@@ -74,75 +77,75 @@ const MODULES_LIKE_GLOBALS: ReadonlyMap<string, string> = new Map([
   ['node:worker_threads', 'Worker'],
 ])
 
-interface Grant {
-  readonly places: readonly string[]
+interface Exemption {
+  readonly paths: readonly string[]
   readonly names: readonly string[]
   readonly reason: string
 }
 
-/** The files that need a global because nothing below can do it instead. */
-const GRANTS: readonly Grant[] = [
+/** Files that may use a forbidden global because no lower layer can do the work for them. */
+const EXEMPTIONS: readonly Exemption[] = [
   {
-    places: ['src/cli/'],
+    paths: ['src/cli/'],
     names: ['process', 'performance', 'setTimeout', 'setInterval'],
     reason: 'a command owns its process, its terminal and its time; none of it ever runs in a simulation',
   },
   {
-    places: ['src/cli/local/local-cluster.ts', 'src/cli/terminal/secret-file.ts'],
+    paths: ['src/cli/local/local-cluster.ts', 'src/cli/terminal/secret-file.ts'],
     names: ['crypto'],
     reason: 'they draw the secret of a local cluster, and passwords',
   },
   {
-    places: ['src/cli/local/certificates.ts', 'src/cli/local/local-tls.ts'],
+    paths: ['src/cli/local/certificates.ts', 'src/cli/local/local-tls.ts'],
     names: ['crypto'],
     reason: 'they make the certificates of a local cluster',
   },
   {
-    places: ['src/client/browser.ts'],
+    paths: ['src/client/browser.ts'],
     names: ['WebSocket'],
     reason: 'the entry for browsers binds what the page offers, as the entry for Node binds the adapters',
   },
 ]
 
-/** Where a Date may be made from a given time, to show or to parse it. */
-const SHOWS_DATES: readonly string[] = ['src/cli/', 'src/server/', 'src/testing/']
+/** Directories that may construct a Date from an explicit value, for formatting or parsing. */
+const MAY_FORMAT_DATES: readonly string[] = ['src/cli/', 'src/server/', 'src/testing/']
 
-/** Code below the line is a function of its arguments. */
+/** Code below the purity line must be synchronous and deterministic. */
 export function belowPurityLine(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
-    if (isBelowPurityLine(path)) findings.push(...impuritiesOf(tree, path, module))
+    if (isBelowPurityLine(path)) findings.push(...findImpurities(tree, path, module))
   }
   return findings
 }
 
-function impuritiesOf(tree: SourceTree, path: string, module: ts.SourceFile): readonly Finding[] {
+function findImpurities(tree: SourceTree, path: string, module: ts.SourceFile): readonly Finding[] {
   const findings: Finding[] = []
-  const refuse = (node: ts.Node, what: string): void => {
+  const report = (node: ts.Node, what: string): void => {
     const message = `${what} is not allowed below the purity line`
     findings.push({ path, line: lineOf(node), rule: 'below-purity-line', message })
   }
-  for (const reference of globalReferences({ tree, module, names: REFUSED_BELOW, inTypes: false })) {
-    if (reference.text !== 'Math' || isRefusedMember(reference)) refuse(reference, nameOf(reference))
+  for (const reference of globalReferences({ tree, module, names: FORBIDDEN_BELOW, inTypes: false })) {
+    if (reference.text !== 'Math' || isForbiddenMember(reference)) report(reference, referenceName(reference))
   }
   walk(module, (node) => {
-    const waiting = waitingSyntax(node)
-    if (waiting !== null) refuse(node, waiting)
+    const syntax = asyncSyntax(node)
+    if (syntax !== null) report(node, syntax)
   })
-  // The ports are declared in base, and some of them are asynchronous; a core has no use for a promise.
+  // Only base may mention the Promise type, because it declares the asynchronous platform interfaces.
   if (folderOf(path) !== 'base') {
-    for (const reference of promiseTypes(tree, module)) refuse(reference, 'the type Promise')
+    for (const reference of promiseTypes(tree, module)) report(reference, 'the type Promise')
   }
   return findings.sort((a, b) => a.line - b.line)
 }
 
-function waitingSyntax(node: ts.Node): string | null {
+function asyncSyntax(node: ts.Node): string | null {
   if (ts.isAwaitExpression(node)) return 'await'
   if (ts.isForOfStatement(node) && node.awaitModifier !== undefined) return 'for await'
   if (node.kind === ts.SyntaxKind.AsyncKeyword) return 'async'
   if (!ts.isCallExpression(node)) return null
   if (node.expression.kind === ts.SyntaxKind.ImportKeyword) return 'import()'
-  // The written-out forms of `await`.
+  // `.then()` is equivalent to `await`.
   return ts.isPropertyAccessExpression(node.expression) && node.expression.name.text === 'then'
     ? '.then()'
     : null
@@ -154,25 +157,25 @@ function promiseTypes(tree: SourceTree, module: ts.SourceFile): readonly ts.Iden
   return globalReferences({ tree, module, names, inTypes: true }).filter((found) => !values.has(found))
 }
 
-/** Code above the line reaches the outside world through ports only. */
+/** Code above the purity line must access the platform only through injected interfaces. */
 export function abovePurityLine(tree: SourceTree): readonly Finding[] {
   const rule = 'above-purity-line'
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
-    if (!path.startsWith('src/') || isBelowPurityLine(path) || isAmong(path, REAL_PORTS)) continue
-    for (const reference of globalReferences({ tree, module, names: REFUSED_ABOVE, inTypes: false })) {
+    if (!path.startsWith('src/') || isBelowPurityLine(path) || isAmong(path, PLATFORM_ADAPTERS)) continue
+    for (const reference of globalReferences({ tree, module, names: FORBIDDEN_ABOVE, inTypes: false })) {
       if (isAllowedAbove(path, reference)) continue
-      const message = `${nameOf(reference)} is not allowed here: take a port as an argument`
+      const message = `${referenceName(reference)} is not allowed here: use an injected interface`
       findings.push({ path, line: lineOf(reference), rule, message })
     }
     for (const { line, specifier, typeOnly } of loadsOf(module)) {
       const name = MODULES_LIKE_GLOBALS.get(specifier ?? '')
-      if (name === undefined || typeOnly || isGranted(path, name)) continue
+      if (name === undefined || typeOnly || isExempt(path, name)) continue
       findings.push({
         path,
         line,
         rule,
-        message: `'${specifier}' is not allowed here: take a port as an argument`,
+        message: `'${specifier}' is not allowed here: use an injected interface`,
       })
     }
   }
@@ -180,46 +183,46 @@ export function abovePurityLine(tree: SourceTree): readonly Finding[] {
 }
 
 function isAllowedAbove(path: string, reference: ts.Identifier): boolean {
-  if (REFUSED_MEMBERS.has(reference.text)) return !isRefusedMember(reference)
-  if (reference.text === 'Date') return isAmong(path, SHOWS_DATES) && isGivenTime(reference)
-  return isGranted(path, reference.text)
+  if (FORBIDDEN_MEMBERS.has(reference.text)) return !isForbiddenMember(reference)
+  if (reference.text === 'Date') return isAmong(path, MAY_FORMAT_DATES) && hasExplicitTime(reference)
+  return isExempt(path, reference.text)
 }
 
-function isGranted(path: string, name: string): boolean {
-  return GRANTS.some(({ names, places }) => names.includes(name) && isAmong(path, places))
+function isExempt(path: string, name: string): boolean {
+  return EXEMPTIONS.some(({ names, paths }) => names.includes(name) && isAmong(path, paths))
 }
 
-/** Whether the member in question is used, or might be: `Math.random`, `Math[name]`, `const { random } = Math`. */
-function isRefusedMember(reference: ts.Identifier): boolean {
+/** Whether the forbidden member is or might be used: `Math.random`, `Math[name]`, `const { random } = Math`. */
+function isForbiddenMember(reference: ts.Identifier): boolean {
   const parent = reference.parent
-  if (ts.isPropertyAccessExpression(parent)) return parent.name.text === REFUSED_MEMBERS.get(reference.text)
+  if (ts.isPropertyAccessExpression(parent)) return parent.name.text === FORBIDDEN_MEMBERS.get(reference.text)
   const isTested =
     ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword
   return !isTested
 }
 
-/** `new Date(ms)`, `Date.parse(text)` and `Date.UTC(...)` do not look at the clock. */
-function isGivenTime(date: ts.Identifier): boolean {
+/** `new Date(ms)`, `Date.parse(text)` and `Date.UTC(...)` do not read the clock. */
+function hasExplicitTime(date: ts.Identifier): boolean {
   const parent = date.parent
   if (ts.isNewExpression(parent)) return (parent.arguments?.length ?? 0) > 0
   return ts.isPropertyAccessExpression(parent) && ['parse', 'UTC'].includes(parent.name.text)
 }
 
-function nameOf(reference: ts.Identifier): string {
+function referenceName(reference: ts.Identifier): string {
   const parent = reference.parent
   return ts.isPropertyAccessExpression(parent) && parent.expression === reference
     ? `${reference.text}.${parent.name.text}`
     : reference.text
 }
 
-const MAKES_CODE: ReadonlySet<string> = new Set(['eval', 'Function'])
+const EVAL_GLOBALS: ReadonlySet<string> = new Set(['eval', 'Function'])
 
-/** No text becomes code (SEC-59), in any file of src. */
+/** Forbids `eval` and `Function` throughout src (SEC-59). */
 export function codeFromText(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
     if (!path.startsWith('src/')) continue
-    for (const reference of globalReferences({ tree, module, names: MAKES_CODE, inTypes: false })) {
+    for (const reference of globalReferences({ tree, module, names: EVAL_GLOBALS, inTypes: false })) {
       const message = `${reference.text} makes code from text`
       findings.push({ path, line: lineOf(reference), rule: 'code-from-text', message })
     }

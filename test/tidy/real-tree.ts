@@ -4,13 +4,13 @@ import { parseTree, type SourceText, type SourceTree } from './source-tree.ts'
 
 export const REPOSITORY_ROOT = fileURLToPath(new URL('../../', import.meta.url))
 
-const FOLDERS = ['src', 'console', 'test', 'bin', 'benchmarks', 'scripts', 'examples'] as const
+const DIRECTORIES = ['src', 'console', 'test', 'bin', 'benchmarks', 'scripts', 'examples'] as const
 
-/** The files of this repository as they are on disk now. */
+/** Reads and parses this repository's files from disk. */
 export function readRealTree(): SourceTree {
   const files: SourceText[] = []
-  for (const folder of FOLDERS) {
-    const entries = readdirSync(`${REPOSITORY_ROOT}${folder}`, { recursive: true, withFileTypes: true })
+  for (const directory of DIRECTORIES) {
+    const entries = readdirSync(`${REPOSITORY_ROOT}${directory}`, { recursive: true, withFileTypes: true })
     for (const entry of entries) {
       if (!entry.isFile()) continue
       const absolute = `${entry.parentPath}/${entry.name}`.replaceAll('\\', '/')
@@ -21,7 +21,7 @@ export function readRealTree(): SourceTree {
   return parseTree(files)
 }
 
-/** Binary fixtures have a name to check, but no text. */
+/** Returns an empty string for binary fixtures, so that only their names are checked. */
 function readText(path: string): string {
   const text = readFileSync(path, 'utf8')
   return text.includes('\0') ? '' : text

@@ -2,28 +2,28 @@ import {
   browserReach,
   importCycles,
   importTable,
-  knownFolders,
+  knownDirectories,
   packages,
   realAdapters,
-  rooms,
+  subdirectoryOrder,
 } from './import-rules.ts'
 import { abovePurityLine, belowPurityLine, codeFromText } from './purity-rules.ts'
 import {
   declarations,
+  directorySize,
   fileLength,
   fileNames,
-  folderSize,
   functionLength,
   refusedTexts,
 } from './shape-rules.ts'
 import type { Rule } from './source-tree.ts'
 import { moduleState } from './state-rules.ts'
 
-/** Every rule under the name its findings bear. */
+/** All rules, keyed by the name used in their findings. */
 export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['import-table', importTable],
-  ['rooms', rooms],
-  ['known-folders', knownFolders],
+  ['subdirectory-order', subdirectoryOrder],
+  ['known-directories', knownDirectories],
   ['packages', packages],
   ['real-adapters', realAdapters],
   ['import-cycles', importCycles],
@@ -34,7 +34,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['module-state', moduleState],
   ['file-length', fileLength],
   ['function-length', functionLength],
-  ['folder-size', folderSize],
+  ['directory-size', directorySize],
   ['file-names', fileNames],
   ['declarations', declarations],
   ['refused-texts', refusedTexts],

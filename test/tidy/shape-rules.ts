@@ -1,4 +1,4 @@
-// The outer shape of the code: lengths, names, exports, and words that may not stay.
+// Structural rules: size limits, file names, exports and forbidden strings.
 import { posix } from 'node:path'
 import ts from 'typescript'
 import { isAmong, PACKAGE_ENTRIES, WIRING } from './layers.ts'
@@ -23,28 +23,28 @@ export function fileLength({ files }: SourceTree): readonly Finding[] {
   return findings
 }
 
-const FOLDER_FILES_MAX = 25
+const DIRECTORY_FILES_MAX = 25
 
-/** A folder with more files is no list that one reads: it needs rooms. */
-export function folderSize({ files }: SourceTree): readonly Finding[] {
+/** Limits the TypeScript files per directory; a larger directory should be split into subdirectories. */
+export function directorySize({ files }: SourceTree): readonly Finding[] {
   const counts = new Map<string, number>()
   for (const { path } of files) {
     if (!isTypeScript(path)) continue
-    const folder = posix.dirname(path)
-    counts.set(folder, (counts.get(folder) ?? 0) + 1)
+    const directory = posix.dirname(path)
+    counts.set(directory, (counts.get(directory) ?? 0) + 1)
   }
   return [...counts]
-    .filter(([, count]) => count > FOLDER_FILES_MAX)
+    .filter(([, count]) => count > DIRECTORY_FILES_MAX)
     .map(([path, count]) => ({
       path,
       line: 1,
-      rule: 'folder-size',
-      message: `${count} files of code beside the subfolders; at most ${FOLDER_FILES_MAX}`,
+      rule: 'directory-size',
+      message: `${count} files of code beside the subdirectories; at most ${DIRECTORY_FILES_MAX}`,
     }))
 }
 
 const FUNCTION_LINES_MAX = 70
-/** A function with a list of tests holds more than one thought. */
+/** Functions that contain these test blocks are exempt from the length limit. */
 const TEST_BLOCKS: ReadonlySet<string> = new Set([
   'describe',
   'it',
@@ -55,7 +55,7 @@ const TEST_BLOCKS: ReadonlySet<string> = new Set([
   'afterEach',
 ])
 
-/** A function is as long as its body, from `{` to `}`. */
+/** Limits function length, counted over the body from `{` to `}`. */
 export function functionLength(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
@@ -64,7 +64,7 @@ export function functionLength(tree: SourceTree): readonly Finding[] {
       const body = ts.isFunctionLike(node) ? (node as ts.FunctionLikeDeclaration).body : undefined
       if (body === undefined) return
       const lines = lineCountOf(body)
-      if (lines <= FUNCTION_LINES_MAX || (path.startsWith('test/') && holdsTests(node, body))) return
+      if (lines <= FUNCTION_LINES_MAX || (path.startsWith('test/') && containsTests(node, body))) return
       const message = `the function has ${lines} lines; at most ${FUNCTION_LINES_MAX}`
       findings.push({ path, line: lineOf(node), rule: 'function-length', message })
     })
@@ -72,8 +72,8 @@ export function functionLength(tree: SourceTree): readonly Finding[] {
   return findings
 }
 
-/** Whether a function is handed to describe, it, it.each(...) and the like, or calls them as a contract suite does. */
-function holdsTests(node: ts.Node, body: ts.Node): boolean {
+/** Whether a function is a callback of `describe`, `it`, `it.each(...)` and so on, or calls them as a contract suite does. */
+function containsTests(node: ts.Node, body: ts.Node): boolean {
   if (isTestCall(node.parent)) return true
   const statements = ts.isBlock(body) ? body.statements : []
   return statements.some(
@@ -101,7 +101,7 @@ const INDEX_FILES: ReadonlySet<string> = new Set([
   'src/testing/index.ts',
 ])
 
-/** Names in kebab-case; in src TypeScript only, and no index file but the entries of the package. */
+/** File names must be kebab-case. src may contain only TypeScript modules, and no index files except package entries. */
 export function fileNames({ files }: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const { path } of files) {
@@ -111,7 +111,7 @@ export function fileNames({ files }: SourceTree): readonly Finding[] {
     const isDocument = path.endsWith('.md')
     if (!isDocument && !path.split('/').every((name) => KEBAB_CASE.test(name))) report('is not in kebab-case')
     if (!path.startsWith('src/') || isDocument) continue
-    // The other rules read .ts alone; a module of another kind would escape them.
+    // The other rules check only .ts files, so any other kind of module would escape them.
     if (!path.endsWith('.ts') || path.endsWith('.d.ts')) report('is not a TypeScript module')
     if (posix.basename(path) === 'index.ts' && !INDEX_FILES.has(path))
       report('is a barrel: import the files themselves')
@@ -119,13 +119,13 @@ export function fileNames({ files }: SourceTree): readonly Finding[] {
   return findings
 }
 
-/** Named exports only, no enums, no casts to any, no files that only pass on the exports of others. */
+/** Forbids default exports, enums, casts to `any`, and barrel files. */
 export function declarations(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
     if (!path.startsWith('src/')) continue
     walk(module, (node) => {
-      const message = problemOfDeclaration(node)
+      const message = declarationViolation(node)
       if (message !== null) findings.push({ path, line: lineOf(node), rule: 'declarations', message })
     })
     const isBarrel = module.statements.length > 0 && module.statements.every(isReExport)
@@ -137,7 +137,7 @@ export function declarations(tree: SourceTree): readonly Finding[] {
   return findings
 }
 
-function problemOfDeclaration(node: ts.Node): string | null {
+function declarationViolation(node: ts.Node): string | null {
   const isDefault =
     ts.isExportAssignment(node) ||
     node.kind === ts.SyntaxKind.DefaultKeyword ||
@@ -155,22 +155,22 @@ function isReExport(statement: ts.Statement): boolean {
 interface RefusedText {
   readonly what: string
   readonly pattern: RegExp
-  /** All files when absent. */
+  /** The path prefix that the pattern applies to; all files if absent. */
   readonly only?: string
 }
 
-// The words are put together here, because this file is under check as well.
+// The forbidden words are built from parts, because this file is checked too.
 const word = (...parts: readonly string[]): string => parts.join('')
 
-/** Work that was put off. */
+/** Markers of unfinished work. */
 export const UNFINISHED_MARKS: readonly string[] = [
   word('TO', 'DO'),
   word('FIX', 'ME'),
   word('XX', 'X'),
   word('HA', 'CK'),
 ]
-/** Comments that switch a check off. */
-export const CHECK_SWITCHES: readonly string[] = [
+/** Directives that suppress a type check or a lint rule. */
+export const SUPPRESSION_DIRECTIVES: readonly string[] = [
   word('@ts-', 'ignore'),
   word('@ts-', 'expect-error'),
   word('@ts-', 'nocheck'),
@@ -182,12 +182,12 @@ export const COVERAGE_PRAGMAS: readonly string[] = [
   word('v8 ', 'ignore'),
   word('istanbul ', 'ignore'),
 ]
-/** Folders that exist on the machine of one person. */
+/** Root directories that indicate a machine-specific absolute path. */
 export const MACHINE_FOLDERS: readonly string[] = ['home', 'Users', 'root', 'work', 'tmp']
 
 const REFUSED_TEXTS: readonly RefusedText[] = [
   { what: 'unfinished work', pattern: new RegExp(`\\b(?:${UNFINISHED_MARKS.join('|')})\\b`) },
-  { what: 'a check switched off', pattern: new RegExp(CHECK_SWITCHES.join('|')), only: 'src/' },
+  { what: 'a check switched off', pattern: new RegExp(SUPPRESSION_DIRECTIVES.join('|')), only: 'src/' },
   { what: 'a coverage pragma', pattern: new RegExp(COVERAGE_PRAGMAS.join('|')) },
   {
     what: 'a test left out or run alone',

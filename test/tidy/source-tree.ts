@@ -1,8 +1,8 @@
-// The files under check, parsed once. Rules are functions over such a tree, so that the same rule runs on the real
-// files and on planted ones that exist only as text.
+// The files to check, parsed once. Rules are functions of such a tree, so each rule runs both on the real files and on in-memory
+// fixtures with planted violations.
 import ts from 'typescript'
 
-/** A file of the repository; the path is relative to its root, with '/'. */
+/** A repository file. The path is relative to the repository root and uses '/'. */
 export interface SourceText {
   readonly path: string
   readonly text: string
@@ -10,7 +10,7 @@ export interface SourceText {
 
 export interface Finding {
   readonly path: string
-  /** From 1. */
+  /** 1-based. */
   readonly line: number
   readonly rule: string
   readonly message: string
@@ -19,11 +19,11 @@ export interface Finding {
 export type Rule = (tree: SourceTree) => readonly Finding[]
 
 export interface SourceTree {
-  /** Every file, also those that are not TypeScript. */
+  /** All files, including non-TypeScript ones. */
   readonly files: readonly SourceText[]
   /** The parsed TypeScript files by path. */
   readonly modules: ReadonlyMap<string, ts.SourceFile>
-  /** The meaning of a reference in its scope; empty for a global of the platform, also where the module `declare`s it. */
+  /** Resolves a reference to its declarations. Empty for a platform global, even if the module `declare`s it. */
   declarationsOf(reference: ts.Identifier): readonly ts.Declaration[]
 }
 
@@ -31,9 +31,9 @@ const OPTIONS: ts.CompilerOptions = {
   target: ts.ScriptTarget.ES2023,
   module: ts.ModuleKind.ESNext,
   moduleResolution: ts.ModuleResolutionKind.Bundler,
-  // Without it, two planted files that import nothing would share one global scope.
+  // Otherwise two fixture files without imports would share one global scope.
   moduleDetection: ts.ModuleDetectionKind.Force,
-  // Without libraries no global is declared, so a name that still resolves is the module's own.
+  // Without lib files no global is declared, so any name that resolves belongs to the module.
   noLib: true,
   noResolve: true,
   types: [],
@@ -70,14 +70,14 @@ export function parseTree(files: readonly SourceText[]): SourceTree {
   return { files, modules, declarationsOf: (reference) => declarationsOf(checker, reference) }
 }
 
-/** Only scopes are looked up, no types: those would need the libraries. */
+/** Uses scope lookup only; type resolution would need the lib files. */
 function declarationsOf(checker: ts.TypeChecker, reference: ts.Identifier): readonly ts.Declaration[] {
   const wanted = ts.isPartOfTypeNode(reference) ? TYPE_MEANING : VALUE_MEANING
   const symbol = checker.getSymbolsInScope(reference, wanted).find(({ name }) => name === reference.text)
   return symbol?.declarations?.filter((declaration) => !isAmbient(declaration)) ?? []
 }
 
-/** Whether `declare` stands before it: it then names something that is there without the module. */
+/** Whether the node is part of a `declare` statement, which describes something defined outside the module. */
 function isAmbient(node: ts.Node): boolean {
   if (ts.isSourceFile(node)) return false
   const modifiers = ts.canHaveModifiers(node) ? node.modifiers : undefined
@@ -88,11 +88,11 @@ export interface ReferenceSearch {
   readonly tree: SourceTree
   readonly module: ts.SourceFile
   readonly names: ReadonlySet<string>
-  /** Whether a mention inside a type counts. */
+  /** Whether references in type positions count. */
   readonly inTypes: boolean
 }
 
-/** The places where a module uses globals of these names, in the order of the text. */
+/** Finds a module's references to the given globals, in source order. */
 export function globalReferences(search: ReferenceSearch): readonly ts.Identifier[] {
   const { tree, module, names, inTypes } = search
   const found: ts.Identifier[] = []
@@ -106,7 +106,7 @@ export function globalReferences(search: ReferenceSearch): readonly ts.Identifie
   return found
 }
 
-/** Whether the node leaves no trace in the JavaScript. */
+/** Whether the node is erased when compiling to JavaScript. */
 function isErased(node: ts.Node): boolean {
   if (ts.isHeritageClause(node)) return node.token === ts.SyntaxKind.ImplementsKeyword
   // The class after `extends` is parsed as a type with arguments, but it is a value.
@@ -114,7 +114,7 @@ function isErased(node: ts.Node): boolean {
   return ts.isTypeNode(node) || ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node)
 }
 
-/** Whether an identifier stands for a variable or type, and not for a property or for an export of another module. */
+/** Whether an identifier refers to a variable or type, rather than a property or another module's export. */
 function isReference(node: ts.Identifier): boolean {
   const parent = node.parent
   if (ts.isPropertyAccessExpression(parent)) return parent.name !== node
@@ -134,19 +134,18 @@ function isReference(node: ts.Identifier): boolean {
   )
 }
 
-/** Calls back for the node and everything below it. */
+/** Visits the node and all its descendants. */
 export function walk(node: ts.Node, visit: (node: ts.Node) => void): void {
   visit(node)
   ts.forEachChild(node, (child) => walk(child, visit))
 }
 
-/** The line a node begins on, from 1. */
+/** The 1-based line on which a node starts. */
 export function lineOf(node: ts.Node): number {
   const module = node.getSourceFile()
   return module.getLineAndCharacterOfPosition(node.getStart(module)).line + 1
 }
 
-/** How many lines a node covers. */
 export function lineCountOf(node: ts.Node): number {
   return node.getSourceFile().getLineAndCharacterOfPosition(node.getEnd()).line + 2 - lineOf(node)
 }

@@ -1,11 +1,11 @@
-// No state lives in a module: two nodes of one process would share it, and a second simulated run would not start
-// from the same point as the first.
+// Forbids mutable module-level state: two nodes in one process would share it, and a second simulation run would start from a
+// different state than the first.
 import ts from 'typescript'
 import { type Finding, lineOf, type SourceTree, walk } from './source-tree.ts'
 
 const CONTAINERS: ReadonlySet<string> = new Set(['Map', 'Set', 'WeakMap', 'WeakSet', 'Array', 'Object'])
-/** Objects that do not change, or only while one call runs. */
-const HARMLESS_OBJECTS: ReadonlySet<string> = new Set([
+/** Classes whose instances keep no state between calls. */
+const STATELESS_CLASSES: ReadonlySet<string> = new Set([
   'RegExp',
   'TextEncoder',
   'TextDecoder',
@@ -29,8 +29,8 @@ const MUTABLE_TYPES: ReadonlySet<string> = new Set([
 const MUTATORS: ReadonlySet<string> = new Set(
   'add clear copyWithin delete fill pop push reverse set shift sort splice unshift'.split(' '),
 )
-/** Methods of a container or array that return one. */
-const PASS_ON: ReadonlySet<string> = new Set(
+/** Container and array methods that return a container or array. */
+const CONTAINER_METHODS: ReadonlySet<string> = new Set(
   'add concat fill filter flat flatMap map reverse set slice sort splice toReversed toSorted with'.split(' '),
 )
 const FACTORIES: ReadonlySet<string> = new Set(
@@ -39,18 +39,21 @@ const FACTORIES: ReadonlySet<string> = new Set(
   ),
 )
 
-/** Objects of packages that may last. */
-const LASTING_OBJECTS: readonly { readonly path: string; readonly name: string; readonly reason: string }[] =
-  [
-    {
-      path: 'src/protocol/wire/codec.ts',
-      name: 'Packr',
-      reason:
-        'without records it carries nothing from one message to the next, and its setup costs too much for each',
-    },
-  ]
+/** Third-party objects that are allowed at module level. */
+const ALLOWED_SINGLETONS: readonly {
+  readonly path: string
+  readonly name: string
+  readonly reason: string
+}[] = [
+  {
+    path: 'src/protocol/wire/codec.ts',
+    name: 'Packr',
+    reason:
+      'without records it carries nothing from one message to the next, and its setup costs too much for each',
+  },
+]
 
-/** Nothing that a module holds from its first line on can change. */
+/** Module-level variables and static fields must be immutable. */
 export function moduleState(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
@@ -74,7 +77,7 @@ type Report = (node: ts.Node, message: string) => void
 
 function checkVariables(list: ts.VariableDeclarationList, report: Report): void {
   if ((list.flags & ts.NodeFlags.Const) === 0) {
-    // A `var` is reported by checkHoisted, wherever it stands.
+    // `var` is reported by checkHoisted, in any scope.
     if ((list.flags & ts.NodeFlags.BlockScoped) !== 0)
       report(list, `'${list.getText()}' can be assigned anew`)
     return
@@ -104,91 +107,94 @@ function hasModifier(field: ts.PropertyDeclaration, kind: ts.SyntaxKind): boolea
   return field.modifiers?.some((modifier) => modifier.kind === kind) ?? false
 }
 
-/** The guard against changes of a value: nothing, Object.freeze (not what is inside), `as const`, or its declared type. */
-type Guard = 'none' | 'shallow' | 'const' | 'typed'
+/** How a value is protected from mutation: not at all, by Object.freeze (shallow), by `as const`, or by its declared type. */
+type Protection = 'none' | 'shallow' | 'const' | 'typed'
 
-/** The problem of a lasting value of this initialiser and type annotation; null when it cannot change. */
+/** Describes why a module-level value is mutable; null if it is immutable. */
 function mutability(initializer: ts.Expression, type: ts.TypeNode | undefined): string | null {
-  if (type === undefined) return problemOf(initializer, 'none')
-  return problemOf(initializer, isGuard(type, initializer) ? 'typed' : 'none')
+  if (type === undefined) return valueViolation(initializer, 'none')
+  return valueViolation(initializer, isProtectedByType(type, initializer) ? 'typed' : 'none')
 }
 
-/** Whether a value of this type is kept from changing, as far as the two can tell. */
-function isGuard(type: ts.TypeNode, value: ts.Expression): boolean {
+/** Whether the type annotation prevents mutation of the value, judging by syntax alone. */
+function isProtectedByType(type: ts.TypeNode, value: ts.Expression): boolean {
   if (isReadonlyType(type)) return true
-  // An interface says itself what is readonly, but behind the name of a container a Map may hide.
+  // Trust a named type to declare its readonly members, unless the value is a `new` or an array: the name may alias a Map.
   return isNamedType(type) && !ts.isNewExpression(value) && !ts.isArrayLiteralExpression(value)
 }
 
-function problemOf(expression: ts.Expression, guard: Guard): string | null {
+function valueViolation(expression: ts.Expression, protection: Protection): string | null {
   if (
     ts.isParenthesizedExpression(expression) ||
     ts.isSatisfiesExpression(expression) ||
     ts.isNonNullExpression(expression)
   ) {
-    return problemOf(expression.expression, guard)
+    return valueViolation(expression.expression, protection)
   }
   if (ts.isAsExpression(expression)) {
     const { type, expression: value } = expression
-    if (ts.isConstTypeReference(type)) return problemOf(value, guard === 'typed' ? 'typed' : 'const')
-    return problemOf(value, isGuard(type, value) ? 'typed' : guard)
+    if (ts.isConstTypeReference(type))
+      return valueViolation(value, protection === 'typed' ? 'typed' : 'const')
+    return valueViolation(value, isProtectedByType(type, value) ? 'typed' : protection)
   }
-  if (ts.isNewExpression(expression)) return problemOfNew(expression, guard)
-  if (ts.isCallExpression(expression)) return problemOfCall(expression, guard)
-  const parts = partsOf(expression)
+  if (ts.isNewExpression(expression)) return newViolation(expression, protection)
+  if (ts.isCallExpression(expression)) return callViolation(expression, protection)
+  const parts = literalValues(expression)
   if (parts === null) return null
-  if (guard === 'none') return "is mutable: annotate it with a readonly type, or 'as const'"
+  if (protection === 'none') return "is mutable: annotate it with a readonly type, or 'as const'"
   for (const part of parts) {
-    const problem = problemOf(part, guard === 'shallow' ? 'none' : guard)
+    const problem = valueViolation(part, protection === 'shallow' ? 'none' : protection)
     if (problem !== null) return `holds a value that ${problem}`
   }
   return null
 }
 
 /** The elements of an array literal, the values of an object literal; null for any other expression. */
-function partsOf(expression: ts.Expression): readonly ts.Expression[] | null {
+function literalValues(expression: ts.Expression): readonly ts.Expression[] | null {
   if (ts.isArrayLiteralExpression(expression)) return expression.elements
   if (!ts.isObjectLiteralExpression(expression)) return null
   return expression.properties.filter(ts.isPropertyAssignment).map((property) => property.initializer)
 }
 
-function problemOfNew(expression: ts.NewExpression, guard: Guard): string | null {
+function newViolation(expression: ts.NewExpression, protection: Protection): string | null {
   const name = expression.expression.getText()
   if (CONTAINERS.has(name)) {
-    // `as const` and Object.freeze leave the methods of a Map or Set as they are.
-    return guard === 'typed' ? null : `is a mutable ${name}: annotate it with its Readonly type`
+    // `as const` and Object.freeze do not disable the mutating methods of a Map or Set.
+    return protection === 'typed' ? null : `is a mutable ${name}: annotate it with its Readonly type`
   }
-  if (HARMLESS_OBJECTS.has(name) || isEmptyBytes(name, expression)) return null
+  if (STATELESS_CLASSES.has(name) || isEmptyBytes(name, expression)) return null
   const { fileName } = expression.getSourceFile()
-  if (LASTING_OBJECTS.some((row) => row.path === fileName && row.name === name)) return null
+  if (ALLOWED_SINGLETONS.some((row) => row.path === fileName && row.name === name)) return null
   return `is a lasting ${name}: create it where it is used, or pass it in`
 }
 
-/** No byte to change: `new Uint8Array(0)`. Tables of numbers come from a function. */
+/** An empty typed array, such as `new Uint8Array(0)`, is immutable. Lookup tables must be built by a function. */
 function isEmptyBytes(name: string, { arguments: given }: ts.NewExpression): boolean {
   return name.endsWith('Array') && (given === undefined || given.length === 0 || given[0]!.getText() === '0')
 }
 
-/** Of calls, those that visibly return a container; the types of all others are not known here. */
-function problemOfCall(call: ts.CallExpression, guard: Guard): string | null {
+/** Checks only calls known to return a container; other return types are not available here. */
+function callViolation(call: ts.CallExpression, protection: Protection): string | null {
   const callee = call.expression.getText()
   if (callee === 'Object.freeze' && call.arguments[0] !== undefined) {
-    return problemOf(call.arguments[0], guard === 'none' ? 'shallow' : guard)
+    return valueViolation(call.arguments[0], protection === 'none' ? 'shallow' : protection)
   }
   if (FACTORIES.has(callee)) {
-    return guard === 'typed' || guard === 'shallow'
+    return protection === 'typed' || protection === 'shallow'
       ? null
       : `is made by ${callee}(): annotate it with a readonly type`
   }
-  if (!ts.isPropertyAccessExpression(call.expression) || !PASS_ON.has(call.expression.name.text)) return null
-  return problemOf(call.expression.expression, guard === 'typed' ? 'typed' : 'none')
+  if (!ts.isPropertyAccessExpression(call.expression) || !CONTAINER_METHODS.has(call.expression.name.text))
+    return null
+  return valueViolation(call.expression.expression, protection === 'typed' ? 'typed' : 'none')
 }
 
-/** Whether a type says of all it spells out that it does not change. */
+/** Whether everything that the type spells out is readonly. */
 function isReadonlyType(type: ts.TypeNode): boolean {
   if (ts.isTypeOperatorNode(type))
-    return type.operator === ts.SyntaxKind.ReadonlyKeyword && !namesMutable(type.type)
-  if (ts.isTypeReferenceNode(type)) return READONLY_TYPES.has(type.typeName.getText()) && !namesMutable(type)
+    return type.operator === ts.SyntaxKind.ReadonlyKeyword && !mentionsMutable(type.type)
+  if (ts.isTypeReferenceNode(type))
+    return READONLY_TYPES.has(type.typeName.getText()) && !mentionsMutable(type)
   return ts.isTypeLiteralNode(type) && type.members.every(isReadonlyMember)
 }
 
@@ -198,29 +204,29 @@ function isReadonlyMember(member: ts.TypeElement): boolean {
   return modifiers?.some(({ kind }) => kind === ts.SyntaxKind.ReadonlyKeyword) ?? false
 }
 
-/** Whether a type has a Map, Set or WeakMap in it: `Readonly<Map<K, V>>` can be set. Parameters do not count. */
-function namesMutable(type: ts.Node): boolean {
+/** Whether a type mentions a mutable Map or Set; even `Readonly<Map<K, V>>` has `set`. Function types are ignored. */
+function mentionsMutable(type: ts.Node): boolean {
   if (ts.isFunctionTypeNode(type)) return false
   if (ts.isTypeReferenceNode(type) && /^(?:Weak)?(?:Map|Set)$/.test(type.typeName.getText())) return true
-  return ts.forEachChild(type, (child) => namesMutable(child) || undefined) ?? false
+  return ts.forEachChild(type, (child) => mentionsMutable(child) || undefined) ?? false
 }
 
 function isNamedType(type: ts.TypeNode): boolean {
   return ts.isTypeReferenceNode(type) && !MUTABLE_TYPES.has(type.typeName.getText())
 }
 
-/** Changes in place to what a module declares at its top, here or where it is imported from. */
+/** Reports in-place mutation of module-level declarations, whether local or imported. */
 function checkMutations(tree: SourceTree, module: ts.SourceFile, report: Report): void {
   walk(module, (node) => {
     const changed = changedMember(node)
     if (changed !== null) {
-      const root = rootOf(changed)
-      if (root !== null && tree.declarationsOf(root).some(isOfModule)) {
+      const root = rootIdentifier(changed)
+      if (root !== null && tree.declarationsOf(root).some(isModuleLevel)) {
         report(node, `'${changed.getText()}' is changed, and it belongs to a module`)
       }
     } else if (ts.isCallExpression(node) && ts.isPropertyAccessExpression(node.expression)) {
       const { expression: owner, name } = node.expression
-      const root = rootOf(owner)
+      const root = rootIdentifier(owner)
       const constant = root === null ? undefined : tree.declarationsOf(root).find(isModuleVariable)
       if (constant === undefined) return
       if (MUTATORS.has(name.text)) {
@@ -254,7 +260,7 @@ function changedExpression(node: ts.Node): ts.Expression | null {
 }
 
 /** `x` of `x.y[0]!.z`. */
-function rootOf(expression: ts.Expression): ts.Identifier | null {
+function rootIdentifier(expression: ts.Expression): ts.Identifier | null {
   if (ts.isIdentifier(expression)) return expression
   const isLink =
     ts.isPropertyAccessExpression(expression) ||
@@ -262,10 +268,10 @@ function rootOf(expression: ts.Expression): ts.Identifier | null {
     ts.isNonNullExpression(expression) ||
     ts.isParenthesizedExpression(expression) ||
     ts.isAsExpression(expression)
-  return isLink ? rootOf(expression.expression) : null
+  return isLink ? rootIdentifier(expression.expression) : null
 }
 
-function isOfModule(declaration: ts.Declaration): boolean {
+function isModuleLevel(declaration: ts.Declaration): boolean {
   if (ts.isFunctionDeclaration(declaration) || ts.isClassDeclaration(declaration)) {
     return ts.isSourceFile(declaration.parent)
   }

@@ -2,7 +2,7 @@ import type { Planted } from './planted.ts'
 
 const VALUE = 'export const value = 1'
 
-/** A file that imports a value from another folder, and that other file. */
+/** Returns two files, one of which imports a value from the other. */
 function importing(path: string, specifier: string, target: string): Record<string, string> {
   return { [path]: `import { value } from '${specifier}'\nexport const copy = value`, [target]: VALUE }
 }
@@ -10,7 +10,7 @@ function importing(path: string, specifier: string, target: string): Record<stri
 export const PLANTED_IMPORTS: readonly Planted[] = [
   {
     rule: 'import-table',
-    name: 'a core imports a folder of its row -> allowed',
+    name: 'a core imports a directory of its row -> allowed',
     files: importing('src/log/a.ts', '../record/b.ts', 'src/record/b.ts'),
     findings: [],
   },
@@ -158,8 +158,8 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     ],
   },
   {
-    rule: 'rooms',
-    name: 'a room imports a lower one -> allowed; a higher one, the files beside the rooms, or a new room -> refused',
+    rule: 'subdirectory-order',
+    name: 'a subdirectory imports a lower one -> allowed; a higher one, the files beside the subdirectories, or a new subdirectory -> refused',
     files: {
       'src/client/client.ts': "import { value } from './producer/sender.ts'\nexport const client = 1",
       'src/client/cluster/retry.ts': "import { value } from '../producer/sender.ts'\nexport const retry = 1",
@@ -169,14 +169,14 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/client/tools/x.ts': 'export const x = 1',
     },
     findings: [
-      'src/client/cluster/retry.ts:1 rooms: cluster may import common; not producer',
-      'src/client/producer/batch.ts:1 rooms: producer may import common, cluster, reads, consumer; not .',
-      "src/client/producer/batch.ts:2 rooms: 'tools' is no room of client (test/tidy/layers.ts)",
+      'src/client/cluster/retry.ts:1 subdirectory-order: cluster may import common; not producer',
+      'src/client/producer/batch.ts:1 subdirectory-order: producer may import common, cluster, reads, consumer; not .',
+      "src/client/producer/batch.ts:2 subdirectory-order: 'tools' is not a subdirectory of client (test/tidy/layers.ts)",
     ],
   },
   {
-    rule: 'known-folders',
-    name: 'a new folder or a file beside the entry -> refused',
+    rule: 'known-directories',
+    name: 'a new directory or a file beside the entry -> refused',
     files: {
       'src/index.ts': VALUE,
       'src/net/node/a.ts': VALUE,
@@ -184,8 +184,8 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/helpers.ts': VALUE,
     },
     findings: [
-      "src/utils/b.ts:1 known-folders: 'utils' has no row in the import table (test/tidy/layers.ts)",
-      "src/helpers.ts:1 known-folders: 'helpers.ts' has no row in the import table (test/tidy/layers.ts)",
+      "src/utils/b.ts:1 known-directories: 'utils' has no row in the import table (test/tidy/layers.ts)",
+      "src/helpers.ts:1 known-directories: 'helpers.ts' has no row in the import table (test/tidy/layers.ts)",
     ],
   },
   {
@@ -306,9 +306,9 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/server/environment.ts': "import { value } from '../platform/node/clock.ts'",
     },
     findings: [
-      'src/broker/a.ts:1 real-adapters: src/platform/node/clock.ts is a real adapter: take its port as an argument',
-      'src/storage/segment/segment.ts:1 real-adapters: src/storage/files/node-file-system.ts is a real adapter: take its port as an argument',
-      'src/client/producer/producer.ts:1 real-adapters: src/net/web/socket.ts is a real adapter: take its port as an argument',
+      'src/broker/a.ts:1 real-adapters: src/platform/node/clock.ts is a real adapter: inject its interface instead',
+      'src/storage/segment/segment.ts:1 real-adapters: src/storage/files/node-file-system.ts is a real adapter: inject its interface instead',
+      'src/client/producer/producer.ts:1 real-adapters: src/net/web/socket.ts is a real adapter: inject its interface instead',
     ],
   },
   {

@@ -1,10 +1,10 @@
-/** Files that exist only as text, and what the rules of one name must say about them. */
+/** A test fixture: in-memory files, and the findings that one rule must report for them. */
 export interface Planted {
   /** A key of RULES. */
   readonly rule: string
   /** `subject: condition -> outcome`. */
   readonly name: string
   readonly files: Readonly<Record<string, string>>
-  /** As formatFinding prints them; empty where the files are as they should be. */
+  /** The expected findings as `formatFinding` prints them; empty if the files are valid. */
   readonly findings: readonly string[]
 }

@@ -3,7 +3,7 @@ import type { Planted } from './planted.ts'
 const BELOW = 'src/replication/core.ts'
 const ABOVE = 'src/broker/shell.ts'
 
-/** One line of code that a rule refuses, and what the finding calls it. */
+/** A line of code that a rule rejects, and the name used for it in the finding. */
 type Refused = readonly [code: string, what: string]
 
 const REFUSED_EVERYWHERE: readonly Refused[] = [
@@ -73,7 +73,7 @@ function refusedAbove([code, what]: Refused): Planted {
     name: `SIM-1: above the line: ${code.split('\n').at(-1)} -> refused`,
     files: { [ABOVE]: code },
     findings: lines.map(
-      (n) => `${ABOVE}:${n} above-purity-line: ${what} is not allowed here: take a port as an argument`,
+      (n) => `${ABOVE}:${n} above-purity-line: ${what} is not allowed here: use an injected interface`,
     ),
   }
 }
@@ -84,7 +84,7 @@ const DATES = [
   'export const now = () => new Date().toISOString()',
 ].join('\n')
 
-/** Names that look like globals and are not. */
+/** Local names that shadow globals or only look like them. */
 const OWN_NAMES = [
   "import { fetch } from '../protocol/fetch.ts'",
   'export interface Environment { readonly process: { fail(): void }; readonly crypto: number }',
@@ -120,15 +120,18 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
   },
   {
     rule: 'below-purity-line',
-    name: 'every folder below the line -> checked; base/async and what lies above -> not',
+    name: 'every directory below the line -> checked; base/async and what lies above -> not',
     files: Object.fromEntries(
       'base base/async schema model record protocol log raft replication metadata groups history storage broker'
         .split(' ')
-        .map((folder) => [`src/${folder}/a.ts`, 'await x']),
+        .map((directory) => [`src/${directory}/a.ts`, 'await x']),
     ),
     findings: 'base schema model record protocol log raft replication metadata groups history'
       .split(' ')
-      .map((folder) => `src/${folder}/a.ts:1 below-purity-line: await is not allowed below the purity line`),
+      .map(
+        (directory) =>
+          `src/${directory}/a.ts:1 below-purity-line: await is not allowed below the purity line`,
+      ),
   },
   {
     rule: 'above-purity-line',
@@ -147,7 +150,7 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
   },
   {
     rule: 'above-purity-line',
-    name: 'every folder above the line -> checked; the real ports -> not',
+    name: 'every directory above the line -> checked; the real adapters -> not',
     files: Object.fromEntries(
       [
         'base/async/a',
@@ -169,8 +172,8 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
     findings: 'base/async storage net client broker controller server testing cli'
       .split(' ')
       .map(
-        (folder) =>
-          `src/${folder}/a.ts:1 above-purity-line: Math.random is not allowed here: take a port as an argument`,
+        (directory) =>
+          `src/${directory}/a.ts:1 above-purity-line: Math.random is not allowed here: use an injected interface`,
       ),
   },
   {
@@ -178,10 +181,10 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
     name: 'a Date of a given time in the commands -> allowed; one of now -> refused',
     files: { 'src/cli/terminal/output.ts': DATES, 'src/client/text.ts': DATES },
     findings: [
-      'src/cli/terminal/output.ts:3 above-purity-line: Date is not allowed here: take a port as an argument',
-      'src/client/text.ts:1 above-purity-line: Date is not allowed here: take a port as an argument',
-      'src/client/text.ts:2 above-purity-line: Date.parse is not allowed here: take a port as an argument',
-      'src/client/text.ts:3 above-purity-line: Date is not allowed here: take a port as an argument',
+      'src/cli/terminal/output.ts:3 above-purity-line: Date is not allowed here: use an injected interface',
+      'src/client/text.ts:1 above-purity-line: Date is not allowed here: use an injected interface',
+      'src/client/text.ts:2 above-purity-line: Date.parse is not allowed here: use an injected interface',
+      'src/client/text.ts:3 above-purity-line: Date is not allowed here: use an injected interface',
     ],
   },
   {
@@ -193,9 +196,9 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
       'src/server/server.ts': 'process.exitCode = 1',
     },
     findings: [
-      'src/cli/main.ts:3 above-purity-line: Date.now is not allowed here: take a port as an argument',
-      'src/cli/main.ts:4 above-purity-line: console.log is not allowed here: take a port as an argument',
-      'src/server/server.ts:1 above-purity-line: process.exitCode is not allowed here: take a port as an argument',
+      'src/cli/main.ts:3 above-purity-line: Date.now is not allowed here: use an injected interface',
+      'src/cli/main.ts:4 above-purity-line: console.log is not allowed here: use an injected interface',
+      'src/server/server.ts:1 above-purity-line: process.exitCode is not allowed here: use an injected interface',
     ],
   },
   {
@@ -211,11 +214,11 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
       'src/cli/topics.ts': "import { randomBytes } from 'node:crypto'",
     },
     findings: [
-      "src/server/a.ts:1 above-purity-line: 'node:timers/promises' is not allowed here: take a port as an argument",
-      "src/server/b.ts:1 above-purity-line: 'node:perf_hooks' is not allowed here: take a port as an argument",
-      "src/server/c.ts:1 above-purity-line: 'node:crypto' is not allowed here: take a port as an argument",
-      "src/server/d.ts:1 above-purity-line: 'node:process' is not allowed here: take a port as an argument",
-      "src/cli/topics.ts:1 above-purity-line: 'node:crypto' is not allowed here: take a port as an argument",
+      "src/server/a.ts:1 above-purity-line: 'node:timers/promises' is not allowed here: use an injected interface",
+      "src/server/b.ts:1 above-purity-line: 'node:perf_hooks' is not allowed here: use an injected interface",
+      "src/server/c.ts:1 above-purity-line: 'node:crypto' is not allowed here: use an injected interface",
+      "src/server/d.ts:1 above-purity-line: 'node:process' is not allowed here: use an injected interface",
+      "src/cli/topics.ts:1 above-purity-line: 'node:crypto' is not allowed here: use an injected interface",
     ],
   },
   {

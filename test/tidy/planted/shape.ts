@@ -1,4 +1,9 @@
-import { CHECK_SWITCHES, COVERAGE_PRAGMAS, MACHINE_FOLDERS, UNFINISHED_MARKS } from '../shape-rules.ts'
+import {
+  COVERAGE_PRAGMAS,
+  MACHINE_FOLDERS,
+  SUPPRESSION_DIRECTIVES,
+  UNFINISHED_MARKS,
+} from '../shape-rules.ts'
 import type { Planted } from './planted.ts'
 
 const lines = (count: number): string => 'x()\n'.repeat(count)
@@ -21,15 +26,15 @@ const LENGTHS: readonly Planted[] = [
     ],
   },
   {
-    rule: 'folder-size',
-    name: '25 files beside a subfolder and a document -> allowed; 26 -> refused',
+    rule: 'directory-size',
+    name: '25 files beside a subdirectory and a document -> allowed; 26 -> refused',
     files: {
       ...Object.fromEntries(Array.from({ length: 25 }, (_, i) => [`src/log/a${i}.ts`, 'x()'])),
-      'src/log/room/a.ts': 'x()',
+      'src/log/subdirectory/a.ts': 'x()',
       'src/log/NOTES.md': '',
       ...Object.fromEntries(Array.from({ length: 26 }, (_, i) => [`test/log/a${i}.ts`, 'x()'])),
     },
-    findings: ['test/log:1 folder-size: 26 files of code beside the subfolders; at most 25'],
+    findings: ['test/log:1 directory-size: 26 files of code beside the subdirectories; at most 25'],
   },
   {
     rule: 'function-length',
@@ -194,10 +199,10 @@ const TEXTS: readonly Planted[] = [
     rule: 'refused-texts',
     name: 'a check switched off -> refused in src',
     files: {
-      'src/log/a.ts': CHECK_SWITCHES.map((text) => `// ${text}`).join('\n'),
-      'test/log/a.test.ts': `// ${CHECK_SWITCHES[1]}`,
+      'src/log/a.ts': SUPPRESSION_DIRECTIVES.map((text) => `// ${text}`).join('\n'),
+      'test/log/a.test.ts': `// ${SUPPRESSION_DIRECTIVES[1]}`,
     },
-    findings: CHECK_SWITCHES.map(
+    findings: SUPPRESSION_DIRECTIVES.map(
       (text, i) => `src/log/a.ts:${i + 1} refused-texts: a check switched off: ${text}`,
     ),
   },
@@ -225,13 +230,15 @@ const TEXTS: readonly Planted[] = [
     rule: 'refused-texts',
     name: 'a path of one machine -> refused; words and addresses that look alike -> allowed',
     files: {
-      'src/log/a.ts': MACHINE_FOLDERS.map((folder) => `const path = '/${folder}/someone/vltava'`).join('\n'),
+      'src/log/a.ts': MACHINE_FOLDERS.map((directory) => `const path = '/${directory}/someone/vltava'`).join(
+        '\n',
+      ),
       'test/log/b.ts': ['C:', 'Users', 'someone'].join('\\\\'),
       'test/log/c.ts': "'/data/topics' + 'http://example.org/home/page' + '../work/x' + 1 / root / 2",
     },
     findings: [
       ...MACHINE_FOLDERS.map(
-        (folder, i) => `src/log/a.ts:${i + 1} refused-texts: a path of one machine: /${folder}/`,
+        (directory, i) => `src/log/a.ts:${i + 1} refused-texts: a path of one machine: /${directory}/`,
       ),
       `test/log/b.ts:1 refused-texts: a path of one machine: ${['C:', 'Users'].join('\\\\')}`,
     ],

@@ -2,7 +2,7 @@ import type { Planted } from './planted.ts'
 
 const PATH = 'src/broker/state.ts'
 
-/** The planted lines are refused at line 1, or at the line given, with this message. */
+/** Code that the rule rejects, with the expected message and line (default 1). */
 type Refused = readonly [code: string, message: string, line?: number]
 
 const WITHOUT_GUARD = "is mutable: annotate it with a readonly type, or 'as const'"
