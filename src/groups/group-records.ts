@@ -69,15 +69,15 @@ export interface Generation {
 /** A value of null deletes. */
 export type GroupRecord = { readonly groupId: string } & (
   | {
-      readonly type: 'position'
+      readonly type: 'offset'
       readonly topic: TopicName
       readonly partition: PartitionIndex
       readonly value: Position | null
     }
   | { readonly type: 'classic'; readonly value: Generation | null }
   | { readonly type: 'epoch'; readonly value: number | null }
-  | { readonly type: 'profile'; readonly memberId: string; readonly value: Profile | null }
-  | { readonly type: 'holding'; readonly memberId: string; readonly value: Holding | null }
+  | { readonly type: 'member'; readonly memberId: string; readonly value: Profile | null }
+  | { readonly type: 'assignment'; readonly memberId: string; readonly value: Holding | null }
 )
 
 /** The last values of the records of one group. */
@@ -96,12 +96,12 @@ export class StoredGroup {
   }
 
   replay(record: GroupRecord, timestampMs: number): void {
-    if (record.type === 'position') {
+    if (record.type === 'offset') {
       const ofTopic = this.positions.get(record.topic) ?? new Map<PartitionIndex, Position>()
       put(ofTopic, record.partition, record.value)
       put(this.positions, record.topic, ofTopic.size === 0 ? null : ofTopic)
-    } else if (record.type === 'profile') put(this.profiles, record.memberId, record.value)
-    else if (record.type === 'holding') put(this.holdings, record.memberId, record.value)
+    } else if (record.type === 'member') put(this.profiles, record.memberId, record.value)
+    else if (record.type === 'assignment') put(this.holdings, record.memberId, record.value)
     else if (record.type === 'classic') this.classic = record.value
     else {
       this.epoch = record.value

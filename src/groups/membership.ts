@@ -318,7 +318,7 @@ export class Membership {
     member.profile = profile
     member.subscriptionBytes = subscriptionBytes(profile)
     for (const name of profile.topics) this.#topics.add(name)
-    turn.records.push({ type: 'profile', groupId: this.#groupId, memberId: member.memberId, value: profile })
+    turn.records.push({ type: 'member', groupId: this.#groupId, memberId: member.memberId, value: profile })
     this.#rebalance(turn)
   }
 
@@ -332,7 +332,7 @@ export class Membership {
 
   #erase(memberId: string, { records }: Turn): void {
     const tombstone = { groupId: this.#groupId, memberId, value: null }
-    records.push({ type: 'holding', ...tombstone }, { type: 'profile', ...tombstone })
+    records.push({ type: 'assignment', ...tombstone }, { type: 'member', ...tombstone })
   }
 
   #hold(member: Member, holding: Holding, turn: Turn): void {
@@ -356,7 +356,12 @@ export class Membership {
 
   #store(member: Member, holding: Holding, turn: Turn): void {
     this.#hold(member, holding, turn)
-    turn.records.push({ type: 'holding', groupId: this.#groupId, memberId: member.memberId, value: holding })
+    turn.records.push({
+      type: 'assignment',
+      groupId: this.#groupId,
+      memberId: member.memberId,
+      value: holding,
+    })
   }
 
   /** A member that is away reads nothing, so it gives up partitions without being asked. */

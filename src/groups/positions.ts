@@ -66,7 +66,7 @@ export class Positions {
     this.#size += ofTopic.size
     if (ofTopic.size === 0) this.#topics.delete(topic)
     else this.#topics.set(topic, ofTopic)
-    turn.records.push({ type: 'position', groupId: this.#groupId, topic, partition, value })
+    turn.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
   }
 
   /** Replaces the offsets of deleted topics by markers. Call it whenever topics were created or deleted. */

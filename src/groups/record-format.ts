@@ -1,155 +1,232 @@
-// The records of groups in the formats of Kafka 4.4 (common/message/*.json in its jar kafka-group-coordinator). A key starts with
-// its type, a value with its version.
-import type { Cpu } from '../base/cpu.ts'
+// The records of __consumer_offsets, in the formats of Kafka 4.4 (common/message/*.json in its kafka-group-coordinator jar).
+// A key starts with its record type, a value with its schema version.
+import { Decoder } from '../kafka/codec/decode.ts'
+import { Encoder, SMALL_BYTES } from '../kafka/codec/encode.ts'
+import {
+  array,
+  bytes,
+  type Decoded,
+  type Encodable,
+  type Field,
+  int8,
+  int16,
+  int32,
+  int64,
+  list,
+  nullable,
+  string,
+  struct,
+  uuid,
+} from '../kafka/codec/types.ts'
 import { VltavaError } from '../model/errors.ts'
 import { ASSIGNORS } from '../model/group-names.ts'
-import { type PartitionIndex, type PartitionKey, partitionKey } from '../model/ids.ts'
-import { decodeGeneration, encodeGeneration } from './generation-format.ts'
-import type { Grants, GroupRecord, Holding, Position, Profile } from './group-records.ts'
-import { FieldReader, FieldWriter } from './kafka-fields.ts'
+import { type PartitionIndex, partitionKey } from '../model/ids.ts'
+import type { Generation, Grants, GroupRecord, Holding, Position, Profile } from './group-records.ts'
 import { byTopic } from './partition-sets.ts'
 
 /** OffsetCommit, GroupMetadata, ConsumerGroupMetadata, ConsumerGroupMemberMetadata, ConsumerGroupCurrentMemberAssignment. */
-const KEY_TYPES = { position: 1, classic: 2, epoch: 3, profile: 5, holding: 8 } as const
-/** The first version with the topic id. Kafka writes it since 4.1. */
-const POSITION_VERSION = 4
+const KEY_TYPES = { offset: 1, classic: 2, epoch: 3, member: 5, assignment: 8 } as const
+/** The schema versions written. Offsets have the topic id from version 4, which Kafka writes since 4.1. */
+const VERSIONS = { offset: 4, classic: 3, epoch: 0, member: 0, assignment: 0 } as const
+const CLASSIC_FLEXIBLE_FROM = 4
 const MEMBER_STATES = { stable: 0, unrevoked: 1 } as const
+
+const INT16 = int16()
+const INT32 = int32()
+/** Outside of classic groups, a null string or array is accepted wherever Kafka's schema requires a value. */
+const STRING = nullable(string())
+
+const OFFSET_VALUE = struct({
+  offset: int64(),
+  leaderEpoch: INT32,
+  metadata: { ...STRING, default: '' },
+  committedAtMs: int64(),
+  topicId: uuid({ tag: 0, default: '' }),
+})
+const EPOCH_VALUE = struct({ epoch: INT32 })
+const MEMBER_VALUE = struct({
+  instanceId: STRING,
+  rack: STRING,
+  clientId: STRING,
+  host: STRING,
+  topics: nullable(array(STRING)),
+  pattern: STRING,
+  rebalanceTimeoutMs: INT32,
+  assignor: STRING,
+})
+const TOPIC_PARTITIONS = nullable(
+  list({ topicId: uuid(), partitions: nullable(array(INT32)), epochs: nullable(array(INT32, { tag: 0 })) }),
+)
+const ASSIGNMENT_VALUE = struct({
+  epoch: INT32,
+  previousEpoch: INT32,
+  state: int8(),
+  assigned: TOPIC_PARTITIONS,
+  revoking: TOPIC_PARTITIONS,
+})
+const CLASSIC_VALUE = struct({
+  protocolType: string(),
+  generation: INT32,
+  protocol: STRING,
+  leaderId: STRING,
+  changedAtMs: int64({ since: 2 }),
+  members: list({
+    memberId: string(),
+    instanceId: nullable(string({ since: 3 })),
+    clientId: string(),
+    host: string(),
+    rebalanceTimeoutMs: int32({ since: 1 }),
+    sessionTimeoutMs: INT32,
+    subscription: bytes(),
+    assignment: bytes(),
+  }),
+})
 
 export interface RecordBytes {
   readonly key: Uint8Array
   readonly value: Uint8Array | null
 }
 
-/** Kafka's choice: the absolute value of Java's hash of the text, and 0 for the one hash that has none. */
+/** As in Kafka: abs(groupId.hashCode()) % partitions, where abs(Integer.MIN_VALUE) is 0. */
 export function partitionOfGroup(groupId: string, partitions: number): PartitionIndex {
   let hash = 0
   for (let i = 0; i < groupId.length; i++) hash = (Math.imul(hash, 31) + groupId.charCodeAt(i)) | 0
   return (Math.abs(hash) % 2 ** 31) % partitions
 }
 
-export function encodeRecord(record: GroupRecord, cpu: Cpu): RecordBytes {
-  const key = new FieldWriter(cpu).int16(KEY_TYPES[record.type]).text(record.groupId)
-  if (record.type === 'position') key.text(record.topic).int32(record.partition)
-  else if ('memberId' in record) key.text(record.memberId)
-  if (record.value === null) return { key: key.finish(), value: null }
-  if (record.type === 'classic') return { key: key.finish(), value: encodeGeneration(record.value) }
-  const value = new FieldWriter(cpu).int16(record.type === 'position' ? POSITION_VERSION : 0)
-  if (record.type === 'position') writePosition(value, record.value)
-  else if (record.type === 'profile') writeProfile(value, record.value)
-  else if (record.type === 'holding') writeHolding(value, record.value)
-  else value.int32(record.value).tags()
-  return { key: key.finish(), value: value.finish() }
+export function encodeRecord(record: GroupRecord): RecordBytes {
+  const key = new Encoder(SMALL_BYTES).write(INT16, KEY_TYPES[record.type], 0, false)
+  key.write(STRING, record.groupId, 0, false)
+  if (record.type === 'offset')
+    key.write(STRING, record.topic, 0, false).write(INT32, record.partition, 0, false)
+  else if ('memberId' in record) key.write(STRING, record.memberId, 0, false)
+  return { key: key.toBytes(), value: encodeValue(record)?.toBytes() ?? null }
+}
+
+function encodeValue({ type, value }: GroupRecord): Encoder | null {
+  if (value === null) return null
+  const version = VERSIONS[type]
+  const encoder = new Encoder(SMALL_BYTES).write(INT16, version, 0, false)
+  switch (type) {
+    case 'offset':
+      return encoder.write(OFFSET_VALUE, value, version, true)
+    case 'classic':
+      return encoder.write(CLASSIC_VALUE, value, version, false)
+    case 'epoch':
+      return encoder.write(EPOCH_VALUE, { epoch: value }, version, true)
+    case 'member':
+      return encoder.write(MEMBER_VALUE, value, version, true)
+    case 'assignment': {
+      const state = value.revoking.size === 0 ? MEMBER_STATES.stable : MEMBER_STATES.unrevoked
+      const lists = { assigned: toTopicLists(value.assigned), revoking: toTopicLists(value.revoking) }
+      return encoder.write(ASSIGNMENT_VALUE, { ...value, state, ...lists }, version, true)
+    }
+  }
+}
+
+function toTopicLists(epochs: Grants): Encodable<typeof TOPIC_PARTITIONS> {
+  return byTopic(epochs.keys()).map(({ topicId, partitions }) => ({
+    topicId,
+    partitions,
+    epochs: partitions.map((partition) => epochs.get(partitionKey(topicId, partition))!),
+  }))
 }
 
 /**
- * @returns null for a type of a later release, which Kafka skips too (KIP-915).
- * @throws VltavaError INVALID_RECORD
+ * @returns null for a record type from a later release, which Kafka skips too (KIP-915).
+ * @throws VltavaError INVALID_RECORD; INVALID_REQUEST for the value of a classic group
  */
-export function decodeRecord(bytes: RecordBytes, cpu: Cpu): GroupRecord | null {
-  const key = new FieldReader(bytes.key, cpu)
-  const fields = bytes.value === null ? null : new FieldReader(bytes.value, cpu)
-  const value = <T>(version: number, read: (reader: FieldReader) => T): T | null => {
-    if (fields === null) return null
-    const found = fields.int16()
-    if (found === version) return read(fields)
-    throw new VltavaError(
-      'INVALID_RECORD',
-      `A record of a group has version ${found}; this release reads ${version}. Upgrade the broker.`,
-    )
-  }
-  switch (key.int16()) {
-    case KEY_TYPES.position:
+export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
+  const decoder = new Decoder(key, 0, '', 0, false)
+  const read = <F extends Field>(field: F): Decoded<F> => orInvalidRecord(key, () => decoder.read(field))
+  const name = (): string => read(STRING) ?? ''
+  switch (read(INT16)) {
+    case KEY_TYPES.offset:
       return {
-        type: 'position',
-        groupId: key.text(),
-        topic: key.text(),
-        partition: key.int32(),
-        value: value(POSITION_VERSION, readPosition),
+        type: 'offset',
+        groupId: name(),
+        topic: name(),
+        partition: read(INT32),
+        value: value && decodeValue(value, VERSIONS.offset, readOffset),
       }
     case KEY_TYPES.classic:
-      return { type: 'classic', groupId: key.text(), value: bytes.value && decodeGeneration(bytes.value) }
+      return { type: 'classic', groupId: name(), value: value && decodeClassic(value) }
     case KEY_TYPES.epoch:
-      return { type: 'epoch', groupId: key.text(), value: value(0, (reader) => reader.int32()) }
-    case KEY_TYPES.profile:
-      return { type: 'profile', groupId: key.text(), memberId: key.text(), value: value(0, readProfile) }
-    case KEY_TYPES.holding:
-      return { type: 'holding', groupId: key.text(), memberId: key.text(), value: value(0, readHolding) }
+      return {
+        type: 'epoch',
+        groupId: name(),
+        value: value && decodeValue(value, VERSIONS.epoch, (body) => body.read(INT32)),
+      }
+    case KEY_TYPES.member:
+      return {
+        type: 'member',
+        groupId: name(),
+        memberId: name(),
+        value: value && decodeValue(value, VERSIONS.member, readMember),
+      }
+    case KEY_TYPES.assignment:
+      return {
+        type: 'assignment',
+        groupId: name(),
+        memberId: name(),
+        value: value && decodeValue(value, VERSIONS.assignment, readAssignment),
+      }
     default:
       return null
   }
 }
 
-function writePosition(
-  writer: FieldWriter,
-  { offset, leaderEpoch, committedAtMs, topicId, metadata = '' }: Position,
-): void {
-  writer.int64(offset).int32(leaderEpoch).compactText(metadata).int64(committedAtMs)
-  writer.tags((field) => field.uuid(topicId))
+function decodeValue<T>(value: Uint8Array, version: number, read: (body: Decoder) => T): T {
+  // The element limit protects against requests. A stored record must load whatever its size.
+  const decoder = new Decoder(value, 0, '', version, true, Number.POSITIVE_INFINITY)
+  const found = orInvalidRecord(value, () => decoder.read(INT16))
+  if (found === version) return orInvalidRecord(value, () => read(decoder))
+  const detail = `A record of a group has version ${found}; this release reads ${version}. Upgrade the broker.`
+  throw new VltavaError('INVALID_RECORD', detail)
 }
 
-function readPosition(reader: FieldReader): Position {
-  const offset = reader.int64()
-  const leaderEpoch = reader.int32()
-  const metadata = reader.compactText() || undefined
+function orInvalidRecord<T>({ length }: Uint8Array, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    throw new VltavaError('INVALID_RECORD', `A record of a group ends inside a field, after ${length} bytes.`)
+  }
+}
+
+function readOffset(body: Decoder): Position {
+  const { offset, leaderEpoch, metadata, committedAtMs, topicId } = body.read(OFFSET_VALUE)
+  return { offset, leaderEpoch, metadata: metadata || undefined, committedAtMs, topicId }
+}
+
+function readMember(body: Decoder): Profile {
+  const { clientId, host, topics, pattern, assignor, ...rest } = body.readUntagged(MEMBER_VALUE)
   return {
-    offset,
-    leaderEpoch,
-    metadata,
-    committedAtMs: reader.int64(),
-    topicId: reader.tags()?.uuid() ?? '',
+    ...rest,
+    clientId: clientId ?? '',
+    host: host ?? '',
+    topics: (topics ?? []).map((name) => name ?? ''),
+    pattern: pattern ?? undefined,
+    assignor: ASSIGNORS.find((name) => name === assignor) ?? null,
   }
 }
 
-function writeProfile(writer: FieldWriter, profile: Profile): void {
-  for (const text of [profile.instanceId, profile.rack, profile.clientId, profile.host])
-    writer.compactText(text)
-  writer.compactList(profile.topics, (name) => writer.compactText(name))
-  writer
-    .compactText(profile.pattern ?? null)
-    .int32(profile.rebalanceTimeoutMs)
-    .compactText(profile.assignor)
-    .tags()
+/** Ignores the stored member state, which can be derived from the partitions. */
+function readAssignment(body: Decoder): Holding {
+  const { epoch, previousEpoch, assigned, revoking } = body.readUntagged(ASSIGNMENT_VALUE)
+  const toMap = (topics: typeof assigned): Grants =>
+    new Map(
+      topics?.flatMap(({ topicId, partitions, epochs }) =>
+        (partitions ?? []).map((index, i) => [partitionKey(topicId, index), epochs?.[i] ?? epoch] as const),
+      ),
+    )
+  return { epoch, previousEpoch, assigned: toMap(assigned), revoking: toMap(revoking) }
 }
 
-function readProfile(reader: FieldReader): Profile {
-  const text = (): string => reader.compactText() ?? ''
-  const head = {
-    instanceId: reader.compactText(),
-    rack: reader.compactText(),
-    clientId: text(),
-    host: text(),
-    topics: reader.compactList(text),
-    pattern: reader.compactText() ?? undefined,
-  }
-  const rebalanceTimeoutMs = reader.int32()
-  const assignor = text()
-  return { ...head, rebalanceTimeoutMs, assignor: ASSIGNORS.find((name) => name === assignor) ?? null }
-}
-
-function writeHolding(writer: FieldWriter, { epoch, previousEpoch, assigned, revoking }: Holding): void {
-  writer.int32(epoch).int32(previousEpoch)
-  writer.int8(revoking.size === 0 ? MEMBER_STATES.stable : MEMBER_STATES.unrevoked)
-  for (const grants of [assigned, revoking]) {
-    writer.compactList(byTopic(grants.keys()), ({ topicId, partitions }) => {
-      const epochs = partitions.map((partition) => grants.get(partitionKey(topicId, partition))!)
-      writer.uuid(topicId).compactList(partitions, (partition) => writer.int32(partition))
-      writer.tags((field) => field.compactList(epochs, (since) => field.int32(since)))
-    })
-  }
-  writer.tags()
-}
-
-function readHolding(reader: FieldReader): Holding {
-  const epoch = reader.int32()
-  const previousEpoch = reader.int32()
-  reader.uint8() // The state follows from the partitions.
-  const readTopic = (): (readonly [PartitionKey, number])[] => {
-    const topicId = reader.uuid()
-    const partitions = reader.compactList(() => reader.int32())
-    const field = reader.tags()
-    const epochs = field?.compactList(() => field.int32())
-    return partitions.map((partition, i) => [partitionKey(topicId, partition), epochs?.[i] ?? epoch])
-  }
-  const readGrants = (): Grants => new Map(reader.compactList(readTopic).flat())
-  return { epoch, previousEpoch, assigned: readGrants(), revoking: readGrants() }
+function decodeClassic(value: Uint8Array): Generation {
+  const subject = 'The record of a classic group'
+  const version = new Decoder(value, 0, subject, 0, false).read(INT16)
+  // Members keep subarrays of the value. Copy it, so that they do not pin the whole buffer read from the log.
+  const decoder = new Decoder(new Uint8Array(value), 2, subject, version, version >= CLASSIC_FLEXIBLE_FROM)
+  return decoder.read(CLASSIC_VALUE)
 }

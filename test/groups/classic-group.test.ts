@@ -8,7 +8,7 @@ import type { Turn } from '../../src/groups/turn.ts'
 import { encodeAssignment, encodeSubscription } from '../../src/kafka/apis/consumer-protocol.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { MAX_MESSAGE_BYTES_DEFAULT, MEMBERS_PER_GROUP_MAX } from '../../src/model/limits.ts'
-import { cpu, TestGroup } from './test-group.ts'
+import { TestGroup } from './test-group.ts'
 
 type Wish = Partial<Omit<Join, 'profile'> & ClassicProfile>
 /** The answer so far, or its error code. */
@@ -189,7 +189,7 @@ describe('joining', () => {
       classic.sync('m0', { assignments: new Map([['m1', new Uint8Array(bytes)]]) })()
     expect([assign(958_000), classic.group.phase]).toEqual(['GROUP_MAX_SIZE_REACHED', 'syncing'])
     expect(assign(957_000)).toMatchObject({ protocol: 'range' })
-    expect(encodeRecord(classic.test.log.at(-1)!.record, cpu).value!.length).toBeLessThan(
+    expect(encodeRecord(classic.test.log.at(-1)!.record).value!.length).toBeLessThan(
       MAX_MESSAGE_BYTES_DEFAULT - 40_000,
     )
   })

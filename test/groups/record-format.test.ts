@@ -7,7 +7,7 @@ import {
   partitionOfGroup,
   type RecordBytes,
 } from '../../src/groups/record-format.ts'
-import { cpu, PROFILE } from './test-group.ts'
+import { PROFILE } from './test-group.ts'
 
 const groupId = 'úl'
 const topicId = 'AAECAwQFBgcICQoLDA3-_w'
@@ -19,7 +19,7 @@ const bytesOf = (key: string, value: string): RecordBytes => ({
 it.each<{ record: GroupRecord; bytes: RecordBytes }>([
   {
     record: {
-      type: 'position',
+      type: 'offset',
       groupId,
       topic: 't',
       partition: 300,
@@ -33,7 +33,7 @@ it.each<{ record: GroupRecord; bytes: RecordBytes }>([
   { record: { type: 'epoch', groupId, value: 7 }, bytes: bytesOf('00030003c3ba6c', '00000000000700') },
   {
     record: {
-      type: 'profile',
+      type: 'member',
       groupId,
       memberId: 'm',
       value: {
@@ -48,7 +48,7 @@ it.each<{ record: GroupRecord; bytes: RecordBytes }>([
   },
   {
     record: {
-      type: 'holding',
+      type: 'assignment',
       groupId,
       memberId: 'm',
       value: {
@@ -67,12 +67,10 @@ it.each<{ record: GroupRecord; bytes: RecordBytes }>([
     ),
   },
 ])("$record.type -> Kafka's bytes, and back", ({ record, bytes }) => {
-  expect(encodeRecord(record, cpu)).toEqual(bytes)
-  expect(decodeRecord(bytes, cpu)).toEqual(record)
-  expect(decodeRecord({ ...bytes, value: null }, cpu)).toEqual({ ...record, value: null })
-  expect(() => decodeRecord({ ...bytes, value: bytes.value!.subarray(0, -2) }, cpu)).toThrow(
-    'ends inside a field',
-  )
+  expect(encodeRecord(record)).toEqual(bytes)
+  expect(decodeRecord(bytes)).toEqual(record)
+  expect(decodeRecord({ ...bytes, value: null })).toEqual({ ...record, value: null })
+  expect(() => decodeRecord({ ...bytes, value: bytes.value!.subarray(0, -2) })).toThrow('ends inside a field')
 })
 
 it.each([
@@ -83,28 +81,28 @@ it.each([
   [4, '000408636f6e6e65637400000000027000ffffffffffffffff0201000101ffffffff0000000001010000'],
 ])('a classic group of version %i -> is read; version 3 is written as Kafka writes it', (version, value) => {
   const bytes = bytesOf('00020003c3ba6c', value)
-  const record = decodeRecord(bytes, cpu)!
+  const record = decodeRecord(bytes)!
   expect(record.value).toMatchObject({
     protocolType: 'connect',
     protocol: 'p',
     leaderId: null,
     members: [{ rebalanceTimeoutMs: -1 }],
   })
-  if (version === 3) expect(encodeRecord(record, cpu)).toEqual(bytes)
+  if (version === 3) expect(encodeRecord(record)).toEqual(bytes)
 })
 
 it('lengths beyond one byte, and a negative epoch -> come back', () => {
   const assigned = new Map(Array.from({ length: 5_000 }, (_, i) => [`${topicId}/${i}`, i]))
   const value = { epoch: -2, previousEpoch: -2, assigned, revoking: new Map() }
-  const bytes = encodeRecord({ type: 'holding', groupId: '€'.repeat(249), memberId: 'm', value }, cpu)
-  const record = decodeRecord(bytes, cpu)!
+  const bytes = encodeRecord({ type: 'assignment', groupId: '€'.repeat(249), memberId: 'm', value })
+  const record = decodeRecord(bytes)!
   expect(record).toMatchObject({ groupId: '€'.repeat(249), value: { epoch: -2 } })
   expect([...(record.value as typeof value).assigned]).toEqual([...assigned])
 })
 
 it('a later release: an unknown type -> skipped; an unknown version -> an error', () => {
-  expect(decodeRecord(bytesOf('0063', '00'), cpu)).toBeNull()
-  expect(() => decodeRecord(bytesOf('0003000167', '0009'), cpu)).toThrow('Upgrade the broker')
+  expect(decodeRecord(bytesOf('0063', '00'))).toBeNull()
+  expect(() => decodeRecord(bytesOf('0003000167', '0009'))).toThrow('Upgrade the broker')
 })
 
 it("the partition of a group -> Kafka's, also for the lowest hash", () => {

@@ -8,9 +8,7 @@ import type { Claim } from '../../src/groups/reconcile.ts'
 import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
 import { type Catalog, newTurn, type TopicFacts, type Turn } from '../../src/groups/turn.ts'
 import { partitionKey } from '../../src/model/ids.ts'
-import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
 
-export const cpu = createNodeCpu()
 const TIMEOUTS = {
   sessionTimeoutMs: 45_000,
   disconnectGraceMs: 1_000,
@@ -76,8 +74,7 @@ export class TestGroup {
 
   get stored(): StoredGroup {
     const stored = new StoredGroup()
-    for (const { record, atMs } of this.log)
-      stored.replay(decodeRecord(encodeRecord(record, cpu), cpu)!, atMs)
+    for (const { record, atMs } of this.log) stored.replay(decodeRecord(encodeRecord(record))!, atMs)
     return stored
   }
 

@@ -300,14 +300,14 @@ export class GroupShard {
     const { counts, environment, memory } = this.#options
     if (group.exists) this.#groups.set(groupId, group)
     else if (this.#groups.delete(groupId)) environment.log.info('group-deleted', { groupId })
-    const haveMembersChanged = records.some(({ type }) => type !== 'position')
+    const haveMembersChanged = records.some(({ type }) => type !== 'offset')
     // `stop` has released the groups of an ended shard.
     if (group.exists && !this.#sleeper.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
     this.#writer.write(groupId, records)
     this.#expireAt(group.members.targetDueMs)
     for (const { type, value } of records) {
-      if (type === 'position' && value !== null) counts.commits++
+      if (type === 'offset' && value !== null) counts.commits++
       else if (type === 'epoch' && value !== null) counts.rebalances++
     }
     this.#waiting.answer(replies)

@@ -182,7 +182,7 @@ function* batchesOf(
   const options = { cpu, maxBytes: MAX_MESSAGE_BYTES_DEFAULT, expectedBytes: 128 * (records.length + 1) }
   let builder = new BatchBuilder(options)
   for (const record of records) {
-    const { key, value } = encodeRecord(record, cpu)
+    const { key, value } = encodeRecord(record)
     while (!builder.tryAppend({ key, value, timestampMs })) {
       yield builder.build()
       builder = new BatchBuilder(options)

@@ -1,5 +1,4 @@
 import { equalBytes } from '../../base/bytes.ts'
-import type { Cpu } from '../../base/cpu.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
 import { decodeRecord, type RecordBytes } from '../../groups/record-format.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -26,7 +25,7 @@ export async function loadGroups(
   { cpu, clock }: BrokerEnvironment,
 ): Promise<ReadonlyMap<string, StoredGroup> | null> {
   const { log } = role
-  const replay = new Replay(cpu)
+  const replay = new Replay()
   const endOffset = log.logEndOffset
   let offset = log.logStartOffset
   while (offset < endOffset && !role.hasEnded) {
@@ -55,11 +54,6 @@ interface TimedRecord extends RecordBytes {
 class Replay {
   readonly groups = new Map<string, StoredGroup>()
   readonly #slots = new Map<number, TimedRecord>()
-  readonly #cpu: Cpu
-
-  constructor(cpu: Cpu) {
-    this.#cpu = cpu
-  }
 
   add(cursor: RecordCursor): void {
     const key = cursor.key()!
@@ -76,7 +70,7 @@ class Replay {
   }
 
   #apply(bytes: TimedRecord): void {
-    const record = decodeRecord(bytes, this.#cpu)
+    const record = decodeRecord(bytes)
     if (record === null) return
     const group = this.groups.get(record.groupId) ?? new StoredGroup()
     group.replay(record, bytes.timestampMs)

@@ -1,8 +1,7 @@
-// Kafka's APIs for rules.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 
-const outcome = { errorCode: int16(), errorMessage: nullable(string()) } as const
+const errorFields = { errorCode: int16(), errorMessage: nullable(string()) } as const
 const resource = { resourceType: int8(), resourceName: string(), patternType: int8({ default: 3 }) } as const
 const entry = { principal: string(), host: string(), operation: int8(), permissionType: int8() } as const
 const filter = {
@@ -21,7 +20,7 @@ export const describeAclsApi = defineKafkaApi({
   versions: [1, 3],
   flexibleFrom: 2,
   request: filter,
-  response: { throttleTimeMs: int32(), ...outcome, resources: list({ ...resource, acls: list(entry) }) },
+  response: { throttleTimeMs: int32(), ...errorFields, resources: list({ ...resource, acls: list(entry) }) },
 })
 
 export const createAclsApi = defineKafkaApi({
@@ -37,7 +36,7 @@ export const createAclsApi = defineKafkaApi({
       ...entry,
     }),
   },
-  response: { throttleTimeMs: int32(), results: list(outcome) },
+  response: { throttleTimeMs: int32(), results: list(errorFields) },
 })
 
 export const deleteAclsApi = defineKafkaApi({
@@ -48,6 +47,6 @@ export const deleteAclsApi = defineKafkaApi({
   request: { filters: list(filter) },
   response: {
     throttleTimeMs: int32(),
-    filterResults: list({ ...outcome, matchingAcls: list({ ...outcome, ...resource, ...entry }) }),
+    filterResults: list({ ...errorFields, matchingAcls: list({ ...errorFields, ...resource, ...entry }) }),
   },
 })

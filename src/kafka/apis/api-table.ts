@@ -1,5 +1,4 @@
-// This room describes Kafka's messages as tables of fields, with one file for each family of APIs.
-// The APIs of Kafka that the codec knows. Names, order and versions of their fields are those of Apache Kafka 4.4.
+// All Kafka APIs that the codec supports. Field names, order and versions match Apache Kafka 4.4.
 import type { KafkaApi } from '../codec/api.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from './acls.ts'
 import {
@@ -83,5 +82,5 @@ const APIS: readonly KafkaApi[] = [
   describeTopicPartitionsApi,
 ]
 
-/** By ascending key. */
+/** Ordered by API key. */
 export const KAFKA_APIS: ReadonlyMap<number, KafkaApi> = new Map(APIS.map((api) => [api.key, api]))

@@ -1,4 +1,4 @@
-// Kafka's APIs for groups in which a member assigns the partitions.
+// The classic group protocol, in which the group leader assigns the partitions.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, bytes, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

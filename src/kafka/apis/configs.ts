@@ -1,4 +1,3 @@
-// Kafka's APIs for settings.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

@@ -1,6 +1,5 @@
-// The bytes that consumers put into JoinGroup and SyncGroup. They begin with their version and are never flexible. Later
-// versions only append fields, so the decoders take any version. They throw the VltavaError INVALID_REQUEST.
-import { concatBytes } from '../../base/bytes.ts'
+// The subscription and assignment that consumers embed in JoinGroup and SyncGroup. Both start with their version and are never
+// flexible. Later versions only append fields, so the decoders accept any version. They throw VltavaError INVALID_REQUEST.
 import { Decoder } from '../codec/decode.ts'
 import { Encoder } from '../codec/encode.ts'
 import {
@@ -43,14 +42,14 @@ export function decodeAssignment(assignment: Uint8Array): Decoded<typeof ASSIGNM
 }
 
 export function encodeSubscription(value: Encodable<typeof SUBSCRIPTION>): Uint8Array {
-  return concatBytes(new Encoder().write(SUBSCRIPTION, value, value.version ?? 0, false).finish())
+  return new Encoder().write(SUBSCRIPTION, value, value.version ?? 0, false).toBytes()
 }
 
 export function encodeAssignment(value: Encodable<typeof ASSIGNMENT>): Uint8Array {
-  return concatBytes(new Encoder().write(ASSIGNMENT, value, value.version ?? 0, false).finish())
+  return new Encoder().write(ASSIGNMENT, value, value.version ?? 0, false).toBytes()
 }
 
-function decode<F extends Field>(table: F, subject: string, encoded: Uint8Array): Decoded<F> {
+function decode<F extends Field>(schema: F, subject: string, encoded: Uint8Array): Decoded<F> {
   const { version } = new Decoder(encoded, 0, subject, 0, false).read(VERSION)
-  return new Decoder(encoded, 0, subject, Math.max(0, version), false).read(table)
+  return new Decoder(encoded, 0, subject, Math.max(0, version), false).read(schema)
 }

@@ -1,4 +1,3 @@
-// Kafka's API that reads records.
 import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,
@@ -78,7 +77,7 @@ export const fetchApi = defineKafkaApi({
         ),
         abortedTransactions: nullable(list({ producerId: int64(), firstOffset: int64() })),
         preferredReadReplica: int32({ since: 11, default: -1 }),
-        // Kafka allows null here, but librdkafka takes it for a wrong size (KAFKA-18646).
+        // Kafka allows null here, but librdkafka rejects it as an invalid size (KAFKA-18646).
         records: records(),
       }),
     }),

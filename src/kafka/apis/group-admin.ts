@@ -1,4 +1,3 @@
-// Kafka's APIs that describe, list and delete groups.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, bytes, int16, int32, list, nullable, string } from '../codec/types.ts'
 

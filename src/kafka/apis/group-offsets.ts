@@ -1,4 +1,3 @@
-// Kafka's APIs for the positions of a group.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int16, int32, int64, list, NEVER, nullable, string } from '../codec/types.ts'
 

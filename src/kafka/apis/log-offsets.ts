@@ -1,4 +1,3 @@
-// Kafka's APIs that find an offset by time or by leader epoch.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int8, int16, int32, int64, list, string } from '../codec/types.ts'
 

@@ -1,4 +1,3 @@
-// Kafka's APIs that tell a client the versions, the brokers and the leaders.
 import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,

@@ -1,4 +1,3 @@
-// Kafka's APIs that write records.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int16, int32, int64, list, nullable, records, string, struct } from '../codec/types.ts'
 
@@ -6,7 +5,7 @@ export const produceApi = defineKafkaApi({
   key: 0,
   name: 'Produce',
   versions: [3, 10],
-  // librdkafka before 2.11.1 compresses only if version 0 is listed (KAFKA-18659).
+  // librdkafka before 2.11.1 compresses only if version 0 is advertised (KAFKA-18659).
   advertisedMinVersion: 0,
   flexibleFrom: 9,
   request: {

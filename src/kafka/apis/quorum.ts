@@ -1,4 +1,3 @@
-// Kafka's API that describes the controllers.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int16, int32, int64, list, nullable, string, uint16, uuid } from '../codec/types.ts'
 

@@ -1,4 +1,3 @@
-// Kafka's APIs that describe, elect and move replicas.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, int64, list, nullable, string } from '../codec/types.ts'
 

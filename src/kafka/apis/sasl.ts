@@ -1,4 +1,3 @@
-// Kafka's APIs for a login.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bytes, int16, int64, NEVER, nullable, string } from '../codec/types.ts'
 

@@ -1,4 +1,3 @@
-// Kafka's APIs that create, grow, trim and delete topics.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, int64, list, nullable, string, uuid } from '../codec/types.ts'
 

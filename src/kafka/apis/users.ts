@@ -1,8 +1,8 @@
-// Kafka's APIs for the credentials and the quotas of users.
+// The APIs for SCRAM credentials and client quotas.
 import { defineKafkaApi } from '../codec/api.ts'
 import { bool, bytes, float64, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 
-const outcome = { errorCode: int16(), errorMessage: nullable(string()) } as const
+const errorFields = { errorCode: int16(), errorMessage: nullable(string()) } as const
 const entity = list({ entityType: string(), entityName: nullable(string()) })
 
 export const describeClientQuotasApi = defineKafkaApi({
@@ -16,7 +16,7 @@ export const describeClientQuotasApi = defineKafkaApi({
   },
   response: {
     throttleTimeMs: int32(),
-    ...outcome,
+    ...errorFields,
     entries: nullable(list({ entity, values: list({ key: string(), value: float64() }) })),
   },
 })
@@ -30,7 +30,7 @@ export const alterClientQuotasApi = defineKafkaApi({
     entries: list({ entity, ops: list({ key: string(), value: float64(), remove: bool() }) }),
     validateOnly: bool(),
   },
-  response: { throttleTimeMs: int32(), entries: list({ ...outcome, entity }) },
+  response: { throttleTimeMs: int32(), entries: list({ ...errorFields, entity }) },
 })
 
 export const describeUserScramCredentialsApi = defineKafkaApi({
@@ -41,10 +41,10 @@ export const describeUserScramCredentialsApi = defineKafkaApi({
   request: { users: nullable(list({ name: string() })) },
   response: {
     throttleTimeMs: int32(),
-    ...outcome,
+    ...errorFields,
     results: list({
       user: string(),
-      ...outcome,
+      ...errorFields,
       credentialInfos: list({ mechanism: int8(), iterations: int32() }),
     }),
   },
@@ -65,5 +65,5 @@ export const alterUserScramCredentialsApi = defineKafkaApi({
       saltedPassword: bytes(),
     }),
   },
-  response: { throttleTimeMs: int32(), results: list({ user: string(), ...outcome }) },
+  response: { throttleTimeMs: int32(), results: list({ user: string(), ...errorFields }) },
 })

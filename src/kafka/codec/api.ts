@@ -1,13 +1,12 @@
-// One API of Kafka's protocol: its key, its versions and the tables of its two messages.
+// The definition of a Kafka API: its key, version range, and request and response schemas.
 import { type Decoded, type Encodable, type Field, type Fields, type Struct, struct } from './types.ts'
 
 export interface KafkaApi<Request extends Field = Field, Response extends Field = Field> {
   readonly key: number
   readonly name: string
-  /** The tables hold for these versions only. */
   readonly minVersion: number
   readonly maxVersion: number
-  /** The minimum that ApiVersions tells. */
+  /** The minimum version that ApiVersions reports. */
   readonly advertisedMinVersion: number
   /** The first version with compact lengths and tagged fields. */
   readonly flexibleFrom: number
@@ -15,12 +14,12 @@ export interface KafkaApi<Request extends Field = Field, Response extends Field 
   readonly response: Response
 }
 
-/** A request as a handler gets it. A field that its version lacks has the default. */
+/** A decoded request. Fields that its version lacks have their default value. */
 export type RequestOf<Api extends KafkaApi> = Decoded<Api['request']>
-/** A response as a handler returns it. The encoder drops the fields that the version lacks. */
+/** A response to encode. The encoder drops fields that the request's version lacks. */
 export type ResponseOf<Api extends KafkaApi> = Encodable<Api['response']>
 
-export function defineKafkaApi<Request extends Fields, Response extends Fields>(table: {
+export function defineKafkaApi<Request extends Fields, Response extends Fields>(definition: {
   readonly key: number
   readonly name: string
   readonly versions: readonly [min: number, max: number]
@@ -29,15 +28,15 @@ export function defineKafkaApi<Request extends Fields, Response extends Fields>(
   readonly request: Request
   readonly response: Response
 }): KafkaApi<Struct<Request>, Struct<Response>> {
-  const [minVersion, maxVersion] = table.versions
+  const [minVersion, maxVersion] = definition.versions
   return {
-    key: table.key,
-    name: table.name,
+    key: definition.key,
+    name: definition.name,
     minVersion,
     maxVersion,
-    advertisedMinVersion: table.advertisedMinVersion ?? minVersion,
-    flexibleFrom: table.flexibleFrom,
-    request: struct(table.request),
-    response: struct(table.response),
+    advertisedMinVersion: definition.advertisedMinVersion ?? minVersion,
+    flexibleFrom: definition.flexibleFrom,
+    request: struct(definition.request),
+    response: struct(definition.response),
   }
 }

@@ -1,13 +1,13 @@
-// Reads bytes by a table of fields. Every length is checked against the bytes that are left before anything is allocated.
+// Schema-driven decoder. Every length is checked against the remaining bytes before anything is allocated.
 import { toBase64Url, viewOf } from '../../base/bytes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_ELEMENTS_MAX } from '../../model/limits.ts'
 import { type Decoded, type Field, isInVersion, STRING_MAX_BYTES, UUID_BYTES } from './types.ts'
 
-/** As in Java, malformed text becomes U+FFFD and a byte order mark stays. */
+/** As in Java, malformed UTF-8 becomes U+FFFD and a byte order mark is kept. */
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/** Reads one message. Its methods throw the VltavaError INVALID_REQUEST. */
+/** Decodes one message. Its methods throw VltavaError INVALID_REQUEST. */
 export class Decoder {
   readonly #bytes: Uint8Array
   readonly #subject: string
@@ -16,17 +16,25 @@ export class Decoder {
   #position: number
   /** The end of the message, or of the tagged field that is being read. */
   #end: number
-  #elementsLeft = KAFKA_ELEMENTS_MAX
+  #elementBudget: number
   #fieldName = ''
 
-  /** @param subject the name of the message in errors */
-  constructor(bytes: Uint8Array, start: number, subject: string, version: number, flexible: boolean) {
+  /** @param subject names the message in errors */
+  constructor(
+    bytes: Uint8Array,
+    start: number,
+    subject: string,
+    version: number,
+    flexible: boolean,
+    maxElements = KAFKA_ELEMENTS_MAX,
+  ) {
     this.#bytes = bytes
     this.#position = start
     this.#end = bytes.length
     this.#subject = subject
     this.#version = version
     this.#flexible = flexible
+    this.#elementBudget = maxElements
   }
 
   get position(): number {
@@ -54,33 +62,39 @@ export class Decoder {
       case 'struct':
         return this.#version >= field.nullableSince && this.#uint8() >= 0x80 ? null : this.#struct(field)
       default:
-        return this.#sized(field)
+        return this.#lengthPrefixed(field)
     }
   }
 
-  #sized(field: Field): unknown {
+  /** Reads a struct up to, but not including, its tagged fields. */
+  readUntagged<F extends Field>(struct: F): Decoded<F> {
+    const value = { ...(struct.default as Record<string, unknown> | null) }
+    for (const field of struct.plain) {
+      this.#fieldName = field.name
+      value[field.name] = isInVersion(field, this.#version) ? this.read(field) : field.default
+    }
+    return value
+  }
+
+  #lengthPrefixed(field: Field): unknown {
     const isString = field.kind === 'string'
     const length = this.#flexible ? this.#varint() - 1 : isString ? this.#int16() : this.#int32()
-    if (length < 0) return this.#version >= field.nullableSince ? null : this.#refuse('may not be null')
+    if (length < 0) return this.#version >= field.nullableSince ? null : this.#fail('may not be null')
     if (field.item !== null) return this.#array(field.item, length)
     if (!isString) return this.#view(length)
-    if (length > STRING_MAX_BYTES) this.#refuse(`has ${length} bytes; the limit is ${STRING_MAX_BYTES}`)
+    if (length > STRING_MAX_BYTES) this.#fail(`has ${length} bytes; the limit is ${STRING_MAX_BYTES}`)
     return length === 0 ? '' : UTF8.decode(this.#view(length))
   }
 
   #array(item: Field, count: number): unknown[] {
-    this.#admit(count)
+    this.#checkCount(count)
     const items: unknown[] = []
     for (let i = 0; i < count; i++) items.push(this.read(item))
     return items
   }
 
   #struct(struct: Field): unknown {
-    const value = { ...(struct.default as Record<string, unknown> | null) }
-    for (const field of struct.plain) {
-      this.#fieldName = field.name
-      value[field.name] = isInVersion(field, this.#version) ? this.read(field) : field.default
-    }
+    const value = this.readUntagged(struct) as Record<string, unknown>
     if (this.#flexible) this.#tags(struct, value)
     return value
   }
@@ -88,7 +102,7 @@ export class Decoder {
   #tags(struct: Field, value: Record<string, unknown>): void {
     this.#fieldName = 'the list of tagged fields'
     const count = this.#varint()
-    this.#admit(count)
+    this.#checkCount(count)
     for (let i = 0; i < count; i++) {
       const tag = this.#varint()
       const start = this.#advance(this.#varint())
@@ -104,13 +118,13 @@ export class Decoder {
     }
   }
 
-  /** An element takes at least one byte of the frame, but a hundred of the heap. So the bytes alone are no bound. */
-  #admit(count: number): void {
-    const leftBytes = this.#end - this.#position
-    if (count > leftBytes) this.#refuse(`has ${count} elements, but only ${leftBytes} bytes are left`)
-    this.#elementsLeft -= count
-    if (this.#elementsLeft < 0) {
-      this.#refuse(`takes the message beyond ${KAFKA_ELEMENTS_MAX} elements; send smaller requests`)
+  /** An element can take one byte on the wire but a hundred on the heap, so the element count is limited as well. */
+  #checkCount(count: number): void {
+    const remaining = this.#end - this.#position
+    if (count > remaining) this.#fail(`has ${count} elements, but only ${remaining} bytes are left`)
+    this.#elementBudget -= count
+    if (this.#elementBudget < 0) {
+      this.#fail(`takes the message beyond ${KAFKA_ELEMENTS_MAX} elements; send smaller requests`)
     }
   }
 
@@ -136,23 +150,23 @@ export class Decoder {
       value += (byte & 0x7f) * weight
       if (byte < 0x80) return value
     }
-    return this.#refuse('has a varint of more than 5 bytes')
+    return this.#fail('has a varint of more than 5 bytes')
   }
 
   #view(length: number): Uint8Array {
     return this.#bytes.subarray(this.#advance(length), this.#position)
   }
 
-  /** @returns the position before the step */
+  /** @returns the previous position */
   #advance(length: number): number {
     const start = this.#position
     if (length > this.#end - start)
-      this.#refuse(`needs ${length} bytes, but only ${this.#end - start} are left`)
+      this.#fail(`needs ${length} bytes, but only ${this.#end - start} are left`)
     this.#position += length
     return start
   }
 
-  #refuse(problem: string): never {
+  #fail(problem: string): never {
     throw new VltavaError(
       'INVALID_REQUEST',
       `${this.#subject} v${this.#version} cannot be read at byte ${this.#position}: ${this.#fieldName} ${problem}.`,

@@ -1,23 +1,28 @@
-// Writes values by a table of fields. The result is a list of parts, so that record batches reach the socket without a copy.
+// Schema-driven encoder. It returns a list of buffers, so that record batches reach the socket without a copy.
 import { concatBytes, fromBase64Url, viewOf } from '../../base/bytes.ts'
 import { type Encodable, type Field, isInVersion, STRING_MAX_BYTES } from './types.ts'
 
 const UTF8 = new TextEncoder()
-/** The answer to a produce or a fetch of a dozen partitions fits, and so costs one allocation. */
-const FIRST_BUFFER_BYTES = 512
+/** Fits a Produce or Fetch response for a dozen partitions, which then needs only one allocation. */
+const INITIAL_BYTES = 512
+/** V8 allocates typed arrays up to this size on its own heap, which is much faster. */
+export const SMALL_BYTES = 64
 
 type StructValue = Readonly<Record<string, unknown>>
 
-/** Writes one message. */
 export class Encoder {
-  #bytes = new Uint8Array(FIRST_BUFFER_BYTES)
+  #bytes: Uint8Array
   #position = 0
-  /** Batches, each with the position in `#bytes` before which it belongs. */
+  /** Record batches, each with the position in `#bytes` at which it is spliced in. */
   readonly #insertions: { readonly position: number; readonly batches: Uint8Array }[] = []
   #version = 0
   #flexible = false
 
-  /** A header and its body have versions of their own. */
+  constructor(initialBytes = INITIAL_BYTES) {
+    this.#bytes = new Uint8Array(initialBytes)
+  }
+
+  /** Takes the version per call, because a header and its body are versioned separately. */
   write<F extends Field>(field: F, value: Encodable<F>, version: number, flexible: boolean): this {
     this.#version = version
     this.#flexible = flexible
@@ -25,7 +30,7 @@ export class Encoder {
     return this
   }
 
-  /** No part is empty. */
+  /** The encoded message, as non-empty buffers. */
   finish(): Uint8Array[] {
     const parts: Uint8Array[] = []
     let start = 0
@@ -36,6 +41,10 @@ export class Encoder {
     }
     if (this.#position > start) parts.push(this.#bytes.subarray(start, this.#position))
     return parts
+  }
+
+  toBytes(): Uint8Array {
+    return this.#insertions.length === 0 ? this.#bytes.slice(0, this.#position) : concatBytes(this.finish())
   }
 
   #value(field: Field, value: unknown): void {
@@ -83,7 +92,7 @@ export class Encoder {
     }
   }
 
-  /** A version that allows no null gets the empty value, so that handlers need not know the version. */
+  /** Writes an empty value if this version does not allow null, so that handlers need not check the version. */
   #null(field: Field): void {
     if (field.kind === 'struct') this.#integer(-1, 1)
     else this.#length(field, this.#version >= field.nullableSince ? -1 : 0)
@@ -102,7 +111,7 @@ export class Encoder {
     this.#integer(0, 1)
     for (const field of struct.tagged) {
       if (!isInVersion(field, this.#version) || isDefault(field, value[field.name])) continue
-      const bytes = concatBytes(new Encoder().write(field, value[field.name], this.#version, true).finish())
+      const bytes = new Encoder(SMALL_BYTES).write(field, value[field.name], this.#version, true).toBytes()
       this.#bytes[countAt]!++
       this.#varint(field.tag!)
       this.#varint(bytes.length)
@@ -117,7 +126,7 @@ export class Encoder {
       for (let i = 0; i < text.length; i++) this.#bytes[at + i] = text.charCodeAt(i)
       return
     }
-    // An error message that quotes the request can exceed the limit. It is cut between two characters.
+    // An error message that quotes the request can exceed the limit. Truncate it at a character boundary.
     const bytes = new Uint8Array(Math.min(3 * text.length, STRING_MAX_BYTES))
     const { written } = UTF8.encodeInto(text, bytes)
     this.#length(field, written)
@@ -125,7 +134,7 @@ export class Encoder {
   }
 
   #records(field: Field, parts: readonly Uint8Array[]): void {
-    this.#length(field, lengthOfParts(parts))
+    this.#length(field, totalLength(parts))
     for (const batches of parts) {
       if (batches.length > 0) this.#insertions.push({ position: this.#position, batches })
     }
@@ -142,7 +151,7 @@ export class Encoder {
   }
 
   #int64(value: number): void {
-    // The decoder rounds the largest int64 up to 2^63, which would come back negative.
+    // The decoder rounds the largest int64 up to 2^63, which would overflow to a negative number.
     const isLargest = value >= 2 ** 63
     this.#integer(isLargest ? 0x7fffffff : Math.floor(value / 2 ** 32), 4)
     this.#integer(isLargest ? -1 : value, 4)
@@ -164,7 +173,7 @@ export class Encoder {
     this.#bytes.set(bytes, at)
   }
 
-  /** May replace `#bytes`. @returns the start of the room */
+  /** May reallocate `#bytes`. @returns the start of the reserved range */
   #reserve(length: number): number {
     const start = this.#position
     this.#position += length
@@ -177,7 +186,7 @@ export class Encoder {
   }
 }
 
-export function lengthOfParts(parts: readonly Uint8Array[]): number {
+export function totalLength(parts: readonly Uint8Array[]): number {
   let length = 0
   for (const part of parts) length += part.length
   return length

@@ -1,9 +1,9 @@
-// Kafka's frames: `int32 size | header | body`. The decoders take the bytes behind the size, and the encoders write it too.
-// The decoders throw the VltavaError INVALID_REQUEST. Like Kafka's broker, they ignore bytes behind the body.
+// Kafka's framing: `int32 size | header | body`. Decoders take the bytes after the size; encoders write the size too.
+// Decoders throw VltavaError INVALID_REQUEST and, like Kafka's broker, ignore trailing bytes.
 import { viewOf } from '../../base/bytes.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from './api.ts'
 import { Decoder } from './decode.ts'
-import { Encoder, lengthOfParts } from './encode.ts'
+import { Encoder, totalLength } from './encode.ts'
 import { type Decoded, type Encodable, int16, int32, nullable, string, struct } from './types.ts'
 
 const FRAME_SIZE_BYTES = 4
@@ -17,7 +17,7 @@ const REQUEST_HEADER = struct({
   correlationId: int32(),
   clientId: nullable(string()),
 })
-/** The tagged fields with which the header of a flexible request ends. */
+/** The tagged fields that end the header of a flexible request. */
 const REQUEST_HEADER_END = struct({})
 const RESPONSE_HEADER = struct({ correlationId: int32() })
 
@@ -25,9 +25,9 @@ export interface RequestHeader {
   readonly apiKey: number
   readonly apiVersion: number
   readonly correlationId: number
-  /** null reads as empty. */
+  /** A null client id is decoded as ''. */
   readonly clientId: string
-  /** From here on, the layout of the frame depends on the API and its version. */
+  /** The byte position from which the layout depends on the API and its version. */
   readonly bodyStart: number
 }
 
@@ -37,7 +37,7 @@ export function decodeRequestHeader(frame: Uint8Array): RequestHeader {
   return { apiKey, apiVersion, correlationId, clientId: clientId ?? '', bodyStart: decoder.position }
 }
 
-/** The caller has checked that the API has the version. */
+/** The caller must have checked that the API supports the version. */
 export function decodeRequest<Api extends KafkaApi>(
   api: Api,
   { apiVersion, bodyStart }: RequestHeader,
@@ -88,7 +88,7 @@ export function decodeResponse<Api extends KafkaApi>(
   return { correlationId, response: body.read(api.response) }
 }
 
-/** A client must find the error code of ApiVersions before it knows the versions of the server (KIP-511). */
+/** A client must be able to read the ApiVersions error code before it knows the server's versions (KIP-511). */
 function hasFlexibleResponseHeader(api: KafkaApi, version: number): boolean {
   return version >= api.flexibleFrom && api.key !== API_VERSIONS_KEY
 }
@@ -99,6 +99,6 @@ function startFrame(): Encoder {
 
 function finishFrame(encoder: Encoder): Uint8Array[] {
   const parts = encoder.finish()
-  viewOf(parts[0]!).setInt32(0, lengthOfParts(parts) - FRAME_SIZE_BYTES)
+  viewOf(parts[0]!).setInt32(0, totalLength(parts) - FRAME_SIZE_BYTES)
   return parts
 }

@@ -1,6 +1,5 @@
-// This room reads and writes the bytes of Kafka's protocol.
-// The words in which the tables of Kafka's APIs are written. A table is plain data: decode.ts and encode.ts walk it, and the
-// compiler infers the types of the messages from it.
+// Schema builders for Kafka's wire protocol. A schema is plain data that decode.ts and encode.ts interpret, and from which
+// TypeScript infers the message types.
 
 declare const values: unique symbol
 
@@ -16,7 +15,7 @@ export type Kind =
   | 'array'
   | 'struct'
 
-/** `Out` is a value as the decoder returns it, `In` as the encoder takes it. */
+/** `Out` is the decoded type, `In` the type that the encoder accepts. */
 export interface Field<Out = unknown, In = Out> {
   readonly [values]?: { readonly decoded: Out; readonly encodable: In }
   readonly kind: Kind
@@ -26,12 +25,12 @@ export interface Field<Out = unknown, In = Out> {
   readonly since: number
   readonly until: number
   readonly nullableSince: number
-  /** A tagged field stands behind the others, and only if it differs from its default. */
+  /** Tagged fields follow the untagged ones, and are written only if they differ from their default. */
   readonly tag: number | null
   readonly default: unknown
-  /** Of an array. */
+  /** The element schema of an array. */
   readonly item: Field | null
-  /** Of a struct: the fields without a tag in the order of the wire, and the others by ascending tag. */
+  /** The fields of a struct: untagged ones in wire order, tagged ones by ascending tag. */
   readonly plain: readonly Field[]
   readonly tagged: readonly Field[]
 }
@@ -46,18 +45,18 @@ export interface FieldOptions<Default = never> {
 export type Fields = Readonly<Record<string, Field>>
 export type Decoded<F extends Field> = NonNullable<F[typeof values]>['decoded']
 export type Encodable<F extends Field> = NonNullable<F[typeof values]>['encodable']
-/** The decoder gives every field a value, and the encoder takes the default for an omitted one. */
+/** Decoding fills in every field; encoding uses the default for omitted fields. */
 export type Struct<F extends Fields> = Field<
   { readonly [Name in keyof F]: Decoded<F[Name]> },
   { readonly [Name in keyof F]?: Encodable<F[Name]> | undefined }
 >
 
-/** Above every version, which is an int16. */
+/** Greater than any version (an int16). */
 export const NEVER = 0x8000
-/** Sixteen zero bytes: Kafka's way to name no id. */
+/** The all-zero UUID, which means "no id" in Kafka. */
 export const NO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 export const UUID_BYTES = 16
-/** Kafka's limit, also where a compact length could say more. */
+/** Kafka's limit, which also applies to compact strings. */
 export const STRING_MAX_BYTES = 0x7fff
 
 const NO_BYTES = new Uint8Array(0)
@@ -83,8 +82,8 @@ function field<Out, In = Out>(
   }
 }
 
-/** Goes through `field`, so that V8 sees one shape of object in the loops of the codec. */
-function changed<Out, In>(base: Field, changes: Partial<Field>): Field<Out, In> {
+/** Calls `field`, so that all fields share one V8 hidden class in the codec's loops. */
+function derive<Out, In>(base: Field, changes: Partial<Field>): Field<Out, In> {
   const { tag, ...rest } = { ...base, ...changes }
   return field(base.kind, null, tag === null ? rest : { ...rest, tag })
 }
@@ -94,15 +93,15 @@ export const int8 = (options?: FieldOptions<number>): Field<number> => field('in
 export const int16 = (options?: FieldOptions<number>): Field<number> => field('int16', 0, options)
 export const uint16 = (options?: FieldOptions<number>): Field<number> => field('uint16', 0, options)
 export const int32 = (options?: FieldOptions<number>): Field<number> => field('int32', 0, options)
-/** A value beyond 2^53 is rounded and not refused, because clients send the largest int64 to mean "no bound". */
+/** Values beyond 2^53 are rounded, not rejected: clients send the largest int64 to mean "unlimited". */
 export const int64 = (options?: FieldOptions<number>): Field<number> => field('int64', 0, options)
 export const float64 = (): Field<number> => field('float64', 0)
-/** As 22 characters of base64url, like the ids of Vltava. */
-export const uuid = (options?: FieldOptions): Field<string> => field('uuid', NO_UUID, options)
+/** Represented as 22 base64url characters, like Vltava's ids. */
+export const uuid = (options?: FieldOptions<string>): Field<string> => field('uuid', NO_UUID, options)
 export const string = (options?: FieldOptions): Field<string> => field('string', '', options)
-/** Decoded as a view, which keeps the whole frame in memory. */
+/** Decoded as a subarray, which keeps the whole frame in memory. */
 export const bytes = (options?: FieldOptions): Field<Uint8Array> => field('bytes', NO_BYTES, options)
-/** Record batches. Neither direction copies them. */
+/** Record batches, encoded and decoded without copying. */
 export const records = (): Field<Uint8Array, Uint8Array | readonly Uint8Array[]> => field('records', NO_BYTES)
 
 export function array<Out, In>(
@@ -113,7 +112,7 @@ export function array<Out, In>(
 }
 
 export function struct<F extends Fields>(fields: F, options?: FieldOptions): Struct<F> {
-  const named = Object.entries(fields).map(([name, member]) => changed(member, { name }))
+  const named = Object.entries(fields).map(([name, member]) => derive(member, { name }))
   return field('struct', Object.fromEntries(named.map((member) => [member.name, member.default])), {
     ...options,
     plain: named.filter(({ tag }) => tag === null),
@@ -129,9 +128,9 @@ export function list<F extends Fields>(
   return array(struct(fields), options)
 }
 
-/** The default becomes null, except for an array: Java's tools fail on several null arrays that the protocol allows. */
+/** The default becomes null, except for arrays: the Java tools fail on several null arrays that the protocol allows. */
 export function nullable<Out, In>(base: Field<Out, In>, nullableSince = 0): Field<Out | null, In | null> {
-  return changed(base, { nullableSince, default: base.kind === 'array' ? base.default : null })
+  return derive(base, { nullableSince, default: base.kind === 'array' ? base.default : null })
 }
 
 export function isInVersion({ since, until }: Field, version: number): boolean {
