@@ -1,7 +1,7 @@
 // The members of a classic group, taken together. Their metadata and assignments are the clients' own bytes. Only the protocol
 // type `consumer` has a known format, and bytes that break it must harm nothing.
 import { equalBytes } from '../base/bytes.ts'
-import { decodeAssignment, decodeSubscription } from '../kafka/apis/consumer-protocol.ts'
+import { decodeAssignment, decodeSubscription } from '../kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { TopicName } from '../model/ids.ts'
 import { CLASSIC_GROUP_MAX_BYTES, TOPIC_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'

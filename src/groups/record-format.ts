@@ -1,7 +1,7 @@
 // The records of __consumer_offsets, in the formats of Kafka 4.4 (common/message/*.json in its kafka-group-coordinator jar).
 // A key starts with its record type, a value with its schema version.
-import { Decoder } from '../kafka/codec/decode.ts'
-import { Encoder, SMALL_BYTES } from '../kafka/codec/encode.ts'
+import { Decoder } from '../kafka-wire/codec/decode.ts'
+import { Encoder, SMALL_BYTES } from '../kafka-wire/codec/encode.ts'
 import {
   array,
   bytes,
@@ -17,7 +17,7 @@ import {
   string,
   struct,
   uuid,
-} from '../kafka/codec/types.ts'
+} from '../kafka-wire/codec/types.ts'
 import { VltavaError } from '../model/errors.ts'
 import { ASSIGNORS } from '../model/group-names.ts'
 import { type PartitionIndex, partitionKey } from '../model/ids.ts'

@@ -1,6 +1,6 @@
 // The steps that every client goes through. The native client judges each, since many tools hide their errors.
 import assert from 'node:assert/strict'
-import { listGroupsApi } from '../../src/kafka/apis/group-admin.ts'
+import { listGroupsApi } from '../../src/kafka-wire/apis/group-admin.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { COMPRESSION_TYPES, compressionOf } from '../../src/record/batch-format.ts'
 import { forEachBatch } from '../../src/record/batch-reader.ts'

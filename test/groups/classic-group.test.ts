@@ -5,7 +5,7 @@ import type { GenerationClaim, Join, Joined, Sync, Synced } from '../../src/grou
 import type { ClassicProfile } from '../../src/groups/group-records.ts'
 import { encodeRecord } from '../../src/groups/record-format.ts'
 import type { Turn } from '../../src/groups/turn.ts'
-import { encodeAssignment, encodeSubscription } from '../../src/kafka/apis/consumer-protocol.ts'
+import { encodeAssignment, encodeSubscription } from '../../src/kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { MAX_MESSAGE_BYTES_DEFAULT, MEMBERS_PER_GROUP_MAX } from '../../src/model/limits.ts'
 import { TestGroup } from './test-group.ts'

@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
-import type { KafkaApi } from '../../src/kafka/codec/api.ts'
-import { decodeResponse, encodeRequest } from '../../src/kafka/codec/frame.ts'
+import type { KafkaApi } from '../../src/kafka-wire/codec/api.ts'
+import { decodeResponse, encodeRequest } from '../../src/kafka-wire/codec/frame.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
 import { FrameCutter } from '../../src/net/node/frame-cutter.ts'
 

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { metadataApi } from '../../src/kafka/apis/metadata.ts'
+import { metadataApi } from '../../src/kafka-wire/apis/metadata.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
 import type { FrameListenerFactory } from '../../src/net/frame-stream.ts'
 import { TcpListenerFactory } from '../../src/net/node/frame-listener.ts'

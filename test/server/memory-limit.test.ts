@@ -1,12 +1,12 @@
 // Nodes with a memory limit so small that a test reaches each budget with a few requests.
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, createClient } from '../../src/client/node.ts'
-import { joinGroupApi } from '../../src/kafka/apis/classic-groups.ts'
-import { consumerGroupHeartbeatApi } from '../../src/kafka/apis/consumer-groups.ts'
-import { fetchApi } from '../../src/kafka/apis/fetch.ts'
-import { offsetCommitApi } from '../../src/kafka/apis/group-offsets.ts'
-import { metadataApi } from '../../src/kafka/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
+import { joinGroupApi } from '../../src/kafka-wire/apis/classic-groups.ts'
+import { consumerGroupHeartbeatApi } from '../../src/kafka-wire/apis/consumer-groups.ts'
+import { fetchApi } from '../../src/kafka-wire/apis/fetch.ts'
+import { offsetCommitApi } from '../../src/kafka-wire/apis/group-offsets.ts'
+import { metadataApi } from '../../src/kafka-wire/apis/metadata.ts'
 import {
   budgetBytes,
   clientConnectionsMax,

@@ -16,12 +16,12 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['compression', ['base']],
   ['record', ['base', 'model']],
   ['protocol', ['base', 'schema', 'model']],
-  ['kafka', ['base', 'model']],
+  ['kafka-wire', ['base', 'model']],
   ['log', ['base', 'model', 'record']],
   ['raft', ['base', 'schema']],
   ['replication', ['base', 'model', 'log']],
   ['metadata', ['base', 'schema', 'model', 'access']],
-  ['groups', ['base', 'schema', 'model', 'kafka']],
+  ['groups', ['base', 'schema', 'model', 'kafka-wire']],
   ['history', ['base', 'model']],
   ['access', ['base', 'schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.
@@ -32,8 +32,8 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['client', ['base', 'base/async', 'schema', 'model', 'record', 'protocol', 'access', 'net', 'platform']],
   ['broker', ['base/async', ...BELOW_SHELLS]],
   ['controller', ['base/async', ...BELOW_SHELLS]],
-  ['kafka/listener', ['base/async', ...BELOW_SHELLS, 'kafka', 'broker']],
-  ['server', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'kafka/listener']],
+  ['kafka', ['base/async', ...BELOW_SHELLS, 'kafka-wire', 'broker']],
+  ['server', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'kafka']],
   ['testing', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'server']],
   [
     'cli',
@@ -69,8 +69,8 @@ export const ROOMS: ReadonlyMap<string, readonly string[]> = new Map([
     'broker',
     ['common', 'cluster', 'partition', 'following', 'requests', 'upkeep', 'fetch', 'coordinator', '.'],
   ],
-  ['kafka', ['codec', 'apis']],
-  ['kafka/listener', ['serving', 'data', 'admin', 'groups', 'rules', 'listener']],
+  ['kafka-wire', ['codec', 'apis']],
+  ['kafka', ['serving', 'data', 'admin', 'groups', 'rules', 'listener']],
   ['server', ['metrics', 'security', '.']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   ['cli', ['terminal', 'local', 'access', 'records', 'log', 'bench', 'chaos', 'stories', '.']],
@@ -110,7 +110,7 @@ const BELOW_PURITY_LINE: ReadonlySet<string> = new Set([
   ...LANGUAGE,
   ...CORES,
   'compression',
-  'kafka',
+  'kafka-wire',
 ])
 
 /** Whether code of this file must be a function of its arguments. `base/async` is a row of its own, above the line. */
@@ -182,8 +182,6 @@ export const PACKAGE_ENTRIES: readonly string[] = [
 export function folderOf(path: string): string {
   if (path === 'src/index.ts') return 'index'
   if (path.startsWith('src/base/async/')) return 'base/async'
-  // Only the codec and its tables are pure. The other rooms serve requests.
-  if (/^src\/kafka\/(?!codec\/|apis\/)/.test(path)) return 'kafka/listener'
   return path.slice('src/'.length).split('/', 1)[0]!
 }
 

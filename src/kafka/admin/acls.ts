@@ -1,5 +1,7 @@
 // DescribeAcls, CreateAcls and DeleteAcls. They work with the authorizer off too, so that rules can be ready before it is on.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { type AclQuery, aclMatcher } from '../../model/acl-filter.ts'
 import {
   ACL_OPERATIONS,
@@ -18,8 +20,6 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
-import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../apis/acls.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { controllerWithin } from './ask-controller.ts'
 import { groupBy, type Outcome, outcomeOf, SUCCESS, TOO_MANY } from './entries.ts'
 import { describeAccess } from './loaded-access.ts'

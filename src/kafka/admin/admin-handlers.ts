@@ -1,9 +1,13 @@
 // This room translates Kafka's administration of topics, settings, replicas, access and the cluster into the native requests.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../apis/acls.ts'
-import { alterConfigsApi, describeConfigsApi, incrementalAlterConfigsApi } from '../apis/configs.ts'
-import { describeClusterApi, describeTopicPartitionsApi } from '../apis/metadata.ts'
-import { describeQuorumApi } from '../apis/quorum.ts'
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
+import {
+  alterConfigsApi,
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../kafka-wire/apis/configs.ts'
+import { describeClusterApi, describeTopicPartitionsApi } from '../../kafka-wire/apis/metadata.ts'
+import { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
 import {
   alterPartitionReassignmentsApi,
   alterReplicaLogDirsApi,
@@ -11,14 +15,19 @@ import {
   describeProducersApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from '../apis/replicas.ts'
-import { createPartitionsApi, createTopicsApi, deleteRecordsApi, deleteTopicsApi } from '../apis/topics.ts'
+} from '../../kafka-wire/apis/replicas.ts'
+import {
+  createPartitionsApi,
+  createTopicsApi,
+  deleteRecordsApi,
+  deleteTopicsApi,
+} from '../../kafka-wire/apis/topics.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../apis/users.ts'
+} from '../../kafka-wire/apis/users.ts'
 import type { KafkaRouter } from '../serving/call.ts'
 import { answerCreateAcls, answerDeleteAcls, answerDescribeAcls } from './acls.ts'
 import { answerDescribeCluster, answerDescribeQuorum, answerDescribeTopicPartitions } from './cluster.ts'

@@ -2,14 +2,18 @@
 import { listEntries } from '../../base/text-list.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { shownTopicSettings } from '../../broker/requests/describe-configs.ts'
+import type {
+  alterConfigsApi,
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../kafka-wire/apis/configs.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { topicNamed } from '../../metadata/cluster-image.ts'
 import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
 import { LIVE_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
-import type { alterConfigsApi, describeConfigsApi, incrementalAlterConfigsApi } from '../apis/configs.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { controllerWithin } from './ask-controller.ts'
 import { answerEach, groupBy } from './entries.ts'
 import {

@@ -1,10 +1,14 @@
 // Answers DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers from the logs of this broker.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type {
+  alterReplicaLogDirsApi,
+  describeLogDirsApi,
+  describeProducersApi,
+} from '../../kafka-wire/apis/replicas.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { KAFKA_DESCRIBED_PRODUCERS_MAX } from '../../model/limits.ts'
-import type { alterReplicaLogDirsApi, describeLogDirsApi, describeProducersApi } from '../apis/replicas.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { answerEach, answerPartitions, byTopic, partitionFilter, partitionNamed } from './entries.ts'
 

@@ -1,5 +1,7 @@
 // DescribeClientQuotas and AlterClientQuotas (KIP-546). Kafka writes the default as a null name, and leaves out an absent part.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { alterClientQuotasApi, describeClientQuotasApi } from '../../kafka-wire/apis/users.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   listedQuotaValues,
@@ -13,8 +15,6 @@ import {
   quotaMatcher,
 } from '../../model/quotas.ts'
 import { alterQuotas } from '../../protocol/security/access-admin.ts'
-import type { alterClientQuotasApi, describeClientQuotasApi } from '../apis/users.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { controllerWithin } from './ask-controller.ts'
 import { answerEach, SUCCESS } from './entries.ts'
 import { describeAccess } from './loaded-access.ts'

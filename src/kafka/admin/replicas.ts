@@ -1,16 +1,16 @@
 // Answers ElectLeaders, AlterPartitionReassignments and ListPartitionReassignments.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type {
+  alterPartitionReassignmentsApi,
+  electLeadersApi,
+  listPartitionReassignmentsApi,
+} from '../../kafka-wire/apis/replicas.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { type PartitionImage, votersOf } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { REPLICAS_MAX } from '../../model/limits.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
-import type {
-  alterPartitionReassignmentsApi,
-  electLeadersApi,
-  listPartitionReassignmentsApi,
-} from '../apis/replicas.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { controllerWithin } from './ask-controller.ts'
 import {

@@ -1,19 +1,19 @@
 // Answers CreateTopics, DeleteTopics, CreatePartitions and DeleteRecords.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { shownTopicSettings } from '../../broker/requests/describe-configs.ts'
-import type { Assignments } from '../../metadata/placement/manual-placement.ts'
-import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
-import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
 import type {
   createPartitionsApi,
   createTopicsApi,
   deleteRecordsApi,
   deleteTopicsApi,
-} from '../apis/topics.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
-import { NO_UUID } from '../codec/types.ts'
+} from '../../kafka-wire/apis/topics.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import { NO_UUID } from '../../kafka-wire/codec/types.ts'
+import type { Assignments } from '../../metadata/placement/manual-placement.ts'
+import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { errorOfWire } from '../../protocol/error-schema.ts'
+import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
 import { controllerWithin, timeoutOf } from './ask-controller.ts'
 import { answerEach, answerPartitions, byTopic, partitionNamed } from './entries.ts'
 import { kafkaSettings, nativeChanges, withValue } from './settings.ts'

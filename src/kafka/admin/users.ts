@@ -1,6 +1,11 @@
 // DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554).
 import type { Hashing } from '../../base/hashing.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type {
+  alterUserScramCredentialsApi,
+  describeUserScramCredentialsApi,
+} from '../../kafka-wire/apis/users.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   credentialProblem,
@@ -12,8 +17,6 @@ import {
 } from '../../model/users.ts'
 import { keysOfSalted, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
-import type { alterUserScramCredentialsApi, describeUserScramCredentialsApi } from '../apis/users.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { controllerWithin } from './ask-controller.ts'
 import { answerEach, groupBy, type Outcome, SUCCESS } from './entries.ts'

@@ -1,10 +1,10 @@
 // Answers ListOffsets and OffsetForLeaderEpoch.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets-flow.ts'
+import type { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
-import type { listOffsetsApi, offsetForLeaderEpochApi } from '../apis/log-offsets.ts'
-import type { ResponseOf } from '../codec/api.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
 import { topicNamed } from '../serving/topics.ts'

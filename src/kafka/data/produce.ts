@@ -1,6 +1,8 @@
 // This room answers the APIs with which clients write and read records. This file has Produce and InitProducerId.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
+import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_WAIT_MAX_MS, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import {
@@ -14,8 +16,6 @@ import {
   magicOf,
 } from '../../record/batch-format.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
-import { initProducerIdApi, produceApi } from '../apis/produce.ts'
-import type { ResponseOf } from '../codec/api.ts'
 import type { KafkaCall, KafkaCaller, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, kafkaErrorOf } from '../serving/kafka-errors.ts'
 import { topicNamed } from '../serving/topics.ts'

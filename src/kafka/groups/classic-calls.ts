@@ -3,11 +3,16 @@
 import { LimitedLog } from '../../base/limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { GenerationClaim, Join } from '../../groups/classic-requests.ts'
+import type {
+  heartbeatApi,
+  joinGroupApi,
+  leaveGroupApi,
+  syncGroupApi,
+} from '../../kafka-wire/apis/classic-groups.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/limits.ts'
-import type { heartbeatApi, joinGroupApi, leaveGroupApi, syncGroupApi } from '../apis/classic-groups.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { groupErrorOf } from './group-errors.ts'

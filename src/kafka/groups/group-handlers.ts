@@ -7,10 +7,10 @@ import {
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../apis/classic-groups.ts'
-import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../apis/consumer-groups.ts'
-import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../apis/group-admin.ts'
-import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../apis/group-offsets.ts'
+} from '../../kafka-wire/apis/classic-groups.ts'
+import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
+import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
+import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
 import type { KafkaRouter } from '../serving/call.ts'
 import { ClassicCalls } from './classic-calls.ts'
 import { ConsumerHeartbeats } from './consumer-heartbeats.ts'

@@ -1,5 +1,5 @@
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { apiVersionsApi } from '../apis/metadata.ts'
+import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Dispatch, rangeOf } from './dispatch.ts'
 import { SASL_APIS } from './sasl-gate.ts'

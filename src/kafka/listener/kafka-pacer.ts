@@ -9,11 +9,11 @@ import {
   VITAL_WAIT_MS,
 } from '../../guard/quotas/quota-keeper.ts'
 import { Line } from '../../guard/quotas/waiting-room.ts'
+import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
+import { produceApi } from '../../kafka-wire/apis/produce.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLED_LINE_MIN_BYTES } from '../../model/limits.ts'
-import { fetchApi } from '../apis/fetch.ts'
-import { produceApi } from '../apis/produce.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../codec/api.ts'
 import type { KafkaCall, KafkaCaller, KafkaHandler } from '../serving/call.ts'
 
 export const VITAL_KAFKA_APIS: ReadonlySet<string> = new Set([

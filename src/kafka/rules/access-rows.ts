@@ -1,11 +1,11 @@
 // The rights for the APIs about rules, users and quotas. Their changes have no error for the whole request.
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../apis/acls.ts'
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../apis/users.ts'
+} from '../../kafka-wire/apis/users.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
 import { atTop, MESSAGES_MAX, onCluster, type Row } from './rows.ts'
 

@@ -1,10 +1,13 @@
 // The rows of the APIs that administer topics, settings and the cluster.
 import type { Operation } from '../../access/operations.ts'
 import type { Rights } from '../../guard/rules/rights.ts'
-import { type NamedResource, RESOURCE_TYPES } from '../admin/configs.ts'
-import { alterConfigsApi, describeConfigsApi, incrementalAlterConfigsApi } from '../apis/configs.ts'
-import { describeClusterApi } from '../apis/metadata.ts'
-import { describeQuorumApi } from '../apis/quorum.ts'
+import {
+  alterConfigsApi,
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../kafka-wire/apis/configs.ts'
+import { describeClusterApi } from '../../kafka-wire/apis/metadata.ts'
+import { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
 import {
   alterPartitionReassignmentsApi,
   alterReplicaLogDirsApi,
@@ -12,9 +15,15 @@ import {
   describeProducersApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from '../apis/replicas.ts'
-import { createPartitionsApi, createTopicsApi, deleteRecordsApi, deleteTopicsApi } from '../apis/topics.ts'
-import { NO_UUID } from '../codec/types.ts'
+} from '../../kafka-wire/apis/replicas.ts'
+import {
+  createPartitionsApi,
+  createTopicsApi,
+  deleteRecordsApi,
+  deleteTopicsApi,
+} from '../../kafka-wire/apis/topics.ts'
+import { NO_UUID } from '../../kafka-wire/codec/types.ts'
+import { type NamedResource, RESOURCE_TYPES } from '../admin/configs.ts'
 import { ACCESS_ROWS } from './access-rows.ts'
 import { atTop, inEachPartition, narrowed, onCluster, onTopic, parted, type Row, row } from './rows.ts'
 

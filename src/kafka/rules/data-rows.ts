@@ -1,11 +1,12 @@
 // The rows of the APIs with which clients find, write and read records.
+
+import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
+import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
+import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'
+import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
-import { fetchApi } from '../apis/fetch.ts'
-import { listOffsetsApi, offsetForLeaderEpochApi } from '../apis/log-offsets.ts'
-import { describeTopicPartitionsApi, metadataApi } from '../apis/metadata.ts'
-import { initProducerIdApi, produceApi } from '../apis/produce.ts'
-import type { ResponseOf } from '../codec/api.ts'
 import { refusedPartition, TOPIC_IDS_FROM_VERSION } from '../data/fetch.ts'
 import { errorIfMissing, nameAskedFor, wantsAllTopics } from '../data/metadata.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'

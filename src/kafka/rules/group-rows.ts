@@ -1,18 +1,18 @@
 // The rows of the APIs of groups.
 import type { Operation } from '../../access/operations.ts'
 import type { Rights } from '../../guard/rules/rights.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
 import {
   findCoordinatorApi,
   heartbeatApi,
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../apis/classic-groups.ts'
-import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../apis/consumer-groups.ts'
-import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../apis/group-admin.ts'
-import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../apis/group-offsets.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
+} from '../../kafka-wire/apis/classic-groups.ts'
+import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
+import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
+import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
 import { GROUP_KEY_TYPE } from '../groups/find-coordinator.ts'
 import {
   atTop,

@@ -1,9 +1,9 @@
 // Puts the rows in front of every handler of the listener. An API without a row is refused (SEC-29).
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
+import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
+import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
-import { apiVersionsApi } from '../apis/metadata.ts'
-import { saslAuthenticateApi, saslHandshakeApi } from '../apis/sasl.ts'
-import type { KafkaApi } from '../codec/api.ts'
 import type { KafkaHandler } from '../serving/call.ts'
 import { ADMIN_ROWS } from './admin-rows.ts'
 import { DATA_ROWS } from './data-rows.ts'

@@ -3,9 +3,9 @@
 import { BITS, type Operation } from '../../access/operations.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { Rights } from '../../guard/rules/rights.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { AclResource } from '../../model/acls.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../codec/api.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
 
 type Served<A extends KafkaApi> = ResponseOf<A> | Promise<ResponseOf<A>>

@@ -2,11 +2,11 @@
 // translates the result.
 
 import type { Rights } from '../../guard/rules/rights.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { Login } from '../../model/login.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../codec/api.ts'
 
 /** The connection of a request. */
 export interface KafkaCaller {

@@ -4,7 +4,7 @@ import type { ResponseBudget } from '../../../src/broker/fetch/response-budget.t
 import { UnsentResponses } from '../../../src/broker/fetch/slow-readers.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
-import { fetchApi } from '../../../src/kafka/apis/fetch.ts'
+import { fetchApi } from '../../../src/kafka-wire/apis/fetch.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import { openConnection } from '../../../src/net/open-connection.ts'
 import { Router } from '../../../src/net/router.ts'

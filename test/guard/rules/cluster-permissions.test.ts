@@ -1,7 +1,7 @@
 // Where a permission on the cluster counts for topics, and where it does not.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, createClient } from '../../../src/client/node.ts'
-import { createTopicsApi, deleteRecordsApi, deleteTopicsApi } from '../../../src/kafka/apis/topics.ts'
+import { createTopicsApi, deleteRecordsApi, deleteTopicsApi } from '../../../src/kafka-wire/apis/topics.ts'
 import { deleteRecords } from '../../../src/protocol/delete-records.ts'
 import { type Doors, PASSWORD, PATIENT, RuledCluster, ruleOf } from './ruled-cluster.ts'
 

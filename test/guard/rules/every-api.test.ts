@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { OPERATIONS_OF } from '../../../src/access/operations.ts'
-import { KAFKA_APIS } from '../../../src/kafka/apis/api-table.ts'
+import { KAFKA_APIS } from '../../../src/kafka-wire/apis/api-table.ts'
 import { ERRORS } from '../../../src/model/error-codes.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { describeQuorum } from '../../../src/protocol/quorum-admin.ts'

@@ -3,12 +3,12 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
-} from '../../../src/kafka/apis/consumer-groups.ts'
-import { describeGroupsApi, listGroupsApi } from '../../../src/kafka/apis/group-admin.ts'
-import { offsetFetchApi } from '../../../src/kafka/apis/group-offsets.ts'
-import { describeTopicPartitionsApi, metadataApi } from '../../../src/kafka/apis/metadata.ts'
-import { produceApi } from '../../../src/kafka/apis/produce.ts'
-import { deleteTopicsApi } from '../../../src/kafka/apis/topics.ts'
+} from '../../../src/kafka-wire/apis/consumer-groups.ts'
+import { describeGroupsApi, listGroupsApi } from '../../../src/kafka-wire/apis/group-admin.ts'
+import { offsetFetchApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
+import { describeTopicPartitionsApi, metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
+import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
+import { deleteTopicsApi } from '../../../src/kafka-wire/apis/topics.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import type { Api } from '../../../src/protocol/api.ts'
 import { clusterMetadata, metadataChanged } from '../../../src/protocol/cluster-metadata.ts'

@@ -4,13 +4,13 @@ import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { BrokerFlows } from '../../../src/broker/broker-flows.ts'
 import { describeAccess } from '../../../src/kafka/admin/loaded-access.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/kafka/apis/acls.ts'
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../../../src/kafka/apis/users.ts'
+} from '../../../src/kafka-wire/apis/users.ts'
 import { ACL_OPERATIONS, ACL_RESOURCES } from '../../../src/model/acls.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { KafkaSocket } from '../kafka-socket.ts'

@@ -6,13 +6,17 @@ import {
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../../../src/kafka/apis/classic-groups.ts'
+} from '../../../src/kafka-wire/apis/classic-groups.ts'
 import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
-} from '../../../src/kafka/apis/consumer-groups.ts'
-import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../../src/kafka/apis/group-admin.ts'
-import { offsetDeleteApi, offsetFetchApi } from '../../../src/kafka/apis/group-offsets.ts'
+} from '../../../src/kafka-wire/apis/consumer-groups.ts'
+import {
+  deleteGroupsApi,
+  describeGroupsApi,
+  listGroupsApi,
+} from '../../../src/kafka-wire/apis/group-admin.ts'
+import { offsetDeleteApi, offsetFetchApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { expectRefusal, groupId, WiredGroup } from '../../broker/coordinator/wired-group.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'

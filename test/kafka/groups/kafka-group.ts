@@ -1,19 +1,19 @@
 // Kafka's requests to the group "billing" of a virtual cluster: through the codec and the handlers, without a socket.
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { heartbeatApi, joinGroupApi, syncGroupApi } from '../../../src/kafka/apis/classic-groups.ts'
-import { consumerGroupHeartbeatApi } from '../../../src/kafka/apis/consumer-groups.ts'
-import { encodeAssignment, encodeSubscription } from '../../../src/kafka/apis/consumer-protocol.ts'
-import { offsetCommitApi } from '../../../src/kafka/apis/group-offsets.ts'
-import type { KafkaApi } from '../../../src/kafka/codec/api.ts'
+import { addGroupHandlers } from '../../../src/kafka/groups/group-handlers.ts'
+import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
+import { heartbeatApi, joinGroupApi, syncGroupApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
+import { consumerGroupHeartbeatApi } from '../../../src/kafka-wire/apis/consumer-groups.ts'
+import { encodeAssignment, encodeSubscription } from '../../../src/kafka-wire/apis/consumer-protocol.ts'
+import { offsetCommitApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
+import type { KafkaApi } from '../../../src/kafka-wire/codec/api.ts'
 import {
   decodeRequest,
   decodeRequestHeader,
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from '../../../src/kafka/codec/frame.ts'
-import { addGroupHandlers } from '../../../src/kafka/groups/group-handlers.ts'
-import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
+} from '../../../src/kafka-wire/codec/frame.ts'
 import { ANONYMOUS } from '../../../src/model/login.ts'
 import { groupId, type WiredGroup } from '../../broker/coordinator/wired-group.ts'
 import type { Received, Sent } from '../kafka-socket.ts'

@@ -7,8 +7,8 @@ import {
   decodeAssignment,
   encodeAssignment,
   encodeSubscription,
-} from '../../../src/kafka/apis/consumer-protocol.ts'
-import { encodeRequest, encodeResponse } from '../../../src/kafka/codec/frame.ts'
+} from '../../../src/kafka-wire/apis/consumer-protocol.ts'
+import { encodeRequest, encodeResponse } from '../../../src/kafka-wire/codec/frame.ts'
 import { ALL_VERSIONS, type ApiVersion, leavesOf, type Message, samplesOf, translated } from './samples.ts'
 
 interface Protocol {

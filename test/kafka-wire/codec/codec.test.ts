@@ -1,21 +1,21 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { concatBytes, viewOf } from '../../../src/base/bytes.ts'
-import { joinGroupApi } from '../../../src/kafka/apis/classic-groups.ts'
-import { decodeSubscription, encodeSubscription } from '../../../src/kafka/apis/consumer-protocol.ts'
-import { fetchApi } from '../../../src/kafka/apis/fetch.ts'
-import { deleteGroupsApi } from '../../../src/kafka/apis/group-admin.ts'
-import { apiVersionsApi, metadataApi } from '../../../src/kafka/apis/metadata.ts'
-import { initProducerIdApi, produceApi } from '../../../src/kafka/apis/produce.ts'
-import type { KafkaApi, RequestOf } from '../../../src/kafka/codec/api.ts'
+import { joinGroupApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
+import { decodeSubscription, encodeSubscription } from '../../../src/kafka-wire/apis/consumer-protocol.ts'
+import { fetchApi } from '../../../src/kafka-wire/apis/fetch.ts'
+import { deleteGroupsApi } from '../../../src/kafka-wire/apis/group-admin.ts'
+import { apiVersionsApi, metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
+import { initProducerIdApi, produceApi } from '../../../src/kafka-wire/apis/produce.ts'
+import type { KafkaApi, RequestOf } from '../../../src/kafka-wire/codec/api.ts'
 import {
   decodeRequest,
   decodeRequestHeader,
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from '../../../src/kafka/codec/frame.ts'
-import { NO_UUID } from '../../../src/kafka/codec/types.ts'
+} from '../../../src/kafka-wire/codec/frame.ts'
+import { NO_UUID } from '../../../src/kafka-wire/codec/types.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { KAFKA_ELEMENTS_MAX } from '../../../src/model/limits.ts'
 import { ALL_VERSIONS, samplesOf } from './samples.ts'
