@@ -70,7 +70,7 @@ export const ROOMS: ReadonlyMap<string, readonly string[]> = new Map([
     ['common', 'cluster', 'partition', 'following', 'requests', 'upkeep', 'fetch', 'coordinator', '.'],
   ],
   ['kafka-wire', ['codec', 'apis']],
-  ['kafka', ['serving', 'data', 'admin', 'groups', 'rules', 'listener']],
+  ['kafka', ['serving', 'data', 'admin', 'groups', 'policies', 'listener']],
   ['server', ['metrics', 'security', '.']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   ['cli', ['terminal', 'local', 'access', 'records', 'log', 'bench', 'chaos', 'stories', '.']],

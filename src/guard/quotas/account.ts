@@ -6,9 +6,22 @@ import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { Quota } from '../../model/quotas.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
+import type { QuotaClass } from '../rules/actions.ts'
 
 /** Every request draws on `request_percentage`. A produce and a fetch draw on their bytes as well. */
 export type Usage = 'produce' | 'fetch' | 'request'
+
+export function usageOf(quota: QuotaClass): Usage {
+  if (quota === 'produce') return 'produce'
+  return quota === 'fetch' || quota === 'read' ? 'fetch' : 'request'
+}
+
+/** The fields of a fetch request that throttling changes. */
+export interface FetchBounds {
+  readonly maxBytes: number
+  readonly minBytes: number
+  readonly maxWaitMs: number
+}
 
 /** One percent of a second of the event loop. */
 const PERCENT_MICROSECONDS = 10_000
@@ -67,6 +80,28 @@ export class Account {
     if (share === null) return
     const nowMs = this.#options.clock.monotonicMs()
     this.#options.budgets.of(share, nowMs).charge(amount, nowMs)
+  }
+
+  /** Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. */
+  run<T>(
+    quota: QuotaClass,
+    request: unknown,
+    sizeBytes: number,
+    waitedMs: number,
+    handler: (request: unknown) => T,
+  ): T {
+    if (quota === 'produce') this.charge('produce', sizeBytes)
+    const limited = quota === 'fetch' ? this.#limitFetch(request as FetchBounds, waitedMs) : request
+    return this.timed(() => handler(limited))
+  }
+
+  /** Limits a response to one second of the quota (or one batch). A larger one would be followed by a long stall. */
+  #limitFetch(request: FetchBounds, waitedMs: number): FetchBounds {
+    const maxBytes = Math.min(request.maxBytes, this.bytesPerSecond('fetch'))
+    if (maxBytes === request.maxBytes && waitedMs === 0) return request
+    const maxWaitMs = Math.max(0, Math.ceil(request.maxWaitMs - waitedMs))
+    // Whole batches rarely add up to exactly maxBytes.
+    return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
   }
 
   /** Charges the time until `work` returns. */

@@ -2,11 +2,11 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { Connection, Outgoing } from '../../net/connection.ts'
 import type { Meter, MeteredCall } from '../../net/meter.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
-import { authenticate, hello } from '../../protocol/hello.ts'
-import { logIn } from '../../protocol/security/login.ts'
+import { hello } from '../../protocol/hello.ts'
 import { FRAME_KIND } from '../../protocol/wire/frame.ts'
 import { remoteIpOf } from '../common/remote-ip.ts'
-import { NativePacer } from './native-pacer.ts'
+import { nativeQuotaClass } from '../rules/native-table.ts'
+import { NativePacer } from './native-throttler.ts'
 import type { QuotaKeeper } from './quota-keeper.ts'
 
 interface Seat {
@@ -25,7 +25,7 @@ export class NativeQuotas implements Meter {
 
   pass(call: MeteredCall, serve: (body: unknown) => void): void {
     // The caller is not known yet: it may be a peer, and strangers must not use up a budget that all logins need.
-    if (call.api === hello || call.api === authenticate || call.api === logIn) {
+    if (nativeQuotaClass(call.api) === 'exempt') {
       serve(call.body)
       return
     }

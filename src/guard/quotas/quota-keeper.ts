@@ -3,14 +3,15 @@
 import { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { QuotaUsers } from '../../access/quota-users.ts'
 import { LimitedLog } from '../../base/limited-log.ts'
-import { Account } from './account.ts'
+import type { QuotaClass } from '../rules/actions.ts'
+import { Account, type FetchBounds } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
 import { type Line, type Waiter, WaitingRoom } from './waiting-room.ts'
 
 /** Requests that keep a membership alive, or lift a quota, wait at most so long. That slows a loop of them, and ends no session. */
-export const VITAL_WAIT_MS = 100
+const PRIORITY_DELAY_MS = 100
 /** A fetch in debt waits at least so long, or a reader that asks for no wait would spin. */
-export const FETCH_WAIT_MIN_MS = 50
+const FETCH_DELAY_MIN_MS = 50
 
 export interface QuotaKeeperOptions extends Omit<ConnectionLimitsOptions, 'budgets' | 'users'> {
   /** The memory of all requests that wait. It is apart from that of served requests, which other clients need. */
@@ -50,18 +51,9 @@ export class QuotaKeeper {
   }
 }
 
-/** The part of a fetch that quotas change. */
-export interface FetchBounds {
-  readonly maxBytes: number
-  readonly minBytes: number
-  readonly maxWaitMs: number
-}
-
-/** An answer holds the bytes of one second at most, or one batch. A larger one would be followed by a long silence. */
-export function fetchWithin<T extends FetchBounds>(request: T, account: Account, waitedMs: number): T {
-  const maxBytes = Math.min(request.maxBytes, account.bytesPerSecond('fetch'))
-  if (maxBytes === request.maxBytes && waitedMs === 0) return request
-  const maxWaitMs = Math.max(0, Math.ceil(request.maxWaitMs - waitedMs))
-  // Whole batches seldom fill an answer exactly.
-  return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
+/** How long a request may be delayed. @param limitMs the protocol's own limit for it */
+export function maxDelayMs(quota: QuotaClass, request: unknown, limitMs: number): number {
+  if (quota === 'priority') return PRIORITY_DELAY_MS
+  if (quota !== 'fetch') return limitMs
+  return Math.min(Math.max((request as FetchBounds).maxWaitMs, FETCH_DELAY_MIN_MS), limitMs)
 }

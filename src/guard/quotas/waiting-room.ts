@@ -12,8 +12,10 @@ export interface Waiter {
   readonly usage: Usage
   /** The memory that it holds. */
   readonly bytes: number
-  /** Whether it can wait no longer. */
-  isOverdue(waitedMs: number): boolean
+  readonly maxDelayMs: number
+  readonly connection: { readonly isOpen: boolean }
+  /** A produce with acks=0 never expires: the producer will not retry it, and may close right after sending it. */
+  readonly isOneWay: boolean
   /** Whether it must wait for another reason than its quota. */
   isBlocked?(): boolean
   /** Called once. */
@@ -106,7 +108,11 @@ export class WaitingRoom {
     this.#awaited.clear()
     for (const line of this.#lines) {
       let first = line.waiters[0]
-      for (; first?.waiter.isOverdue(this.#clock.monotonicMs() - first.sinceMs); first = line.waiters[0])
+      for (
+        ;
+        first && isExpired(first.waiter, this.#clock.monotonicMs() - first.sinceMs);
+        first = line.waiters[0]
+      )
         this.release(line, true)
       if (first !== undefined && !this.#awaitsBudget(first.waiter) && first.waiter.isBlocked?.() !== true)
         this.release(line, false)
@@ -122,4 +128,8 @@ export class WaitingRoom {
     for (const share of shares) if (account.debtMs(share) > 0) this.#awaited.add(share.key)
     return shares.some(({ key }) => this.#awaited.has(key))
   }
+}
+
+function isExpired({ isOneWay, maxDelayMs, connection }: Waiter, waitedMs: number): boolean {
+  return !isOneWay && (waitedMs >= maxDelayMs || !connection.isOpen)
 }

@@ -4,22 +4,23 @@ import type { Gate, Handler } from '../../net/router.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import type { Authorizer } from './authorizer.ts'
-import { NATIVE_TABLE } from './native-table.ts'
+import { NATIVE_POLICIES } from './native-table.ts'
 
 export function nativeGate(authorizer: Authorizer): Gate {
   return {
     guarded(api, handler) {
       // The router lets only peers call these.
       if (api.caller === 'peer') return handler
-      const check = NATIVE_TABLE.get(api)
+      const policy = NATIVE_POLICIES.get(api)
       return (call) => {
         const { connection } = call
         if (connection.session === 'peer' || !authorizer.binds(connection.login)) return handler(call)
         const rights = authorizer.rightsOf(connection, 'native', api.name)
-        if (check === undefined) throw errorOfWire(rights.refusalOfApi())
-        return check({
+        if (policy === undefined) throw errorOfWire(rights.refusalOfApi())
+        return policy.authorize({
           body: call.body,
           payload: call.payload,
+          action: policy.action,
           rights,
           serve: (body = call.body, payload = call.payload) =>
             handler({ ...call, body, payload }) as Outgoing<unknown> | Promise<Outgoing<unknown>>,

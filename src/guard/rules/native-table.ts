@@ -34,16 +34,16 @@ import { createToken, logIn } from '../../protocol/security/login.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
+import { ACTIONS, type QuotaClass } from './actions.ts'
 import {
-  type Check,
-  onCluster,
+  authorizeAll,
+  authorizeRequest,
   onPartitions,
+  type Policy,
   partedByTopic,
-  type Row,
-  row,
+  policy,
   throwIf,
-  whole,
-} from './native-rows.ts'
+} from './native-policy.ts'
 
 /** A partition of a fetch. It stays in its session and waits, so the broker asks before each look at the log (SEC-28). */
 export interface GuardedPosition {
@@ -58,12 +58,9 @@ export interface GuardedSurvey {
 /** Clients need these settings to write, so `describe` shows them. */
 const PUBLIC_SETTINGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
 
-/** These tell or change only who the caller is. */
-const OPEN: readonly AnyApi[] = [hello, authenticate, logIn, createToken, describePermissions]
-
-const RECORDS: readonly Row[] = [
-  row(produce, async ({ body, payload, rights, serve }) => {
-    const { refusals, allowed, merge } = partedByTopic(rights, 'write', body.partitions)
+const RECORDS: readonly Policy[] = [
+  policy(produce, ACTIONS.produce, async ({ body, payload, action, rights, serve }) => {
+    const { refusals, allowed, merge } = partedByTopic(action, rights, body.partitions)
     if (allowed.length === refusals.length) return await serve()
     let end = 0
     const batches = body.partitions.flatMap(({ batchesBytes }, i) => {
@@ -74,39 +71,39 @@ const RECORDS: readonly Row[] = [
     const blank = { baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted: false }
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
-  whole(initProducerId, (rights) => rights.refusalOfProducerId()),
-  row(fetch, ({ body, rights, serve }) => {
+  ...authorizeAll(ACTIONS.initProducerId, [initProducerId]),
+  policy(fetch, ACTIONS.fetch, ({ body, action, rights, serve }) => {
     const partitions = body.partitions.map((asked): typeof asked & GuardedPosition => ({
       ...asked,
-      refusal: () => rights.refusalById('read', asked.topicId),
+      refusal: () => action.checkById(rights, asked.topicId),
     }))
     return serve({ ...body, partitions })
   }),
-  row(read, async ({ body, rights, serve }) => {
-    throwIf(rights.refusalById('read', body.topicId))
+  policy(read, ACTIONS.pointRead, async ({ body, action, rights, serve }) => {
+    throwIf(action.checkById(rights, body.topicId))
     const served = await serve()
     // It may have waited for the records of a token.
-    throwIf(rights.refusalById('read', body.topicId))
+    throwIf(action.checkById(rights, body.topicId))
     return served
   }),
-  onPartitions(listOffsets, 'describe', {
+  onPartitions(listOffsets, ACTIONS.describeTopic, {
     offset: null,
     leaderEpoch: 0,
     logStartOffset: 0,
     highWatermark: 0,
     logEndOffset: 0,
   }),
-  onPartitions(describeReplicas, 'describe', { leaderEpoch: 0, replicas: [] }),
-  onPartitions(deleteRecords, 'delete', { logStartOffset: 0 }),
-  row(measureLag, async ({ body, rights, serve }) => {
-    const { allowed, merge } = partedByTopic(rights, 'describe', body.positions)
+  onPartitions(describeReplicas, ACTIONS.describeTopic, { leaderEpoch: 0, replicas: [] }),
+  onPartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
+  policy(measureLag, ACTIONS.describeTopic, async ({ body, action, rights, serve }) => {
+    const { allowed, merge } = partedByTopic(action, rights, body.positions)
     const served = await serve({ ...body, positions: allowed })
     return { body: { lags: merge(served.body.lags, () => null) } }
   }),
 ]
 
-const TOPICS: readonly Row[] = [
-  row(clusterMetadata, async ({ body, rights, serve }) => {
+const TOPICS: readonly Policy[] = [
+  policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, action, rights, serve }) => {
     const served = (await serve()).body
     const listed = served.topics.filter(
       ({ name }) => body.topics !== null || rights.may('describe', 'topic', name),
@@ -115,7 +112,7 @@ const TOPICS: readonly Row[] = [
       const { name, configs } = topic
       if (!rights.mayKnowLeaders(name))
         return {
-          error: rights.refusal('describe', 'topic', name),
+          error: action.check(rights, name),
           name,
           topicId: null,
           configs: [],
@@ -127,50 +124,46 @@ const TOPICS: readonly Row[] = [
     const hidesTopics = listed.length < served.topics.length && rights.may('describe', 'cluster')
     return { body: { ...served, topics, hidesTopics } }
   }),
-  whole(createTopic, (rights, { name }) => rights.refusal('create', 'topic', name)),
-  whole(deleteTopic, (rights, { name }) => rights.topicDeletionRefusal(name)),
-  whole(createPartitions, (rights, { topic }) => rights.refusal('alter', 'topic', topic)),
-  whole(describeConfigs, (rights, { resource, name }) =>
-    resource === 'topic'
-      ? rights.refusal('describe-configs', 'topic', name)
-      : rights.refusal('describe-configs', 'cluster'),
+  authorizeRequest(createTopic, ACTIONS.createTopic, ({ name }) => name),
+  authorizeRequest(deleteTopic, ACTIONS.deleteTopic, ({ name }) => name),
+  authorizeRequest(createPartitions, ACTIONS.alterTopic, ({ topic }) => topic),
+  authorizeRequest(describeConfigs, ACTIONS.describeConfigs, ({ resource, name }) =>
+    resource === 'topic' ? name : null,
   ),
-  whole(alterConfigs, (rights, { resource, name }) =>
-    resource === 'topic'
-      ? rights.refusal('alter-configs', 'topic', name)
-      : rights.refusal('alter-configs', 'cluster'),
+  authorizeRequest(alterConfigs, ACTIONS.alterConfigs, ({ resource, name }) =>
+    resource === 'topic' ? name : null,
   ),
 ]
 
-const GROUPS: readonly Row[] = [
-  whole(findCoordinator, (rights, { groupId }) => rights.refusal('describe', 'group', groupId)),
-  row(groupHeartbeat, ({ body, rights, serve }) => {
-    throwIf(rights.refusal('read', 'group', body.groupId))
+const GROUPS: readonly Policy[] = [
+  authorizeRequest(findCoordinator, ACTIONS.findCoordinator, ({ groupId }) => groupId),
+  policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, action, rights, serve }) => {
+    throwIf(action.check(rights, body.groupId))
     // A member that cannot read would take partitions from those that can.
     for (const topic of body.topics) throwIf(rights.refusal('read', 'topic', topic))
     return serve()
   }),
-  whole(leaveGroup, (rights, { groupId }) => rights.refusal('read', 'group', groupId)),
-  whole(deleteGroup, (rights, { groupId }) => rights.refusal('delete', 'group', groupId)),
-  row(commitPositions, async ({ body, rights, serve }) => {
-    throwIf(rights.refusal('read', 'group', body.groupId))
-    const { allowed, merge } = partedByTopic(rights, 'read', body.positions)
+  authorizeRequest(leaveGroup, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
+  authorizeRequest(deleteGroup, ACTIONS.deleteGroup, ({ groupId }) => groupId),
+  policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, action, rights, serve }) => {
+    throwIf(action.check(rights, body.groupId))
+    const { allowed, merge } = partedByTopic(ACTIONS.readTopic, rights, body.positions)
     const served = await serve({ ...body, positions: allowed })
     return { body: { positions: merge(served.body.positions, (error) => ({ error })) } }
   }),
-  row(fetchPositions, async ({ body, rights, serve }) => {
-    throwIf(rights.refusal('describe', 'group', body.groupId))
+  policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, action, rights, serve }) => {
+    throwIf(action.check(rights, body.groupId))
     const { positions } = (await serve()).body
     // A member would take a hidden position for a missing one, and start anew.
     if (body.topics !== null)
       for (const { topicId } of positions) throwIf(rights.refusalById('describe', topicId))
     return { body: { positions: positions.filter(({ topic }) => rights.may('describe', 'topic', topic)) } }
   }),
-  row(listGroups, async ({ rights, serve }) => ({
+  policy(listGroups, ACTIONS.anyone, async ({ rights, serve }) => ({
     body: { groups: (await serve()).body.groups.filter(({ groupId }) => rights.mayListGroup(groupId)) },
   })),
-  row(describeGroup, async ({ body, rights, serve }) => {
-    throwIf(rights.refusal('describe', 'group', body.groupId))
+  policy(describeGroup, ACTIONS.describeGroup, async ({ body, action, rights, serve }) => {
+    throwIf(action.check(rights, body.groupId))
     const group = (await serve()).body
     const isShown = (topic: string): boolean => rights.may('describe', 'topic', topic)
     const members = group.members.map((member) => ({
@@ -184,24 +177,21 @@ const GROUPS: readonly Row[] = [
   }),
 ]
 
-const CLUSTER: readonly Row[] = [
-  ...onCluster('describe', [describeQuorum, listPartitionReassignments]),
-  ...onCluster('alter', [electLeaders, changeReplicaRole, alterPartitionReassignments]),
-  ...onCluster('alter', [addVoter, removeVoter, transferController, cordonBroker, unregisterBroker]),
-  ...onCluster('describe', [describeUsers, describeAcls]),
-  ...onCluster('alter', [alterUser, createAcls, deleteAcls]),
-  ...onCluster('describe-configs', [describeQuotas]),
-  ...onCluster('alter-configs', [alterQuotas]),
-  // The log names every topic, rule and setting.
-  whole(
-    readMetadataLog,
-    (rights) => rights.refusal('describe', 'cluster') ?? rights.refusal('describe-configs', 'cluster'),
-  ),
+const CLUSTER: readonly Policy[] = [
+  ...authorizeAll(ACTIONS.authenticate, [hello, authenticate, logIn]),
+  ...authorizeAll(ACTIONS.anyone, [createToken, describePermissions]),
+  ...authorizeAll(ACTIONS.describeCluster, [describeQuorum, listPartitionReassignments, surveyBroker]),
+  ...authorizeAll(ACTIONS.describeCluster, [describeUsers, describeAcls]),
+  ...authorizeAll(ACTIONS.alterCluster, [electLeaders, changeReplicaRole, alterPartitionReassignments]),
+  ...authorizeAll(ACTIONS.alterCluster, [addVoter, removeVoter, transferController]),
+  ...authorizeAll(ACTIONS.alterCluster, [cordonBroker, unregisterBroker, alterUser, createAcls, deleteAcls]),
+  ...authorizeAll(ACTIONS.describeQuotas, [describeQuotas]),
+  ...authorizeAll(ACTIONS.alterQuotas, [alterQuotas]),
+  ...authorizeAll(ACTIONS.readMetadataLog, [readMetadataLog]),
 ]
 
-const SURVEYS: readonly Row[] = [
-  ...onCluster('describe', [surveyBroker]),
-  row(surveyTopics, async ({ rights, serve }) => {
+const SURVEYS: readonly Policy[] = [
+  policy(surveyTopics, ACTIONS.anyone, async ({ rights, serve }) => {
     const { body } = await serve()
     return {
       body: {
@@ -210,10 +200,10 @@ const SURVEYS: readonly Row[] = [
       },
     }
   }),
-  row(surveyLogs, async ({ rights, serve }) => ({
+  policy(surveyLogs, ACTIONS.anyone, async ({ rights, serve }) => ({
     body: { logs: (await serve()).body.logs.filter(({ topic }) => rights.may('describe', 'topic', topic)) },
   })),
-  row(surveyLags, async ({ rights, serve }) => {
+  policy(surveyLags, ACTIONS.anyone, async ({ rights, serve }) => {
     const survey: GuardedSurvey = { mayDescribe: (resource, name) => rights.may('describe', resource, name) }
     const { body } = await serve(survey)
     // An ACL may have been removed during the measurement.
@@ -227,11 +217,10 @@ const SURVEYS: readonly Row[] = [
   }),
 ]
 
-export const NATIVE_TABLE: ReadonlyMap<AnyApi, Check<AnyApi>> = new Map([
-  ...OPEN.map((api) => whole(api, () => null)),
-  ...RECORDS,
-  ...TOPICS,
-  ...GROUPS,
-  ...SURVEYS,
-  ...CLUSTER,
-])
+export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
+  [...RECORDS, ...TOPICS, ...GROUPS, ...SURVEYS, ...CLUSTER].map((each) => [each.api, each]),
+)
+
+export function nativeQuotaClass(api: AnyApi): QuotaClass {
+  return NATIVE_POLICIES.get(api)?.action.quota ?? 'request'
+}

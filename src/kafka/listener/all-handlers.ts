@@ -7,7 +7,7 @@ import { answerListOffsets, answerOffsetForLeaderEpoch } from '../data/log-offse
 import { addMetadataHandler } from '../data/metadata.ts'
 import { addProduceHandlers } from '../data/produce.ts'
 import { addGroupHandlers } from '../groups/group-handlers.ts'
-import { kafkaGate } from '../rules/kafka-gate.ts'
+import { kafkaGate } from '../policies/kafka-authorization.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
 import { Dispatch } from './dispatch.ts'
 

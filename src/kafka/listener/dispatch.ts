@@ -3,10 +3,10 @@ import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../kafka-wire/codec/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { KafkaGate } from '../rules/kafka-gate.ts'
+import type { KafkaGate } from '../policies/kafka-authorization.ts'
 import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import type { KafkaPacer } from './kafka-pacer.ts'
+import type { KafkaPacer } from './kafka-throttler.ts'
 
 /** Turns the frame of a request into the frame of its answer. Every request of the listener passes here. */
 export class Dispatch implements KafkaRouter {

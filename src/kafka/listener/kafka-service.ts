@@ -9,7 +9,7 @@ import type { FrameStream } from '../../net/frame-stream.ts'
 import { allHandlers } from './all-handlers.ts'
 import type { Dispatch } from './dispatch.ts'
 import { KafkaConnection } from './kafka-connection.ts'
-import { KafkaPacer } from './kafka-pacer.ts'
+import { KafkaPacer } from './kafka-throttler.ts'
 import type { Refusal } from './refusals.ts'
 import { SaslGate } from './sasl-gate.ts'
 

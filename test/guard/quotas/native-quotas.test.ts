@@ -1,7 +1,7 @@
 // The clients of these tests ignore throttle times, as those of 0.1.0 do.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { NativeQuotas } from '../../../src/guard/quotas/native-quotas.ts'
-import { VITAL_APIS } from '../../../src/guard/quotas/native-terms.ts'
+import { NATIVE_POLICIES, nativeQuotaClass } from '../../../src/guard/rules/native-table.ts'
 import { ERRORS } from '../../../src/model/error-codes.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../../src/model/login.ts'
 import { QUOTA_DEFAULT } from '../../../src/model/quotas.ts'
@@ -175,8 +175,24 @@ describe('request time', () => {
     expect(account.waitMs('produce')).toBe(451)
   })
 
-  it('the vital APIs -> exist', () => {
-    expect(APIS.map(({ name }) => name)).toEqual(expect.arrayContaining([...VITAL_APIS]))
+  it('every API of clients -> has a policy, and its quota class', () => {
+    const apis = APIS.filter(({ caller, servedBy }) => caller !== 'peer' && servedBy !== 'client')
+    expect(apis.filter((api) => !NATIVE_POLICIES.has(api))).toEqual([])
+    const special = apis.filter((api) => nativeQuotaClass(api) !== 'request')
+    expect(Object.fromEntries(special.map((api) => [api.name, nativeQuotaClass(api)]))).toEqual({
+      produce: 'produce',
+      fetch: 'fetch',
+      read: 'read',
+      hello: 'exempt',
+      authenticate: 'exempt',
+      'log-in': 'exempt',
+      'find-coordinator': 'priority',
+      'group-heartbeat': 'priority',
+      'leave-group': 'priority',
+      'commit-positions': 'priority',
+      'fetch-positions': 'priority',
+      'alter-quotas': 'priority',
+    })
   })
 })
 

@@ -1,45 +1,56 @@
 // The kinds of rows in the table of the native APIs.
-import type { Operation } from '../../access/operations.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { Outgoing } from '../../net/connection.ts'
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { errorOfWire, type WireError } from '../../protocol/error-schema.ts'
+import type { Action, TopicAction } from './actions.ts'
 import type { Rights } from './rights.ts'
 
 type Served<A extends AnyApi> = Outgoing<ResponseOf<A>> | Promise<Outgoing<ResponseOf<A>>>
 
-export interface Checked<A extends AnyApi> {
+interface Checked<A extends AnyApi, Act> {
   readonly body: RequestOf<A>
   readonly payload: Uint8Array
+  readonly action: Act
   readonly rights: Rights
-  /** Calls the handler, by default with the whole request. A row calls it before its first `await`, so requests keep their order. */
+  /** Calls the handler, by default with the whole request. Call it before the first `await`, to keep requests in order. */
   readonly serve: (body?: RequestOf<A>, payload?: Uint8Array) => Served<A>
 }
 
-export type Check<A extends AnyApi> = (call: Checked<A>) => Served<A>
-export type Row = readonly [AnyApi, Check<AnyApi>]
+export interface Policy {
+  readonly api: AnyApi
+  readonly action: Action<never>
+  readonly authorize: (call: Checked<AnyApi, Action<never>>) => Served<AnyApi>
+}
 
-export function row<A extends AnyApi>(api: A, check: Check<A>): Row {
-  return [api, check as Check<AnyApi>]
+/** Declares the action of an API. `authorize` applies it to the resources that the request names. */
+export function policy<A extends AnyApi, Act extends Action<never>>(
+  api: A,
+  action: Act,
+  authorize: (call: Checked<A, Act>) => Served<A>,
+): Policy {
+  return { api, action, authorize } as unknown as Policy
 }
 
 export function throwIf(refusal: WireError | null): void {
   if (refusal !== null) throw errorOfWire(refusal)
 }
 
-/** The request is served or refused as a whole. */
-export function whole<A extends AnyApi>(
+/** Allows or denies the request as a whole. */
+export function authorizeRequest<A extends AnyApi, Target>(
   api: A,
-  refusalOf: (rights: Rights, body: RequestOf<A>) => WireError | null,
-): Row {
-  return row(api, ({ body, rights, serve }) => {
-    throwIf(refusalOf(rights, body))
+  action: Action<Target>,
+  target: (body: RequestOf<A>) => Target,
+): Policy {
+  return policy(api, action, ({ body, rights, serve }) => {
+    throwIf(action.check(rights, target(body)))
     return serve()
   })
 }
 
-export function onCluster(operation: Operation, apis: readonly AnyApi[]): readonly Row[] {
-  return apis.map((api) => whole(api, (rights) => rights.refusal(operation, 'cluster')))
+/** For actions without a target. */
+export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly Policy[] {
+  return apis.map((api) => authorizeRequest(api, action, () => undefined))
 }
 
 interface Parted<Entry> {
@@ -51,13 +62,13 @@ interface Parted<Entry> {
 
 /** Asks once for each topic. */
 export function partedByTopic<Entry extends { readonly topicId: TopicId }>(
+  action: TopicAction,
   rights: Rights,
-  operation: Operation,
   entries: readonly Entry[],
 ): Parted<Entry> {
   const known = new Map<TopicId, WireError | null>()
   const refusals = entries.map(({ topicId }) => {
-    if (!known.has(topicId)) known.set(topicId, rights.refusalById(operation, topicId))
+    if (!known.has(topicId)) known.set(topicId, action.checkById(rights, topicId))
     return known.get(topicId) ?? null
   })
   return {
@@ -76,11 +87,11 @@ export function onPartitions<
   Told,
 >(
   api: Api<Request, { readonly partitions: readonly Told[] }>,
-  operation: Operation,
+  action: TopicAction,
   blank: Omit<NoInfer<Told>, 'error'>,
-): Row {
-  return row<AnyApi>(api, async ({ body, rights, serve }) => {
-    const { allowed, merge } = partedByTopic(rights, operation, body.partitions)
+): Policy {
+  return policy(api as AnyApi, action, async ({ body, rights, serve }) => {
+    const { allowed, merge } = partedByTopic(action, rights, body.partitions)
     const served = await serve({ ...body, partitions: allowed })
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   })

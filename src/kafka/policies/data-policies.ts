@@ -1,5 +1,6 @@
 // The rows of the APIs with which clients find, write and read records.
 
+import { ACTIONS, type TopicAction } from '../../guard/rules/actions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'
@@ -11,33 +12,34 @@ import { refusedPartition, TOPIC_IDS_FROM_VERSION } from '../data/fetch.ts'
 import { errorIfMissing, nameAskedFor, wantsAllTopics } from '../data/metadata.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { type Checked, inEachPartition, narrowed, onTopic, parted, type Row, row, whole } from './rows.ts'
+import { byName, type Checked, inEachPartition, narrowed, type Policy, parted, policy } from './policy.ts'
 
-export const DATA_ROWS: readonly Row[] = [
-  row(produceApi, checkProduce),
-  row(fetchApi, checkFetch),
-  row(metadataApi, checkMetadata),
-  row(describeTopicPartitionsApi, checkDescribePartitions),
-  whole(
+export const DATA_ROWS: readonly Policy[] = [
+  policy(produceApi, ACTIONS.produce, checkProduce),
+  policy(fetchApi, ACTIONS.fetch, checkFetch),
+  policy(metadataApi, ACTIONS.describeTopic, checkMetadata),
+  policy(describeTopicPartitionsApi, ACTIONS.describeTopic, checkDescribePartitions),
+  policy(
     initProducerIdApi,
-    (rights, { transactionalId }) =>
-      transactionalId
+    ACTIONS.initProducerId,
+    ({ request: { transactionalId }, action, rights, serve }) => {
+      const refusal = transactionalId
         ? rights.refusal('write', 'transactional-id', transactionalId)
-        : rights.refusalOfProducerId(),
-    ({ errorCode }, { transactionalId }) => ({
-      errorCode: transactionalId ? errorCode : KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED,
-      producerEpoch: -1,
-    }),
+        : action.check(rights)
+      if (refusal === null) return serve()
+      const errorCode = transactionalId ? refusal.code : KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
+      return { errorCode, producerEpoch: -1 }
+    },
   ),
-  row(listOffsetsApi, async ({ request, rights, serve }) => {
-    const [allowed, refused] = parted(request.topics, onTopic(rights, 'describe'), inEachPartition)
+  policy(listOffsetsApi, ACTIONS.describeTopic, async ({ request, action, rights, serve }) => {
+    const [allowed, refused] = parted(request.topics, byName(action, rights), inEachPartition)
     const { topics = [] } = await serve({ topics: allowed })
     return { topics: [...topics, ...refused] }
   }),
-  row(offsetForLeaderEpochApi, async ({ request, rights, serve }) => {
+  policy(offsetForLeaderEpochApi, ACTIONS.describeTopic, async ({ request, action, rights, serve }) => {
     const [allowed, refused] = parted(
       request.topics,
-      ({ topic }) => rights.refusal('describe', 'topic', topic),
+      ({ topic }) => action.check(rights, topic),
       ({ topic, partitions }, { errorCode }) => ({
         topic,
         partitions: partitions.map(({ partition }) => ({ partition, errorCode })),
@@ -50,6 +52,7 @@ export const DATA_ROWS: readonly Row[] = [
 
 async function checkProduce({
   request,
+  action,
   rights,
   serve,
 }: Checked<typeof produceApi>): Promise<ResponseOf<typeof produceApi>> {
@@ -58,7 +61,7 @@ async function checkProduce({
   const ofAll = transactionalId ? rights.refusal('write', 'transactional-id', transactionalId) : null
   const [allowed, refused] = parted(
     topicData,
-    ({ name }) => ofAll ?? rights.refusal('write', 'topic', name),
+    ({ name }) => ofAll ?? action.check(rights, name),
     ({ name, partitionData }, error) => ({
       name,
       partitionResponses: partitionData.map(({ index }) => ({ index, baseOffset: -1, ...error })),
@@ -74,17 +77,16 @@ async function checkProduce({
 async function checkFetch({
   request,
   version,
+  action,
   rights,
   serve,
-}: Checked<typeof fetchApi>): Promise<ResponseOf<typeof fetchApi>> {
+}: Checked<typeof fetchApi, TopicAction>): Promise<ResponseOf<typeof fetchApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
   const refusalOf = ({
     topic = '',
     topicId = '',
   }: Partial<Record<'topic' | 'topicId', string | undefined>>): WireError | null =>
-    version >= TOPIC_IDS_FROM_VERSION
-      ? rights.refusalById('read', topicId)
-      : rights.refusal('read', 'topic', topic)
+    version >= TOPIC_IDS_FROM_VERSION ? action.checkById(rights, topicId) : action.check(rights, topic)
   const [topics, refused] = parted(request.topics, refusalOf, (asked, { errorCode }) => ({
     ...asked,
     partitions: asked.partitions.map(({ partition }) => refusedPartition(partition, errorCode)),
@@ -98,19 +100,18 @@ async function checkFetch({
   return { ...served, responses: [...kept, ...revoked, ...refused] }
 }
 
-async function checkMetadata(call: Checked<typeof metadataApi>): Promise<ResponseOf<typeof metadataApi>> {
-  const { request, rights, broker, serve } = call
+async function checkMetadata(
+  call: Checked<typeof metadataApi, TopicAction>,
+): Promise<ResponseOf<typeof metadataApi>> {
+  const { request, action, rights, broker, serve } = call
   const mayMake = broker.settings.autoCreatesTopics && request.allowAutoTopicCreation
   const [allowed, refused] = parted(
     request.topics ?? [],
     (asked) => {
       const name = nameAskedFor(asked)
-      if (name === null) return rights.refusalById('describe', asked.topicId)
+      if (name === null) return action.checkById(rights, asked.topicId)
       const isToBeMade = errorIfMissing(broker, name, mayMake) === null
-      return (
-        rights.refusal('describe', 'topic', name) ??
-        (isToBeMade ? rights.refusal('create', 'topic', name) : null)
-      )
+      return action.check(rights, name) ?? (isToBeMade ? rights.refusal('create', 'topic', name) : null)
     },
     (asked, { errorCode }) => ({ name: nameAskedFor(asked), topicId: asked.topicId, errorCode }),
   )
@@ -130,6 +131,7 @@ async function checkMetadata(call: Checked<typeof metadataApi>): Promise<Respons
 /** The handler gets only visible names, since its cursor names the next topic. */
 async function checkDescribePartitions({
   request,
+  action,
   rights,
   broker,
   serve,
@@ -140,7 +142,7 @@ async function checkDescribePartitions({
       : [...broker.newestImage.topicIds.keys()]
           .filter((name) => rights.may('describe', 'topic', name))
           .map((name) => ({ name }))
-  const [allowed, refused] = parted(asked, onTopic(rights, 'describe'), ({ name }, { errorCode }) => ({
+  const [allowed, refused] = parted(asked, byName(action, rights), ({ name }, { errorCode }) => ({
     name,
     errorCode,
   }))

@@ -2,7 +2,8 @@ import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
-import { KafkaPacer, VITAL_KAFKA_APIS } from '../../../src/kafka/listener/kafka-pacer.ts'
+import { KafkaPacer } from '../../../src/kafka/listener/kafka-throttler.ts'
+import { KAFKA_POLICIES, kafkaQuotaClass } from '../../../src/kafka/policies/kafka-authorization.ts'
 import type { KafkaCaller } from '../../../src/kafka/serving/call.ts'
 import { KAFKA_APIS } from '../../../src/kafka-wire/apis/api-table.ts'
 import { heartbeatApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
@@ -146,9 +147,25 @@ describe("quotas of Kafka's clients", () => {
     await Promise.all([first.disconnect(), second.close(), anonymous.close()])
   })
 
-  it('the vital APIs -> exist', () => {
-    expect([...KAFKA_APIS.values()].map(({ name }) => name)).toEqual(
-      expect.arrayContaining([...VITAL_KAFKA_APIS]),
-    )
+  it('every API -> has a policy, and its quota class', () => {
+    const apis = [...KAFKA_APIS.values()]
+    expect(apis.filter((api) => !KAFKA_POLICIES.has(api))).toEqual([])
+    const special = apis.filter((api) => kafkaQuotaClass(api) !== 'request')
+    expect(Object.fromEntries(special.map((api) => [api.name, kafkaQuotaClass(api)]))).toEqual({
+      Produce: 'produce',
+      Fetch: 'fetch',
+      SaslHandshake: 'exempt',
+      SaslAuthenticate: 'exempt',
+      ApiVersions: 'priority',
+      FindCoordinator: 'priority',
+      JoinGroup: 'priority',
+      SyncGroup: 'priority',
+      Heartbeat: 'priority',
+      LeaveGroup: 'priority',
+      ConsumerGroupHeartbeat: 'priority',
+      OffsetCommit: 'priority',
+      OffsetFetch: 'priority',
+      AlterClientQuotas: 'priority',
+    })
   })
 })

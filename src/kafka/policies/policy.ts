@@ -1,7 +1,8 @@
 // This room stands in front of the handlers. A row takes out of a request what its caller may not do, and adds the refusals to the
 // answer. The operations are those that Kafka's KafkaApis and ControllerApis ask for.
-import { BITS, type Operation } from '../../access/operations.ts'
+import { BITS } from '../../access/operations.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { Action } from '../../guard/rules/actions.ts'
 import type { Rights } from '../../guard/rules/rights.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { AclResource } from '../../model/acls.ts'
@@ -10,20 +11,29 @@ import type { KafkaError } from '../serving/kafka-errors.ts'
 
 type Served<A extends KafkaApi> = ResponseOf<A> | Promise<ResponseOf<A>>
 
-export interface Checked<A extends KafkaApi> {
+export interface Checked<A extends KafkaApi, Act = Action<string>> {
   readonly request: RequestOf<A>
   readonly version: number
+  readonly action: Act
   readonly rights: Rights
   readonly broker: BrokerFlows
   /** Calls the handler with these fields replaced. A row calls it before its first `await`, so produces keep their order. */
   readonly serve: (changes?: Partial<RequestOf<A>>) => Served<A>
 }
 
-export type Check<A extends KafkaApi> = (call: Checked<A>) => Served<A>
-export type Row = readonly [KafkaApi, Check<KafkaApi>]
+export interface Policy {
+  readonly api: KafkaApi
+  readonly action: Action<never>
+  readonly authorize: (call: Checked<KafkaApi, Action<never>>) => unknown
+}
 
-export function row<A extends KafkaApi>(api: A, check: Check<A>): Row {
-  return [api, check as unknown as Check<KafkaApi>]
+/** Declares the action of an API. `authorize` applies it to the resources that the request names. */
+export function policy<A extends KafkaApi, Act extends Action<never>>(
+  api: A,
+  action: Act,
+  authorize: (call: Checked<A, Act>) => Served<A>,
+): Policy {
+  return { api, action, authorize } as unknown as Policy
 }
 
 /** All refusals have Kafka's numbers. */
@@ -31,25 +41,16 @@ export function errorOf({ code, detail }: WireError): KafkaError {
   return { errorCode: code, errorMessage: detail }
 }
 
-type Refused<A extends KafkaApi> = (error: KafkaError, request: RequestOf<A>) => ResponseOf<A>
-
-/** The answer of an API with an error for the whole request. */
-export const atTop = (error: KafkaError): KafkaError => error
-
-/** The request is served or refused as a whole. */
-export function whole<A extends KafkaApi>(
+/** Allows or denies the request as a whole. @param denied builds the response; by default a top-level error */
+export function authorizeRequest<A extends KafkaApi>(
   api: A,
-  refusalOf: (rights: Rights, request: RequestOf<A>) => WireError | null,
-  refused: Refused<A>,
-): Row {
-  return row(api, ({ request, rights, serve }) => {
-    const refusal = refusalOf(rights, request)
-    return refusal === null ? serve() : refused(errorOf(refusal), request)
+  action: Action,
+  denied: (error: KafkaError, request: RequestOf<A>) => ResponseOf<A> = (error) => error,
+): Policy {
+  return policy(api, action, ({ request, rights, serve }) => {
+    const refusal = action.check(rights)
+    return refusal === null ? serve() : denied(errorOf(refusal), request)
   })
-}
-
-export function onCluster<A extends KafkaApi>(api: A, operation: Operation, refused: Refused<A>): Row {
-  return whole(api, (rights) => rights.refusal(operation, 'cluster'), refused)
 }
 
 /** An entry may have two bytes, so only the first refusals of a request carry their text. */
@@ -80,11 +81,11 @@ export function parted<Entry, Told>(
   return [allowed, told]
 }
 
-export function onTopic(
+export function byName(
+  action: Action<string>,
   rights: Rights,
-  operation: Operation,
 ): (topic: { readonly name: string }) => WireError | null {
-  return ({ name }) => rights.refusal(operation, 'topic', name)
+  return ({ name }) => action.check(rights, name)
 }
 
 /** The usual answer for a refused topic: each of its partitions has the code. */

@@ -4,11 +4,13 @@ import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLED_LINE_MAX_BYTES, THROTTLED_LINE_MIN_BYTES } from '../../model/limits.ts'
 import type { MeteredCall } from '../../net/meter.ts'
 import type { RequestOf } from '../../protocol/api.ts'
+import type { read } from '../../protocol/fetch.ts'
 import type { produce } from '../../protocol/produce.ts'
 import { FRAME_KIND, type Frame } from '../../protocol/wire/frame.ts'
-import type { Account, Usage } from './account.ts'
-import { type Kind, kindOf, USAGES, waitMaxMs } from './native-terms.ts'
-import { type FetchBounds, fetchWithin, type QuotaKeeper } from './quota-keeper.ts'
+import type { QuotaClass } from '../rules/actions.ts'
+import { nativeQuotaClass } from '../rules/native-table.ts'
+import { type Account, type FetchBounds, type Usage, usageOf } from './account.ts'
+import { maxDelayMs, type QuotaKeeper } from './quota-keeper.ts'
 import { Line } from './waiting-room.ts'
 
 /** Estimates of the memory of a request besides its payload: its objects, and its body for each byte on the wire. */
@@ -16,6 +18,10 @@ const REQUEST_BYTES = 1_024
 const BODY_GROWTH = 8
 /** A client that waits does not learn that its quota was raised, so it asks again after this time. */
 const ANSWERED_THROTTLE_MAX_MS = 10_000
+const PRODUCE_DELAY_MAX_MS = 15_000
+/** Consumers share a queue, so none may block it for long. A point read allows the broker 2 s beyond its own wait. */
+const FETCH_DELAY_MAX_MS = 1_000
+const REQUEST_DELAY_MAX_MS = 5_000
 
 const QUOTAS_OF: Readonly<Record<Usage, string>> = {
   produce: 'producer_byte_rate or request_percentage',
@@ -24,14 +30,16 @@ const QUOTAS_OF: Readonly<Record<Usage, string>> = {
 }
 
 interface Paced extends MeteredCall {
-  readonly kind: Kind
+  readonly quota: QuotaClass
+  readonly isOneWay: boolean
   readonly serve: (body: unknown) => void
 }
 
 export class NativePacer {
   readonly #keeper: QuotaKeeper
   readonly #account: Account
-  readonly #lines: Partial<Record<Kind, Line>> = {}
+  /** One queue per quota class, so that a heartbeat never waits behind records. */
+  readonly #lines: Partial<Record<QuotaClass | 'one-way', Line>> = {}
   readonly #waited = new WeakSet<Frame>()
   /** Bytes of the records that wait. */
   #backlogBytes = 0
@@ -42,48 +50,49 @@ export class NativePacer {
   }
 
   pass(call: MeteredCall, serve: (body: unknown) => void): void {
-    const kind = kindOf(call)
-    const paced = { ...call, kind, serve }
-    this.#lines[kind] ??= new Line()
-    const line = this.#lines[kind]
+    const quota = classify(call)
+    const isOneWay = quota === 'produce' && call.frame.kind === FRAME_KIND.oneWay
+    const paced = { ...call, quota, isOneWay, serve }
+    const key = isOneWay ? 'one-way' : quota
+    this.#lines[key] ??= new Line()
+    const line = this.#lines[key]
     const { room } = this.#keeper
-    if (!room.mustWait(line, this.#account, USAGES[kind])) this.#serve(paced, 0)
-    else if (kind === 'unanswered') this.#holdUnanswered(line, paced)
+    if (!room.mustWait(line, this.#account, usageOf(quota))) this.#serve(paced, 0)
+    else if (isOneWay) this.#holdUnanswered(line, paced)
     else if (this.#isFull(line, memoryOf(call.frame))) this.#giveUp(paced)
     else this.#hold(line, paced)
   }
 
   /** Charges an answer. @returns its throttle time */
   answered(call: MeteredCall, payload: readonly Uint8Array[] = []): number {
-    const kind = kindOf(call)
-    if (USAGES[kind] === 'fetch')
+    const quota = classify(call)
+    if (usageOf(quota) === 'fetch')
       this.#account.charge(
         'fetch',
         payload.reduce((sum, part) => sum + part.length, 0),
       )
-    if (kind === 'vital') return 0
+    if (quota === 'priority') return 0
     const leastMs = this.#waited.has(call.frame) ? 1 : 0
-    return Math.min(Math.max(leastMs, this.#throttleMs(USAGES[kind])), ANSWERED_THROTTLE_MAX_MS)
+    return Math.min(Math.max(leastMs, this.#throttleMs(usageOf(quota))), ANSWERED_THROTTLE_MAX_MS)
   }
 
   #hold(line: Line, paced: Paced): void {
-    const { connection, frame, kind } = paced
-    const limitMs = waitMaxMs(kind, paced.body)
-    // A producer with acks=0 may close right behind its last records.
-    const isUnanswered = kind === 'unanswered'
+    const { connection, frame, quota, isOneWay } = paced
     this.#waited.add(frame)
     this.#backlogBytes += frame.payload.length
     this.#keeper.hold(line, {
       account: this.#account,
-      usage: USAGES[kind],
+      usage: usageOf(quota),
       bytes: memoryOf(frame),
-      isOverdue: (waitedMs) => !isUnanswered && (waitedMs >= limitMs || !connection.isOpen),
-      isBlocked: () => isUnanswered && connection.served.isCrowded,
+      maxDelayMs: maxDelayMs(quota, paced.body, delayLimitMs(paced)),
+      connection,
+      isOneWay,
+      isBlocked: () => isOneWay && connection.served.isCrowded,
       leave: (isOverdue, waitedMs) => {
         this.#backlogBytes -= frame.payload.length
         if (!isOverdue) this.#serve(paced, waitedMs)
         else if (connection.isOpen) this.#giveUp(paced)
-        if (isUnanswered) this.#pushBack(line, paced)
+        if (isOneWay) this.#pushBack(line, paced)
       },
     })
   }
@@ -108,24 +117,20 @@ export class NativePacer {
     return bytes > THROTTLED_LINE_MAX_BYTES || room.bytes + addedBytes > heldMaxBytes
   }
 
-  #serve({ kind, frame, body, serve }: Paced, waitedMs: number): void {
-    const account = this.#account
-    if (USAGES[kind] === 'produce') account.charge('produce', frame.payload.length)
-    account.timed(() => {
-      if (kind === 'fetch') serve(fetchWithin(body as FetchBounds, account, waitedMs))
-      else if (kind === 'produce') serve(afterWait(body as RequestOf<typeof produce>, waitedMs))
-      else serve(body)
-    })
+  #serve({ quota, isOneWay, frame, body, serve }: Paced, waitedMs: number): void {
+    const request =
+      quota === 'produce' && !isOneWay ? afterWait(body as RequestOf<typeof produce>, waitedMs) : body
+    this.#account.run(quota, request, frame.payload.length, waitedMs, serve)
   }
 
   #giveUp(paced: Paced): void {
-    const { connection, frame, kind } = paced
-    if (kind === 'vital') this.#serve(paced, 0)
+    const { connection, frame, quota } = paced
+    if (quota === 'priority') this.#serve(paced, 0)
     // The broker still takes the request, because a fetch session counts its requests.
-    else if (kind === 'fetch')
+    else if (quota === 'fetch')
       paced.serve({ ...(paced.body as FetchBounds), maxBytes: 0, minBytes: 0, maxWaitMs: 0 })
     else if (frame.kind === FRAME_KIND.request) {
-      const detail = `${this.#account.principal} is over its quota (${QUOTAS_OF[USAGES[kind]]}). Slow down, or raise it with "vltava quota set".`
+      const detail = `${this.#account.principal} is over its quota (${QUOTAS_OF[usageOf(quota)]}). Slow down, or raise it with "vltava quota set".`
       // Clients of 0.1.0 repeat a request after this code, and would fail after a new one.
       connection.respondError(
         frame,
@@ -140,6 +145,18 @@ export class NativePacer {
       usage === 'produce' ? (1_000 * this.#backlogBytes) / this.#account.bytesPerSecond(usage) : 0
     return this.#account.waitMs(usage) + Math.ceil(backlogMs)
   }
+}
+
+function classify({ api, body }: MeteredCall): QuotaClass {
+  const quota = nativeQuotaClass(api)
+  return quota === 'read' && (body as RequestOf<typeof read>).limit <= 0 ? 'request' : quota
+}
+
+/** A request must not be served after its client timed out: a non-idempotent producer has resent the records by then. */
+function delayLimitMs({ quota, body }: Paced): number {
+  if (usageOf(quota) === 'fetch') return FETCH_DELAY_MAX_MS
+  const { timeoutMs = Number.POSITIVE_INFINITY } = body as { readonly timeoutMs?: number }
+  return Math.min(timeoutMs / 2, quota === 'produce' ? PRODUCE_DELAY_MAX_MS : REQUEST_DELAY_MAX_MS)
 }
 
 function memoryOf({ body, payload }: Frame): number {

@@ -1,5 +1,5 @@
 // The rows of the APIs that administer topics, settings and the cluster.
-import type { Operation } from '../../access/operations.ts'
+import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
 import type { Rights } from '../../guard/rules/rights.ts'
 import {
   alterConfigsApi,
@@ -24,45 +24,44 @@ import {
 } from '../../kafka-wire/apis/topics.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import { type NamedResource, RESOURCE_TYPES } from '../admin/configs.ts'
-import { ACCESS_ROWS } from './access-rows.ts'
-import { atTop, inEachPartition, narrowed, onCluster, onTopic, parted, type Row, row } from './rows.ts'
+import { authorizeRequest, byName, inEachPartition, narrowed, type Policy, parted, policy } from './policy.ts'
+import { ACCESS_ROWS } from './security-policies.ts'
 
-const TOPICS: readonly Row[] = [
-  row(createTopicsApi, async ({ request, rights, serve }) => {
-    const [allowed, refused] = parted(request.topics, onTopic(rights, 'create'), ({ name }, error) => ({
+const TOPICS: readonly Policy[] = [
+  policy(createTopicsApi, ACTIONS.createTopic, async ({ request, action, rights, serve }) => {
+    const [allowed, refused] = parted(request.topics, byName(action, rights), ({ name }, error) => ({
       name,
       ...error,
     }))
     const { topics = [] } = await serve({ topics: allowed })
     return { topics: [...topics, ...refused] }
   }),
-  row(createPartitionsApi, async ({ request, rights, serve }) => {
-    const [topics, refused] = parted(request.topics, onTopic(rights, 'alter'), ({ name }, error) => ({
+  policy(createPartitionsApi, ACTIONS.alterTopic, async ({ request, action, rights, serve }) => {
+    const [topics, refused] = parted(request.topics, byName(action, rights), ({ name }, error) => ({
       name,
       ...error,
     }))
     const { results = [] } = await serve({ topics })
     return { results: [...results, ...refused] }
   }),
-  row(deleteTopicsApi, async ({ request, rights, serve }) => {
+  policy(deleteTopicsApi, ACTIONS.deleteTopic, async ({ request, action, rights, serve }) => {
     const [topics, refused] = parted(
       [...request.topics, ...request.topicNames.map((name) => ({ name, topicId: NO_UUID }))],
-      ({ name, topicId }) =>
-        name === null ? rights.topicDeletionRefusalById(topicId) : rights.topicDeletionRefusal(name),
+      ({ name, topicId }) => (name === null ? action.checkById(rights, topicId) : action.check(rights, name)),
       (entry, error) => ({ ...entry, ...error }),
     )
     const { responses = [] } = await serve({ topics, topicNames: [] })
     return { responses: [...responses, ...refused] }
   }),
-  row(deleteRecordsApi, async ({ request, rights, serve }) => {
-    const [allowed, refused] = parted(request.topics, onTopic(rights, 'delete'), inEachPartition)
+  policy(deleteRecordsApi, ACTIONS.deleteRecords, async ({ request, action, rights, serve }) => {
+    const [allowed, refused] = parted(request.topics, byName(action, rights), inEachPartition)
     const { topics = [] } = await serve({ topics: allowed })
     return { topics: [...topics, ...refused] }
   }),
-  row(describeProducersApi, async ({ request, rights, serve }) => {
+  policy(describeProducersApi, ACTIONS.readTopic, async ({ request, action, rights, serve }) => {
     const [allowed, refused] = parted(
       request.topics,
-      onTopic(rights, 'read'),
+      byName(action, rights),
       ({ name, partitionIndexes }, { errorCode }) => ({
         name,
         partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode })),
@@ -73,43 +72,47 @@ const TOPICS: readonly Row[] = [
   }),
 ]
 
-const SETTINGS: readonly Row[] = [
-  row(describeConfigsApi, async ({ request, rights, serve }) => {
-    const [resources, refused] = partedResources(request.resources, rights, 'describe-configs')
+const SETTINGS: readonly Policy[] = [
+  policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, action, rights, serve }) => {
+    const [resources, refused] = partedResources(request.resources, action, rights)
     const { results = [] } = await serve({ resources })
     return { results: [...results, ...refused] }
   }),
   ...[alterConfigsApi, incrementalAlterConfigsApi].map((api) =>
-    row<typeof alterConfigsApi>(api, async ({ request, rights, serve }) => {
-      const [resources, refused] = partedResources(request.resources, rights, 'alter-configs')
-      const { responses = [] } = await serve({ resources })
-      return { responses: [...responses, ...refused] }
-    }),
+    policy(
+      api as typeof alterConfigsApi,
+      ACTIONS.alterConfigs,
+      async ({ request, action, rights, serve }) => {
+        const [resources, refused] = partedResources(request.resources, action, rights)
+        const { responses = [] } = await serve({ resources })
+        return { responses: [...responses, ...refused] }
+      },
+    ),
   ),
 ]
 
-const CLUSTER: readonly Row[] = [
+const CLUSTER: readonly Policy[] = [
   // Every client needs the brokers.
-  row(describeClusterApi, async ({ rights, serve }) => {
+  policy(describeClusterApi, ACTIONS.anyone, async ({ rights, serve }) => {
     const served = await serve()
     return {
       ...served,
       clusterAuthorizedOperations: narrowed(served.clusterAuthorizedOperations, rights, 'cluster'),
     }
   }),
-  onCluster(describeQuorumApi, 'describe', atTop),
+  authorizeRequest(describeQuorumApi, ACTIONS.describeCluster),
   // Before version 3, clients take an empty answer for this refusal.
-  onCluster(describeLogDirsApi, 'describe', atTop),
-  onCluster(listPartitionReassignmentsApi, 'describe', atTop),
-  onCluster(alterPartitionReassignmentsApi, 'alter', atTop),
-  onCluster(electLeadersApi, 'alter', ({ errorCode }, { topicPartitions }) => ({
+  authorizeRequest(describeLogDirsApi, ACTIONS.describeCluster),
+  authorizeRequest(listPartitionReassignmentsApi, ACTIONS.describeCluster),
+  authorizeRequest(alterPartitionReassignmentsApi, ACTIONS.alterCluster),
+  authorizeRequest(electLeadersApi, ACTIONS.alterCluster, ({ errorCode }, { topicPartitions }) => ({
     errorCode,
     replicaElectionResults: topicPartitions?.map(({ topic, partitions }) => ({
       topic,
       partitionResult: partitions.map((partitionId) => ({ partitionId, errorCode })),
     })),
   })),
-  onCluster(alterReplicaLogDirsApi, 'alter', ({ errorCode }, { dirs }) => ({
+  authorizeRequest(alterReplicaLogDirsApi, ACTIONS.alterCluster, ({ errorCode }, { dirs }) => ({
     results: dirs
       .flatMap(({ topics }) => topics)
       .map(({ name, partitions }) => ({
@@ -119,20 +122,18 @@ const CLUSTER: readonly Row[] = [
   })),
 ]
 
-export const ADMIN_ROWS: readonly Row[] = [...TOPICS, ...SETTINGS, ...CLUSTER, ...ACCESS_ROWS]
+export const ADMIN_ROWS: readonly Policy[] = [...TOPICS, ...SETTINGS, ...CLUSTER, ...ACCESS_ROWS]
 
 /** All but topics counts as the cluster. */
 function partedResources<Entry extends NamedResource>(
   resources: readonly Entry[],
+  action: Action<string | null>,
   rights: Rights,
-  operation: Operation,
 ): readonly [allowed: Entry[], refused: NamedResource[]] {
   return parted(
     resources,
     ({ resourceType, resourceName }) =>
-      resourceType === RESOURCE_TYPES.topic
-        ? rights.refusal(operation, 'topic', resourceName)
-        : rights.refusal(operation, 'cluster'),
+      action.check(rights, resourceType === RESOURCE_TYPES.topic ? resourceName : null),
     ({ resourceType, resourceName }, error) => ({ resourceType, resourceName, ...error }),
   )
 }

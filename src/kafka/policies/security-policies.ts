@@ -1,4 +1,5 @@
 // The rights for the APIs about rules, users and quotas. Their changes have no error for the whole request.
+import { ACTIONS } from '../../guard/rules/actions.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
@@ -7,14 +8,18 @@ import {
   describeUserScramCredentialsApi,
 } from '../../kafka-wire/apis/users.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
-import { atTop, MESSAGES_MAX, onCluster, type Row } from './rows.ts'
+import { authorizeRequest, MESSAGES_MAX, type Policy } from './policy.ts'
 
-export const ACCESS_ROWS: readonly Row[] = [
-  onCluster(describeAclsApi, 'describe', atTop),
-  onCluster(createAclsApi, 'alter', (error, { creations }) => ({ results: inEach(creations, error) })),
-  onCluster(deleteAclsApi, 'alter', (error, { filters }) => ({ filterResults: inEach(filters, error) })),
-  onCluster(describeUserScramCredentialsApi, 'describe', atTop),
-  onCluster(alterUserScramCredentialsApi, 'alter', (error, { deletions, upsertions }) => {
+export const ACCESS_ROWS: readonly Policy[] = [
+  authorizeRequest(describeAclsApi, ACTIONS.describeCluster),
+  authorizeRequest(createAclsApi, ACTIONS.alterCluster, (error, { creations }) => ({
+    results: inEach(creations, error),
+  })),
+  authorizeRequest(deleteAclsApi, ACTIONS.alterCluster, (error, { filters }) => ({
+    filterResults: inEach(filters, error),
+  })),
+  authorizeRequest(describeUserScramCredentialsApi, ACTIONS.describeCluster),
+  authorizeRequest(alterUserScramCredentialsApi, ACTIONS.alterCluster, (error, { deletions, upsertions }) => {
     const names = new Set([...deletions, ...upsertions].map(({ name }) => name))
     return {
       results: inEach(
@@ -23,8 +28,8 @@ export const ACCESS_ROWS: readonly Row[] = [
       ),
     }
   }),
-  onCluster(describeClientQuotasApi, 'describe-configs', atTop),
-  onCluster(alterClientQuotasApi, 'alter-configs', (error, { entries }) => ({
+  authorizeRequest(describeClientQuotasApi, ACTIONS.describeQuotas),
+  authorizeRequest(alterClientQuotasApi, ACTIONS.alterQuotas, (error, { entries }) => ({
     entries: inEach(entries, error),
   })),
 ]

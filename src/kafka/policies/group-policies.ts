@@ -1,5 +1,5 @@
 // The rows of the APIs of groups.
-import type { Operation } from '../../access/operations.ts'
+import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
 import type { Rights } from '../../guard/rules/rights.ts'
 import {
   findCoordinatorApi,
@@ -15,82 +15,79 @@ import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import { GROUP_KEY_TYPE } from '../groups/find-coordinator.ts'
 import {
-  atTop,
+  byName,
   type Checked,
   errorOf,
   inEachPartition,
   narrowed,
-  onTopic,
+  type Policy,
   parted,
-  type Row,
-  row,
-  whole,
-} from './rows.ts'
+  policy,
+} from './policy.ts'
 
 type Fetch = typeof offsetFetchApi
 type Offsets = NonNullable<ResponseOf<Fetch>['topics']>
 
 const NO_NODE = { nodeId: -1, port: -1 } as const
 
-const asMember = (rights: Rights, { groupId }: { readonly groupId: string }): WireError | null =>
-  rights.refusal('read', 'group', groupId)
-
-const MEMBERS: readonly Row[] = [
-  row(findCoordinatorApi, async ({ request, version, rights, serve }) => {
-    const resource = request.keyType === GROUP_KEY_TYPE ? 'group' : 'transactional-id'
+const MEMBERS: readonly Policy[] = [
+  policy(findCoordinatorApi, ACTIONS.findCoordinator, async ({ request, version, action, rights, serve }) => {
+    const isGroup = request.keyType === GROUP_KEY_TYPE
     const [coordinatorKeys, refused] = parted(
       version < 4 ? [request.key] : new Set(request.coordinatorKeys),
-      (key) => rights.refusal('describe', resource, key),
+      (key) => (isGroup ? action.check(rights, key) : rights.refusal('describe', 'transactional-id', key)),
       (key, error) => ({ key, ...NO_NODE, ...error }),
     )
     if (version < 4) return refused[0] ?? (await serve())
     const { coordinators = [] } = await serve({ coordinatorKeys })
     return { coordinators: [...coordinators, ...refused] }
   }),
-  whole(joinGroupApi, asMember, atTop),
-  whole(syncGroupApi, asMember, atTop),
-  whole(heartbeatApi, asMember, atTop),
-  whole(leaveGroupApi, asMember, atTop),
-  // The handler asks the rights for the topics that a pattern matches.
-  whole(
-    consumerGroupHeartbeatApi,
-    (rights, request) => asMember(rights, request) ?? firstHidden(rights, request.subscribedTopicNames ?? []),
-    atTop,
+  ...[joinGroupApi, syncGroupApi, heartbeatApi, leaveGroupApi].map((api) =>
+    policy(api, ACTIONS.consumeInGroup, ({ request, action, rights, serve }) => {
+      const refusal = action.check(rights, request.groupId)
+      return refusal === null ? serve() : errorOf(refusal)
+    }),
   ),
+  // The handler itself filters the topics that a subscription pattern matches.
+  policy(consumerGroupHeartbeatApi, ACTIONS.consumeInGroup, ({ request, action, rights, serve }) => {
+    const refusal =
+      action.check(rights, request.groupId) ?? firstHidden(rights, request.subscribedTopicNames ?? [])
+    return refusal === null ? serve() : errorOf(refusal)
+  }),
 ]
 
-const OFFSETS: readonly Row[] = [
-  row(offsetFetchApi, checkOffsetFetch),
-  row(offsetCommitApi, async ({ request, rights, serve }) => {
-    const refusal = asMember(rights, request)
+const OFFSETS: readonly Policy[] = [
+  policy(offsetFetchApi, ACTIONS.fetchOffsets, checkOffsetFetch),
+  policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, action, rights, serve }) => {
+    const refusal = action.check(rights, request.groupId)
     if (refusal !== null)
       return { topics: request.topics.map((topic) => inEachPartition(topic, errorOf(refusal))) }
-    const [allowed, refused] = parted(request.topics, onTopic(rights, 'read'), inEachPartition)
+    const [allowed, refused] = parted(request.topics, byName(ACTIONS.readTopic, rights), inEachPartition)
     const { topics = [] } = await serve({ topics: allowed })
     return { topics: [...topics, ...refused] }
   }),
-  row(offsetDeleteApi, async ({ request, rights, serve }) => {
-    const refusal = rights.refusal('delete', 'group', request.groupId)
+  policy(offsetDeleteApi, ACTIONS.deleteGroup, async ({ request, action, rights, serve }) => {
+    const refusal = action.check(rights, request.groupId)
     if (refusal !== null) return errorOf(refusal)
-    const [topics, refused] = parted(request.topics, onTopic(rights, 'read'), inEachPartition)
+    const [topics, refused] = parted(request.topics, byName(ACTIONS.readTopic, rights), inEachPartition)
     const served = await serve({ topics })
     return { ...served, topics: [...(served.topics ?? []), ...refused] }
   }),
 ]
 
-const ADMINISTRATION: readonly Row[] = [
-  row(listGroupsApi, async ({ rights, serve }) => {
+const ADMINISTRATION: readonly Policy[] = [
+  policy(listGroupsApi, ACTIONS.anyone, async ({ rights, serve }) => {
     const served = await serve()
     return { ...served, groups: served.groups?.filter(({ groupId = '' }) => rights.mayListGroup(groupId)) }
   }),
   // As in Kafka, the bytes of classic members pass unread, with the names of their topics.
-  row(describeGroupsApi, async ({ request, rights, serve }) => {
-    const [allowed, refused] = partedGroups(request.groups, rights, 'describe')
+  policy(describeGroupsApi, ACTIONS.describeGroup, async ({ request, action, rights, serve }) => {
+    const [allowed, refused] = partedGroups(request.groups, action, rights)
     const { groups = [] } = await serve({ groups: allowed })
     return { groups: [...groups.map((group) => withOperations(group, rights)), ...refused] }
   }),
-  row(consumerGroupDescribeApi, async ({ request, rights, serve }) => {
-    const [groupIds, refused] = partedGroups(request.groupIds, rights, 'describe')
+  policy(consumerGroupDescribeApi, ACTIONS.describeGroup, async ({ request, action, rights, serve }) => {
+    const [groupIds, refused] = partedGroups(request.groupIds, action, rights)
     const { groups = [] } = await serve({ groupIds })
     const isShown = (name = ''): boolean => rights.may('describe', 'topic', name)
     const shown = groups.map((group) => ({
@@ -108,14 +105,14 @@ const ADMINISTRATION: readonly Row[] = [
     }))
     return { groups: [...shown, ...refused] }
   }),
-  row(deleteGroupsApi, async ({ request, rights, serve }) => {
-    const [groupsNames, refused] = partedGroups(request.groupsNames, rights, 'delete')
+  policy(deleteGroupsApi, ACTIONS.deleteGroup, async ({ request, action, rights, serve }) => {
+    const [groupsNames, refused] = partedGroups(request.groupsNames, action, rights)
     const { results = [] } = await serve({ groupsNames })
     return { results: [...results, ...refused] }
   }),
 ]
 
-export const GROUP_ROWS: readonly Row[] = [...MEMBERS, ...OFFSETS, ...ADMINISTRATION]
+export const GROUP_ROWS: readonly Policy[] = [...MEMBERS, ...OFFSETS, ...ADMINISTRATION]
 
 function firstHidden(rights: Rights, topics: readonly string[]): WireError | null {
   const hidden = topics.find((name) => !rights.may('describe', 'topic', name))
@@ -124,12 +121,12 @@ function firstHidden(rights: Rights, topics: readonly string[]): WireError | nul
 
 function partedGroups(
   groupIds: readonly string[],
+  action: Action<string>,
   rights: Rights,
-  operation: Operation,
 ): readonly [allowed: string[], refused: { readonly groupId: string }[]] {
   return parted(
     new Set(groupIds),
-    (groupId) => rights.refusal(operation, 'group', groupId),
+    (groupId) => action.check(rights, groupId),
     (groupId, error) => ({ groupId, ...error }),
   )
 }
@@ -146,11 +143,12 @@ function withOperations<
 async function checkOffsetFetch({
   request,
   version,
+  action,
   rights,
   serve,
 }: Checked<Fetch>): Promise<ResponseOf<Fetch>> {
   if (version < 8) {
-    const refusal = rights.refusal('describe', 'group', request.groupId)
+    const refusal = action.check(rights, request.groupId)
     if (refusal === null) {
       const served = await serve()
       return { ...served, topics: shownOffsets(rights, request.topics, served.topics) }
@@ -162,7 +160,7 @@ async function checkOffsetFetch({
     return { errorCode: refusal.code, topics: version < 2 ? topics : [] }
   }
   const asked = new Map(request.groups.map((group) => [group.groupId, group]))
-  const [allowed, refused] = partedGroups([...asked.keys()], rights, 'describe')
+  const [allowed, refused] = partedGroups([...asked.keys()], action, rights)
   const { groups = [] } = await serve({ groups: allowed.map((groupId) => asked.get(groupId)!) })
   const shown = groups.map((group) => ({
     ...group,

@@ -1,39 +1,21 @@
 // Applies quotas to Kafka's clients as KIP-219 says: an answer leaves at once with its throttle time, and a request that comes
 // before that time is over mutes its connection. Kafka's clients know no error for a quota, so a request that finds no memory to
 // wait in closes its connection, and the client sends it again.
-import type { Account, Usage } from '../../guard/quotas/account.ts'
-import {
-  FETCH_WAIT_MIN_MS,
-  fetchWithin,
-  type QuotaKeeper,
-  VITAL_WAIT_MS,
-} from '../../guard/quotas/quota-keeper.ts'
+import { type Account, usageOf } from '../../guard/quotas/account.ts'
+import { maxDelayMs, type QuotaKeeper } from '../../guard/quotas/quota-keeper.ts'
 import { Line } from '../../guard/quotas/waiting-room.ts'
-import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
-import { produceApi } from '../../kafka-wire/apis/produce.ts'
+import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
+import type { produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLED_LINE_MIN_BYTES } from '../../model/limits.ts'
+import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
 import type { KafkaCall, KafkaCaller, KafkaHandler } from '../serving/call.ts'
-
-export const VITAL_KAFKA_APIS: ReadonlySet<string> = new Set([
-  'ApiVersions',
-  'FindCoordinator',
-  'JoinGroup',
-  'SyncGroup',
-  'Heartbeat',
-  'LeaveGroup',
-  'ConsumerGroupHeartbeat',
-  'OffsetCommit',
-  'OffsetFetch',
-  'AlterClientQuotas',
-])
 
 /** Some clients send heartbeats over the connection of their fetches, and obey the throttle time of a fetch with both. */
 const FETCH_THROTTLE_MAX_MS = 2_000
 
 type Answer = ReturnType<KafkaHandler<KafkaApi>>
-type Fetch = RequestOf<typeof fetchApi>
 
 export interface PacedCall {
   readonly api: KafkaApi
@@ -60,13 +42,18 @@ export class KafkaPacer {
     const { api, call, handler } = paced
     if (!this.#keeper.isOn) return handler(call)
     const { account, line } = this.#seatOf(call)
-    const usage = usageOf(api)
+    const quota = kafkaQuotaClass(api)
+    const usage = usageOf(quota)
     if (!this.#keeper.room.mustWait(line, account, usage)) return charged(paced, account, 0)
-    const limitMs = waitMaxMs(paced)
-    const isUnanswered = usage === 'produce' && (call.request as RequestOf<typeof produceApi>).acks === 0
+    const limitMs = maxDelayMs(
+      quota,
+      call.request,
+      quota === 'fetch' ? FETCH_THROTTLE_MAX_MS : Number.POSITIVE_INFINITY,
+    )
+    const isOneWay = usage === 'produce' && (call.request as RequestOf<typeof produceApi>).acks === 0
     const bytes = call.connection.heldBytes ?? paced.sizeBytes
-    if (!this.#hasRoom(bytes, isUnanswered)) {
-      if (isUnanswered || Number.isFinite(limitMs)) return withoutBudget(paced, account)
+    if (!this.#hasRoom(bytes, isOneWay)) {
+      if (isOneWay || Number.isFinite(limitMs)) return withoutBudget(paced, account)
       throw new VltavaError(
         'SERVER_BUSY',
         `${account.principal} is over its quota, and the memory for requests that wait is full. Use fewer producers, or raise the quota.`,
@@ -78,7 +65,9 @@ export class KafkaPacer {
         account,
         usage,
         bytes,
-        isOverdue: (waitedMs) => waitedMs >= limitMs || !(call.connection.isOpen || isUnanswered),
+        maxDelayMs: limitMs,
+        connection: call.connection,
+        isOneWay,
         leave: (isOverdue, waitedMs) => {
           if (!isOverdue) resolve(charged(paced, account, waitedMs))
           else resolve(call.connection.isOpen ? withoutBudget(paced, account) : null)
@@ -89,9 +78,9 @@ export class KafkaPacer {
   }
 
   /** No client repeats records with acks=0. As in the native protocol they get twice the room, and then go in on debt. */
-  #hasRoom(bytes: number, isUnanswered: boolean): boolean {
+  #hasRoom(bytes: number, isOneWay: boolean): boolean {
     const { room, heldMaxBytes } = this.#keeper
-    if (isUnanswered) return room.bytes < 2 * heldMaxBytes
+    if (isOneWay) return room.bytes < 2 * heldMaxBytes
     return bytes <= THROTTLED_LINE_MIN_BYTES || room.bytes < heldMaxBytes
   }
 
@@ -106,34 +95,23 @@ export class KafkaPacer {
   }
 }
 
-function usageOf({ key }: KafkaApi): Usage {
-  if (key === produceApi.key) return 'produce'
-  return key === fetchApi.key ? 'fetch' : 'request'
-}
-
-function waitMaxMs({ api, call }: PacedCall): number {
-  if (api.key === fetchApi.key)
-    return Math.min(Math.max((call.request as Fetch).maxWaitMs, FETCH_WAIT_MIN_MS), FETCH_THROTTLE_MAX_MS)
-  return VITAL_KAFKA_APIS.has(api.name) ? VITAL_WAIT_MS : Number.POSITIVE_INFINITY
-}
-
 async function charged(
   { api, call, handler, sizeBytes }: PacedCall,
   account: Account,
   waitedMs: number,
 ): Promise<unknown> {
-  const usage = usageOf(api)
-  if (usage === 'produce') account.charge(usage, sizeBytes)
-  const request = usage === 'fetch' ? fetchWithin(call.request as Fetch, account, waitedMs) : call.request
-  const response = await account.timed(() => handler({ ...call, request }))
-  if (response === null || VITAL_KAFKA_APIS.has(api.name)) return response
-  if (usage === 'fetch') account.charge(usage, fetchedBytesOf(response as ResponseOf<typeof fetchApi>))
-  const maxMs = usage === 'fetch' ? FETCH_THROTTLE_MAX_MS : THROTTLE_MAX_MS
-  return { ...(response as object), throttleTimeMs: Math.min(account.waitMs(usage), maxMs) }
+  const quota = kafkaQuotaClass(api)
+  const response = await account.run(quota, call.request, sizeBytes, waitedMs, (request) =>
+    handler({ ...call, request }),
+  )
+  if (response === null || quota === 'priority') return response
+  if (quota === 'fetch') account.charge(quota, fetchedBytesOf(response as ResponseOf<typeof fetchApi>))
+  const maxMs = quota === 'fetch' ? FETCH_THROTTLE_MAX_MS : THROTTLE_MAX_MS
+  return { ...(response as object), throttleTimeMs: Math.min(account.waitMs(usageOf(quota)), maxMs) }
 }
 
 function withoutBudget(paced: PacedCall, account: Account): Answer {
-  if (paced.api.key !== fetchApi.key) return charged(paced, account, 0)
+  if (kafkaQuotaClass(paced.api) !== 'fetch') return charged(paced, account, 0)
   // Java accepts an answer without its partitions only with a throttle time. With half of the debt the client is back in line in
   // time, or the others who share its budget would always come first.
   return {

@@ -1,0 +1,94 @@
+// The permission and the quota class of everything that a client can do. Each API of either protocol declares one of these
+// actions, so a native API and its Kafka counterpart cannot drift apart. The permissions are those that Apache Kafka requires.
+import type { Operation } from '../../access/operations.ts'
+import type { TopicId } from '../../model/ids.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
+import type { Rights } from './rights.ts'
+
+/**
+ * How a request is throttled when its client is over quota.
+ * - `produce`, `fetch`, `read` (a point read): also charged by bytes.
+ * - `priority`: delayed only briefly and never rejected, so that group members stay alive and a quota can be lifted.
+ * - `exempt`: never delayed, or unauthenticated clients could use up a quota that all logins share.
+ */
+export type QuotaClass = 'produce' | 'fetch' | 'read' | 'request' | 'priority' | 'exempt'
+
+export interface Action<Target = void> {
+  readonly quota: QuotaClass
+  /** @returns null if the caller may perform the action on the target; otherwise the audited error */
+  readonly check: (rights: Rights, target: Target) => WireError | null
+}
+
+export interface TopicAction extends Action<string> {
+  readonly checkById: (rights: Rights, topicId: TopicId) => WireError | null
+}
+
+export const ACTIONS = {
+  authenticate: unrestricted('exempt'),
+  apiVersions: unrestricted('priority'),
+  /** For APIs that concern only the caller, or whose response is filtered down to what the caller may describe. */
+  anyone: unrestricted('request'),
+
+  initProducerId: custom((rights) => rights.refusalOfProducerId()),
+  produce: onTopic('write', 'produce'),
+  fetch: onTopic('read', 'fetch'),
+  pointRead: onTopic('read', 'read'),
+  readTopic: onTopic('read'),
+  describeTopic: onTopic('describe'),
+  createTopic: onTopic('create'),
+  alterTopic: onTopic('alter'),
+  deleteRecords: onTopic('delete'),
+  deleteTopic: {
+    quota: 'request',
+    check: (rights, name) => rights.topicDeletionRefusal(name),
+    checkById: (rights, topicId) => rights.topicDeletionRefusalById(topicId),
+  } satisfies TopicAction,
+  describeConfigs: onTopicOrCluster('describe-configs'),
+  alterConfigs: onTopicOrCluster('alter-configs'),
+
+  findCoordinator: onGroup('describe', 'priority'),
+  fetchOffsets: onGroup('describe', 'priority'),
+  consumeInGroup: onGroup('read', 'priority'),
+  describeGroup: onGroup('describe'),
+  deleteGroup: onGroup('delete'),
+
+  describeCluster: onCluster('describe'),
+  alterCluster: onCluster('alter'),
+  describeQuotas: onCluster('describe-configs'),
+  alterQuotas: onCluster('alter-configs', 'priority'),
+  /** The metadata log names every topic, ACL and config. */
+  readMetadataLog: custom(
+    (rights) => rights.refusal('describe', 'cluster') ?? rights.refusal('describe-configs', 'cluster'),
+  ),
+} as const
+
+function custom(check: Action['check']): Action {
+  return { quota: 'request', check }
+}
+
+function unrestricted(quota: QuotaClass): Action {
+  return { quota, check: () => null }
+}
+
+function onTopic(operation: Operation, quota: QuotaClass = 'request'): TopicAction {
+  return {
+    quota,
+    check: (rights, name) => rights.refusal(operation, 'topic', name),
+    checkById: (rights, topicId) => rights.refusalById(operation, topicId),
+  }
+}
+
+function onGroup(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
+  return { quota, check: (rights, groupId) => rights.refusal(operation, 'group', groupId) }
+}
+
+function onCluster(operation: Operation, quota: QuotaClass = 'request'): Action {
+  return { quota, check: (rights) => rights.refusal(operation, 'cluster') }
+}
+
+/** The target is a topic name, or null for the cluster. */
+function onTopicOrCluster(operation: Operation): Action<string | null> {
+  const check: Action<string | null>['check'] = (rights, topic) =>
+    topic === null ? rights.refusal(operation, 'cluster') : rights.refusal(operation, 'topic', topic)
+  return { quota: 'request', check }
+}
