@@ -136,6 +136,12 @@ export class Group {
     })
   }
 
+  /** @throws VltavaError GROUP_ID_NOT_FOUND */
+  requireExists(): this {
+    if (this.exists) return this
+    throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(this.groupId)}.`)
+  }
+
   /** @throws VltavaError UNKNOWN_MEMBER_ID, so that a classic member joins again and hears the cause. */
   requireClassic(): ClassicGroup {
     if (this.#classic === null) throw unknownMember(this.groupId)

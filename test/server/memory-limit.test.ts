@@ -77,7 +77,7 @@ class LimitedNode {
   }
 
   async whenGroupsLoaded(): Promise<void> {
-    await expect.poll(() => this.server.broker!.groups.shards().length, { timeout: 60_000 }).toBe(3)
+    await expect.poll(() => this.server.broker!.groups.loadedPartitions().length, { timeout: 60_000 }).toBe(3)
   }
 
   async joinAndLeave(group: string): Promise<void> {

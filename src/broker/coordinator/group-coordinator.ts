@@ -1,19 +1,28 @@
 // This room coordinates consumer groups (docs/adr/0031-groups-live-in-a-compacted-topic.md). The coordinator has a shard for each
 // partition of the internal topic that this broker leads. It knows no protocol: native-groups.ts and kafka/groups translate.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { Commit, Refusal } from '../../groups/group.ts'
+import type {
+  GenerationClaim,
+  Join,
+  Joined,
+  MemberName,
+  Sync,
+  Synced,
+} from '../../groups/classic-requests.ts'
+import type { Commit, Group, Refusal } from '../../groups/group.ts'
 import type { GroupView, PositionView } from '../../groups/group-view.ts'
-import type { Heartbeat, HeartbeatAnswer } from '../../groups/membership.ts'
+import type { Heartbeat, HeartbeatAnswer, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
 import { partitionOfGroup } from '../../groups/record-format.ts'
+import type { Catalog } from '../../groups/turn.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
+import { type PartitionIndex, partitionKey, type TopicName } from '../../model/ids.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 import { CoordinatorFinder, type CoordinatorFinderOptions, offsetsTopicOf } from './coordinator-finder.ts'
 import { GroupMemory } from './group-memory.ts'
-import { existing, type GroupCounts, GroupShard, type Leave, type ListedGroup } from './group-shard.ts'
+import { type GroupCounts, GroupShard, type Leave, type ListedGroup } from './group-shard.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup, type LogEndLookupOptions } from './log-end-lookup.ts'
 import { type MemberLink, memberKey } from './member-links.ts'
@@ -115,15 +124,47 @@ export class GroupCoordinator {
   }
 
   heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatAnswer> {
-    return this.shardOf(groupId).heartbeat(groupId, request, link)
+    return this.#shardFor(groupId).heartbeat(groupId, request, link)
   }
 
   leave(groupId: string, request: Leave): Promise<void> {
-    return this.shardOf(groupId).leave(groupId, request)
+    return this.#shardFor(groupId).leave(groupId, request)
+  }
+
+  /** Includes uncommitted changes. */
+  findMember(groupId: string, memberId: string): MemberState | undefined {
+    return this.#shardFor(groupId).find(groupId)?.members.find(memberId)
+  }
+
+  /** Whether the member has exactly its target assignment. */
+  isReconciled(groupId: string, memberId: string): boolean {
+    return this.#shards.get(this.#partitionFor(groupId))?.find(groupId)?.members.isSettled(memberId) ?? false
+  }
+
+  join(groupId: string, request: Join, link: MemberLink): Promise<Joined> {
+    return this.#shardFor(groupId).join(groupId, request, link)
+  }
+
+  sync(groupId: string, request: Sync): Promise<Synced> {
+    return this.#shardFor(groupId).sync(groupId, request)
+  }
+
+  /** @returns whether the member must rejoin */
+  classicHeartbeat(groupId: string, claim: GenerationClaim, link: MemberLink): Promise<boolean> {
+    return this.#shardFor(groupId).classicHeartbeat(groupId, claim, link)
+  }
+
+  removeMembers(groupId: string, names: readonly MemberName[]): Promise<readonly (VltavaError | null)[]> {
+    return this.#shardFor(groupId).dismiss(groupId, names)
+  }
+
+  /** Like `commit`, but accepts offsets beyond the log end. */
+  commitUnchecked(groupId: string, request: Commit): Promise<readonly (Refusal | null)[]> {
+    return this.#shardFor(groupId).commit(groupId, request, new Map())
   }
 
   commit(groupId: string, request: Commit): Promise<readonly (Refusal | null)[]> {
-    const shard = this.shardOf(groupId)
+    const shard = this.#shardFor(groupId)
     const key = memberKey(groupId, request.member?.memberId ?? '')
     const earlier = this.#waitingCommits.get(key)
     const ends = this.#logEnds.find(request.positions)
@@ -133,26 +174,45 @@ export class GroupCoordinator {
     return waiting.then((found) => {
       if (this.#waitingCommits.get(key) === waiting) this.#waitingCommits.delete(key)
       // The leadership and the member are checked after the wait (JEP-25).
-      return this.shardOf(groupId).commit(groupId, request, found)
+      return this.#shardFor(groupId).commit(groupId, request, found)
     })
   }
 
   /** @param wanted null: all. */
   positions(groupId: string, wanted: PartitionSet | null): Promise<readonly PositionView[]> {
-    return this.shardOf(groupId).answer(groupId, ({ positions }, turn) =>
+    return this.#shardFor(groupId).answer(groupId, ({ positions }, turn) =>
       wanted === null ? positions.all() : positions.of(wanted, turn),
     )
   }
 
+  /** @returns the subscribed topics, whose offsets are kept */
+  deleteOffsets(
+    groupId: string,
+    partitions: Parameters<Group['deletePositions']>[0],
+  ): Promise<ReadonlySet<TopicName>> {
+    return this.#shardFor(groupId).change(groupId, (group, turn) => group.deletePositions(partitions, turn))
+  }
+
+  /** Reads a group, which may not exist, now; resolves once the state that was read is committed. `read` must not modify it. */
+  inspect<T>(groupId: string, read: (group: Group, catalog: Catalog) => T): Promise<T> {
+    return this.#shardFor(groupId).answer(groupId, (group, { catalog }) => read(group, catalog))
+  }
+
+  /** Like `inspect`, for all groups of this broker. */
+  async inspectAll<T>(read: (group: Group) => T): Promise<T[]> {
+    const shards = this.loadedPartitions().map((partition) => this.#shardAt(partition))
+    return (await Promise.all(shards.map((shard) => shard.list(read)))).flat()
+  }
+
   describe(groupId: string): Promise<GroupView & { readonly nowMs: number }> {
-    return this.shardOf(groupId).answer(groupId, (group, { catalog, wallMs }) => ({
-      ...existing(group).view(catalog),
+    return this.#shardFor(groupId).answer(groupId, (group, { catalog, wallMs }) => ({
+      ...group.requireExists().view(catalog),
       nowMs: wallMs,
     }))
   }
 
   delete(groupId: string): Promise<void> {
-    return this.shardOf(groupId).change(groupId, (group, turn) => group.delete(turn))
+    return this.#shardFor(groupId).change(groupId, (group, turn) => group.delete(turn))
   }
 
   list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
@@ -177,17 +237,25 @@ export class GroupCoordinator {
     return registry.prioritize(key, 'write') || (registry.find(key)?.leader ?? null) !== null
   }
 
-  /** All shards of this broker. @throws VltavaError while one is not loaded */
-  shards(): readonly GroupShard[] {
+  /** The partitions of the offsets topic that this broker leads. @throws VltavaError while one of them is loading */
+  loadedPartitions(): readonly PartitionIndex[] {
     return [...this.#shards].flatMap(([partition, { hasEnded }]) =>
-      hasEnded ? [] : [this.#shardAt(partition)],
+      hasEnded ? [] : [this.#shardAt(partition).role.partition],
     )
   }
 
-  /** Use it in the same turn: the leadership may end at any await. */
-  shardOf(groupId: string): GroupShard {
-    const partitions = offsetsTopicOf(this.#options.registry.applied)?.partitions.length ?? 1
-    return this.#shardAt(partitionOfGroup(checkGroupId(groupId), partitions))
+  /** @throws VltavaError unless this broker is the group's coordinator and has loaded it */
+  requireCoordinator(groupId: string): void {
+    this.#shardFor(groupId)
+  }
+
+  /** Use the result synchronously: the leadership may end at any await. */
+  #shardFor(groupId: string): GroupShard {
+    return this.#shardAt(this.#partitionFor(checkGroupId(groupId)))
+  }
+
+  #partitionFor(groupId: string): PartitionIndex {
+    return partitionOfGroup(groupId, offsetsTopicOf(this.#options.registry.applied)?.partitions.length ?? 1)
   }
 
   #shardAt(partition: PartitionIndex): GroupShard {

@@ -183,7 +183,7 @@ export class GroupShard {
   /** Takes an administrator's step in a group that exists. */
   change<T>(groupId: string, step: Step<T>): Promise<T> {
     this.#writer.requireWritable()
-    return this.answer(groupId, (group, turn) => step(existing(group), turn))
+    return this.answer(groupId, (group, turn) => step(group.requireExists(), turn))
   }
 
   async list<T>(entryOf: (group: Group) => T): Promise<readonly T[]> {
@@ -336,10 +336,4 @@ export class GroupShard {
       this.#expireAt(members.dueMs())
     })
   }
-}
-
-/** @throws VltavaError GROUP_ID_NOT_FOUND */
-export function existing(group: Group): Group {
-  if (group.exists) return group
-  throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(group.groupId)}.`)
 }

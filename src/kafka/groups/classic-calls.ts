@@ -42,7 +42,9 @@ export class ClassicCalls {
     const { groupId, protocolType } = request
     const memberId = request.memberId || newMemberId(request.groupInstanceId ?? clientId, environment.random)
     try {
-      const joined = await groups.shardOf(groupId).join(groupId, joinOf(call, memberId), connection)
+      // NOT_COORDINATOR takes precedence over an invalid request.
+      groups.requireCoordinator(groupId)
+      const joined = await groups.join(groupId, joinOf(call, memberId), connection)
       return {
         generationId: joined.generation,
         protocolType,
@@ -70,7 +72,7 @@ export class ClassicCalls {
     const { groupId, protocolType, protocolName, assignments } = call.request
     try {
       checkCount('assignments', assignments, MEMBERS_PER_GROUP_MAX)
-      const { protocol, ...synced } = await this.#broker.groups.shardOf(groupId).sync(groupId, {
+      const { protocol, ...synced } = await this.#broker.groups.sync(groupId, {
         ...claimOf(call.request),
         protocolType,
         protocol: protocolName,
@@ -91,9 +93,7 @@ export class ClassicCalls {
   }: KafkaCall<typeof heartbeatApi>): Promise<ResponseOf<typeof heartbeatApi>> {
     const { groupId } = request
     try {
-      const mustJoin = await this.#broker.groups
-        .shardOf(groupId)
-        .classicHeartbeat(groupId, claimOf(request), connection)
+      const mustJoin = await this.#broker.groups.classicHeartbeat(groupId, claimOf(request), connection)
       return { errorCode: mustJoin ? KAFKA_ERRORS.REBALANCE_IN_PROGRESS : KAFKA_ERRORS.NONE }
     } catch (error) {
       return groupErrorOf(error, { COORDINATOR_LOAD_IN_PROGRESS: 'NONE' })
@@ -112,7 +112,7 @@ export class ClassicCalls {
         memberId,
         instanceId: groupInstanceId,
       }))
-      const outcomes = await this.#broker.groups.shardOf(groupId).dismiss(groupId, names)
+      const outcomes = await this.#broker.groups.removeMembers(groupId, names)
       const errors = outcomes.map((error) => (error === null ? {} : groupErrorOf(error)))
       return version >= 3
         ? { members: leaving.map((member, i) => ({ ...member, ...errors[i] })) }

@@ -54,11 +54,11 @@ export class ConsumerHeartbeats {
     const { groups } = this.#broker
     const { request, connection } = call
     const { groupId, memberEpoch } = request
-    const shard = groups.shardOf(groupId)
+    groups.requireCoordinator(groupId)
     const { profile: told, holding } = this.#known(request) ?? {}
     const held = holding === undefined ? [] : heldKeys(holding)
     const owned = request.topicPartitions ?? byTopic(held)
-    const answer = await shard.heartbeat(
+    const answer = await groups.heartbeat(
       groupId,
       { memberId, memberEpoch, owned, profile: this.#profileOf(call, told) },
       connection,
@@ -67,7 +67,7 @@ export class ConsumerHeartbeats {
     const isKnown =
       isRoutine(request, answer) && held.length === assigned.size && held.every((key) => assigned.has(key))
     const { nextHeartbeatMs } = groups
-    const isSettled = shard.find(groupId)?.members.isSettled(memberId)
+    const isSettled = groups.isReconciled(groupId, memberId)
     return {
       memberId,
       memberEpoch: answer.memberEpoch,
@@ -78,9 +78,7 @@ export class ConsumerHeartbeats {
 
   /** A member that joins inherits nothing. */
   #known({ groupId, memberId, memberEpoch }: RequestOf<Api>): MemberState | undefined {
-    return memberEpoch === 0
-      ? undefined
-      : this.#broker.groups.shardOf(groupId).find(groupId)?.members.find(memberId)
+    return memberEpoch === 0 ? undefined : this.#broker.groups.findMember(groupId, memberId)
   }
 
   #profileOf({ request, clientId, connection, rights }: KafkaCall<Api>, told: Profile | undefined): Profile {

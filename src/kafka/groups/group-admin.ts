@@ -1,12 +1,11 @@
 // ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. Native groups appear as groups of KIP-848.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { existing } from '../../broker/coordinator/group-shard.ts'
 import type { ClassicGroup } from '../../groups/classic-group.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../../groups/classic-members.ts'
 import type { Group } from '../../groups/group.ts'
 import type { AssignedTopic } from '../../groups/group-view.ts'
 import { byNamedTopic } from '../../groups/partition-sets.ts'
-import type { Turn } from '../../groups/turn.ts'
+import type { Catalog } from '../../groups/turn.ts'
 import type { consumerGroupDescribeApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../kafka-wire/apis/consumer-protocol.ts'
 import type { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
@@ -37,9 +36,9 @@ export async function listGroups(
   const hasState = filterOf(request.statesFilter)
   const hasType = filterOf(request.typesFilter)
   try {
-    const listed = await Promise.all(groups.shards().map((shard) => shard.list(summaryOf)))
+    const listed = await groups.inspectAll(summaryOf)
     return {
-      groups: listed.flat().filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType)),
+      groups: listed.filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType)),
     }
   } catch (error) {
     return groupErrorOf(error, { NOT_COORDINATOR: 'COORDINATOR_NOT_AVAILABLE' })
@@ -52,20 +51,16 @@ export async function describeGroups(
 ): Promise<ResponseOf<Describe>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const isShown = (topic: string): boolean => rights?.may('describe', 'topic', topic) ?? true
-  const describe = (group: Group, turn: Turn): Description => {
+  const describe = (group: Group, catalog: Catalog): Description => {
     if (!group.exists && version < 6) return { groupState: 'Dead', authorizedOperations }
-    const { classic } = existing(group)
+    const { classic } = group.requireExists()
     return {
       ...summaryOf(group),
-      ...(classic === null ? asClassic(group, turn, isShown) : classicDescription(classic)),
+      ...(classic === null ? asClassic(group, catalog, isShown) : classicDescription(classic)),
       authorizedOperations,
     }
   }
-  return {
-    groups: await forEachGroup(request.groups, (groupId) =>
-      groups.shardOf(groupId).answer(groupId, describe),
-    ),
-  }
+  return { groups: await forEachGroup(request.groups, (groupId) => groups.inspect(groupId, describe)) }
 }
 
 export async function describeConsumerGroups(
@@ -73,15 +68,11 @@ export async function describeConsumerGroups(
   { request }: KafkaCall<DescribeConsumers>,
 ): Promise<ResponseOf<DescribeConsumers>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
-  const describe = (group: Group, turn: Turn): ConsumerDescription => ({
-    ...consumerDescription(existing(group), turn),
+  const describe = (group: Group, catalog: Catalog): ConsumerDescription => ({
+    ...consumerDescription(group.requireExists(), catalog),
     authorizedOperations,
   })
-  return {
-    groups: await forEachGroup(request.groupIds, (groupId) =>
-      groups.shardOf(groupId).answer(groupId, describe),
-    ),
-  }
+  return { groups: await forEachGroup(request.groupIds, (groupId) => groups.inspect(groupId, describe)) }
 }
 
 export async function deleteGroups(
@@ -141,7 +132,7 @@ function classicDescription({ phase, assignor, roster }: ClassicGroup): Descript
 }
 
 /** Kafka calls such a group dead here. Then kafkajs and most exporters of lag, which know only this API, would miss its members. */
-function asClassic({ members }: Group, { catalog }: Turn, isShown: (topic: string) => boolean): Description {
+function asClassic({ members }: Group, catalog: Catalog, isShown: (topic: string) => boolean): Description {
   const { state, assignor } = members
   return {
     groupState: STATES[state === 'reconciling' ? 'syncing' : state],
@@ -157,7 +148,7 @@ function asClassic({ members }: Group, { catalog }: Turn, isShown: (topic: strin
   }
 }
 
-function consumerDescription({ groupId, members }: Group, { catalog }: Turn): ConsumerDescription {
+function consumerDescription({ groupId, members }: Group, catalog: Catalog): ConsumerDescription {
   // After this code, clients ask DescribeGroups.
   if (members.epoch === 0) throw new VltavaError('GROUP_ID_NOT_FOUND', `Group ${groupId} is a classic group.`)
   const named = (assigned: AssignedTopic): AssignedTopic & { readonly topicName: string } => ({

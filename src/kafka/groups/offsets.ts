@@ -70,9 +70,7 @@ async function store(
   const member = memberEpoch < 0 ? null : { memberId, memberEpoch, instanceId }
   try {
     // Kafka takes a position beyond the log end, and tools that copy groups between clusters rely on it.
-    const refusals = await groups
-      .shardOf(groupId)
-      .commit(groupId, { member, initial: false, positions }, new Map())
+    const refusals = await groups.commitUnchecked(groupId, { member, initial: false, positions })
     return refusals.map((refusal) =>
       refusal === null ? KAFKA_ERRORS.NONE : codeOf(new VltavaError(refusal.code)),
     )
@@ -92,7 +90,7 @@ export async function fetchOffsets(
     topics,
   }: RequestOf<Fetch>['groups'][number]): Promise<ResponseOf<Fetch>> => {
     try {
-      return await groups.shardOf(groupId).answer(groupId, ({ members, positions }) => {
+      return await groups.inspect(groupId, ({ members, positions }) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
           members.committer(memberId, memberEpoch)
         return { topics: offsetsOf(positions.byTopic, topics, KAFKA_ERRORS.NONE) }
@@ -147,9 +145,7 @@ export async function deleteOffsets(
     partitions.map(({ partitionIndex }) => ({ topic: name, partition: partitionIndex })),
   )
   try {
-    const kept = await broker.groups
-      .shardOf(groupId)
-      .change(groupId, (group, turn) => group.deletePositions(places, turn))
+    const kept = await broker.groups.deleteOffsets(groupId, places)
     const codeOf = (name: string, index: number): number => {
       if (topicNamed(broker.image, name)?.partitions[index] === undefined)
         return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
