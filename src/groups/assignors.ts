@@ -5,7 +5,7 @@
 // equal subscribers and equally many partitions, as joins need it.
 import type { AssignorName } from '../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../model/ids.ts'
-import type { Catalog, PartitionFacts, TopicFacts } from './turn.ts'
+import type { PartitionInfo, TopicCatalog, TopicInfo } from './turn.ts'
 
 export interface Subscriber {
   readonly memberId: string
@@ -18,7 +18,7 @@ export interface Subscriber {
 export type Target = ReadonlyMap<PartitionKey, string>
 
 /** The place of a member in a pool. */
-interface Seat {
+interface Candidate {
   readonly member: Subscriber
   /** The units that it has yet to get here. */
   quota: number
@@ -28,67 +28,73 @@ interface Seat {
 
 /** Partitions that move together. */
 interface Unit {
-  readonly partitions: readonly PartitionFacts[]
+  readonly partitions: readonly PartitionInfo[]
   /** The racks that have a replica of each. */
   readonly racks: readonly string[]
-  readonly previous: Seat | undefined
+  readonly previous: Candidate | undefined
 }
 
 /** Units that the same members can take. */
 interface Pool {
-  readonly seats: readonly Seat[]
+  readonly candidates: readonly Candidate[]
   readonly units: readonly Unit[]
 }
 
 export interface AssignorInput {
   readonly members: readonly Subscriber[]
-  readonly catalog: Catalog
+  readonly catalog: TopicCatalog
   readonly previous: Target
 }
 
 export function assign(assignor: AssignorName, input: AssignorInput): Map<PartitionKey, string> {
-  const pools = poolsOf(assignor, input)
+  const pools = buildPools(assignor, input)
   setQuotas(pools)
   const target = new Map<PartitionKey, string>()
   for (const pool of pools) fill(pool, target)
   return target
 }
 
-function poolsOf(assignor: AssignorName, { members, catalog, previous }: AssignorInput): readonly Pool[] {
-  const readersOf = new Map<TopicName, number[]>()
-  for (const [i, { topics }] of members.entries()) for (const name of topics) listIn(readersOf, name).push(i)
-  const alike = new Map<string, TopicFacts[]>()
-  for (const [name, readers] of readersOf) {
-    const topic = catalog.named(name)
+function buildPools(assignor: AssignorName, { members, catalog, previous }: AssignorInput): readonly Pool[] {
+  const subscribers = new Map<TopicName, number[]>()
+  for (const [i, { topics }] of members.entries())
+    for (const name of topics) getOrAdd(subscribers, name).push(i)
+  const similarTopics = new Map<string, TopicInfo[]>()
+  for (const [name, indexes] of subscribers) {
+    const topic = catalog.byName(name)
     if (topic !== null)
-      listIn(alike, `${assignor === 'range' ? topic.partitions.length : ''}:${readers.join()}`).push(topic)
+      getOrAdd(
+        similarTopics,
+        `${assignor === 'range' ? topic.partitions.length : ''}:${indexes.join()}`,
+      ).push(topic)
   }
   const loads = members.map(() => ({ units: 0 }))
-  return Array.from(alike.values(), (topics) => {
-    const seats = readersOf.get(topics[0]!.name)!.map(
-      (i): Seat => ({
+  return Array.from(similarTopics.values(), (topics) => {
+    const candidates = subscribers.get(topics[0]!.name)!.map(
+      (i): Candidate => ({
         member: members[i]!,
         quota: 0,
         load: assignor === 'range' ? { units: 0 } : loads[i]!,
       }),
     )
-    const seatOf = new Map<string | undefined, Seat>(seats.map((seat) => [seat.member.memberId, seat]))
-    const units = bundlesOf(assignor, topics).map((partitions): Unit => {
+    const byMemberId = new Map<string | undefined, Candidate>(
+      candidates.map((candidate) => [candidate.member.memberId, candidate]),
+    )
+    const units = groupPartitions(assignor, topics).map((partitions): Unit => {
       let { racks } = partitions[0]!
-      let seat: Seat | undefined
+      let candidate: Candidate | undefined
       for (const partition of partitions) {
-        seat ??= seatOf.get(previous.get(partition.key))
+        candidate ??= byMemberId.get(previous.get(partition.key))
         if (partition.racks !== racks) racks = racks.filter((rack) => partition.racks.includes(rack))
       }
-      return { partitions, racks, previous: seat }
+      return { partitions, racks, previous: candidate }
     })
-    return { seats, units }
+    return { candidates, units }
   })
 }
 
 /** In the order of the indexes, so that each stretch of them holds some of every topic. */
-function bundlesOf(assignor: AssignorName, topics: readonly TopicFacts[]): readonly PartitionFacts[][] {
-  const bundles: PartitionFacts[][] = []
+function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): readonly PartitionInfo[][] {
+  const bundles: PartitionInfo[][] = []
   for (let index = 0, left = topics; left.length > 0; index++) {
     if (assignor === 'range') bundles.push(left.map(({ partitions }) => partitions[index]!))
     else for (const { partitions } of left) bundles.push([partitions[index]!])
@@ -101,68 +107,70 @@ function setQuotas(pools: readonly Pool[]): void {
   for (const { units } of pools)
     for (const { previous } of units) if (previous !== undefined) add(previous, 1)
   // Pools with little choice go first.
-  for (const { units, seats } of pools.toSorted((a, b) => a.seats.length - b.seats.length))
-    for (const { previous } of units) if (previous === undefined) add(lightest(seats), 1)
+  for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
+    for (const { previous } of units) if (previous === undefined) add(leastLoaded(candidates), 1)
   // Each move lowers the sum of the squared loads, so this ends.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
-    for (const { seats } of pools) while (moveOne(seats)) hasMoved = true
+    for (const { candidates } of pools) while (moveOne(candidates)) hasMoved = true
   }
 }
 
-function moveOne(seats: readonly Seat[]): boolean {
-  const to = lightest(seats)
+function moveOne(candidates: readonly Candidate[]): boolean {
+  const to = leastLoaded(candidates)
   let from = to
-  for (const seat of seats) if (seat.quota > 0 && seat.load.units > from.load.units) from = seat
+  for (const candidate of candidates)
+    if (candidate.quota > 0 && candidate.load.units > from.load.units) from = candidate
   if (from.load.units - to.load.units < 2) return false
   add(from, -1)
   add(to, 1)
   return true
 }
 
-function lightest(seats: readonly Seat[]): Seat {
-  return seats.reduce((best, seat) => (seat.load.units < best.load.units ? seat : best))
+function leastLoaded(candidates: readonly Candidate[]): Candidate {
+  return candidates.reduce((best, candidate) => (candidate.load.units < best.load.units ? candidate : best))
 }
 
-function add(seat: Seat, units: number): void {
-  seat.quota += units
-  seat.load.units += units
+function add(candidate: Candidate, units: number): void {
+  candidate.quota += units
+  candidate.load.units += units
 }
 
 /** Gives each seat its quota of units. */
-function fill({ seats, units }: Pool, target: Map<PartitionKey, string>): void {
-  const inRack = new Map<string | null, Seat[]>()
-  for (const { racks } of units) for (const rack of racks) listIn(inRack, rack)
-  const all = seats.toReversed()
-  for (const seat of all) inRack.get(seat.member.rack)?.push(seat)
+function fill({ candidates, units }: Pool, target: Map<PartitionKey, string>): void {
+  const inRack = new Map<string | null, Candidate[]>()
+  for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
+  const all = candidates.toReversed()
+  for (const candidate of all) inRack.get(candidate.member.rack)?.push(candidate)
   // All units are equally near to a member whose rack has no replica at all.
-  const isNear = ({ member: { rack } }: Seat, racks: readonly string[]): boolean =>
+  const isRackLocal = ({ member: { rack } }: Candidate, racks: readonly string[]): boolean =>
     rack === null || !inRack.has(rack) || racks.includes(rack)
-  const choices: readonly ((unit: Unit) => Seat | undefined)[] = [
-    ({ previous, racks }) => (previous !== undefined && isNear(previous, racks) ? previous : undefined),
-    ({ racks }) => racks.map((rack) => withRoom(inRack.get(rack)!)).find((seat) => seat !== undefined),
+  const choices: readonly ((unit: Unit) => Candidate | undefined)[] = [
+    ({ previous, racks }) => (previous !== undefined && isRackLocal(previous, racks) ? previous : undefined),
+    ({ racks }) =>
+      racks.map((rack) => nextWithQuota(inRack.get(rack)!)).find((candidate) => candidate !== undefined),
     ({ previous }) => previous,
-    () => withRoom(all),
+    () => nextWithQuota(all),
   ]
   let left = units
   for (const choose of choices) {
     left = left.filter((unit) => {
-      const seat = choose(unit)
-      if (seat === undefined || seat.quota === 0) return true
-      seat.quota--
-      for (const { key } of unit.partitions) target.set(key, seat.member.memberId)
+      const candidate = choose(unit)
+      if (candidate === undefined || candidate.quota === 0) return true
+      candidate.quota--
+      for (const { key } of unit.partitions) target.set(key, candidate.member.memberId)
       return false
     })
   }
 }
 
 /** Drops full seats from the end of the stack. */
-function withRoom(stack: Seat[]): Seat | undefined {
+function nextWithQuota(stack: Candidate[]): Candidate | undefined {
   while (stack.at(-1)?.quota === 0) stack.pop()
   return stack.at(-1)
 }
 
-function listIn<K, V>(lists: Map<K, V[]>, key: K): V[] {
+function getOrAdd<K, V>(lists: Map<K, V[]>, key: K): V[] {
   if (!lists.has(key)) lists.set(key, [])
   return lists.get(key)!
 }

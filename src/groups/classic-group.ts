@@ -7,44 +7,44 @@ import type { TopicName } from '../model/ids.ts'
 import { MEMBERS_PER_GROUP_MAX, RACK_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import {
   areSameProtocols,
-  assignmentOf,
   checkGroupBytes,
-  chosenProtocol,
-  profileBytes,
+  memberInfoBytes,
+  parseAssignment,
+  parseSubscription,
+  selectProtocol,
   storedBytes,
-  subscriptionOf,
 } from './classic-members.ts'
 import type {
-  GenerationClaim,
-  Join,
-  Joined,
-  MemberName,
+  JoinRequest,
+  JoinResult,
+  MemberGeneration,
+  MemberIdentity,
   Protocol,
   Reply,
-  Sync,
-  Synced,
-  Ticket,
+  RequestId,
+  SyncRequest,
+  SyncResult,
 } from './classic-requests.ts'
-import type { ClassicProfile, Generation, GenerationMember } from './group-records.ts'
+import type { ClassicMemberInfo, Generation, GenerationMember } from './group-records.ts'
 import type { MemberView } from './group-view.ts'
 import { BUFFER_BYTES, MEMBER_BYTES } from './memory-sizes.ts'
-import type { Catalog, Turn } from './turn.ts'
+import type { CoordinatorContext, TopicCatalog } from './turn.ts'
 
 export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
 
 interface Member {
-  readonly profile: ClassicProfile
+  readonly info: ClassicMemberInfo
   readonly protocols: readonly Protocol[]
   /** Its stored size with the largest protocol and no assignment. */
   readonly bytes: number
   assignment: Uint8Array
   /** Its waiting request: a join or a sync, as the phase says. A member that waits cannot send heartbeats. */
-  ticket: Ticket | null
+  requestId: RequestId | null
   /** It was in no generation yet, so it owns nothing. */
   isNew: boolean
   isConnected: boolean
   sessionEndMs: number
-  syncByMs: number
+  syncDeadlineMs: number
 }
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -53,28 +53,28 @@ export class ClassicGroup {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
   /** Ids that were handed out and not used yet, with the end of their time. */
-  readonly #offeredIds = new Map<string, number>()
+  readonly #pendingIds = new Map<string, number>()
   #stored: Generation | null
   #phase: ClassicPhase
   #generation: number
   #protocolType: string
   #protocol: string
   #leaderId: string
-  #joinByMs = NEVER
+  #joinDeadlineMs = NEVER
   /** The first members of a group wait until then for more. */
-  #gatherUntilMs: number | null = null
+  #initialDelayEndMs: number | null = null
 
   /** @param stored null for a new group. Stored members get a whole session to find this coordinator. */
-  constructor(groupId: string, stored: Generation | null, turn: Turn) {
+  constructor(groupId: string, stored: Generation | null, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#stored = stored
     this.#generation = stored?.generation ?? 0
     this.#protocolType = stored?.protocolType ?? ''
     this.#protocol = stored?.protocol ?? ''
     this.#leaderId = stored?.leaderId ?? ''
-    for (const { subscription, assignment, ...profile } of stored?.members ?? []) {
-      const member = newMember(profile, [{ name: this.#protocol, metadata: subscription }], turn)
-      this.#members.set(profile.memberId, { ...member, assignment, isNew: false, isConnected: false })
+    for (const { subscription, assignment, ...info } of stored?.members ?? []) {
+      const member = newMember(info, [{ name: this.#protocol, metadata: subscription }], ctx)
+      this.#members.set(info.memberId, { ...member, assignment, isNew: false, isConnected: false })
     }
     this.#phase = this.size === 0 ? 'empty' : 'stable'
   }
@@ -122,12 +122,12 @@ export class ClassicGroup {
 
   /** The subscribed topics; null if a member does not tell them, and so may read any. */
   get topics(): ReadonlySet<TopicName> | null {
-    const subscribed = this.#all.map((member) => this.#topicsOf(member))
+    const subscribed = this.#all.map((member) => this.#memberTopics(member))
     return subscribed.every((topics) => topics !== undefined) ? new Set(subscribed.flat()) : null
   }
 
-  get roster(): readonly GenerationMember[] {
-    return this.#all.map((member) => this.#entryOf(member))
+  get storedMembers(): readonly GenerationMember[] {
+    return this.#all.map((member) => this.#toStored(member))
   }
 
   has(memberId: string): boolean {
@@ -135,69 +135,69 @@ export class ClassicGroup {
   }
 
   /** Whether a join under this name would replace a member instead of adding one. */
-  includes(name: MemberName): boolean {
-    return this.has(name.memberId) || this.#instance(name) !== undefined
+  includes(name: MemberIdentity): boolean {
+    return this.has(name.memberId) || this.#findStatic(name) !== undefined
   }
 
   /** The time at which `expire` has work. */
   dueMs(): number {
-    return Math.min(this.#joinByMs, this.#gatherUntilMs ?? NEVER, ...this.#all.map(dueMsOf))
+    return Math.min(this.#joinDeadlineMs, this.#initialDelayEndMs ?? NEVER, ...this.#all.map(deadlineMs))
   }
 
   /** @throws VltavaError for a member that may not join */
-  join(request: Join, ticket: Ticket, turn: Turn): void {
-    const { profile, protocols, isIdNew } = request
-    checkSessionTimeout(profile, turn)
-    const before = this.#predecessor(request, turn)
-    const member = { ...newMember(profile, protocols, turn), ticket }
-    const protocol = this.#checkFit(request, member, before)
-    const isTakeover = isIdNew && profile.instanceId !== null
-    const isSeamless =
-      before !== undefined && protocol === this.#protocol && this.#keepsGeneration(before, member)
-    if (isTakeover) this.#storeTakeover(member, isSeamless, turn)
+  join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
+    const { info, protocols, isIdNew } = request
+    checkSessionTimeout(info, ctx)
+    const previous = this.#predecessor(request, ctx)
+    const member = { ...newMember(info, protocols, ctx), requestId }
+    const protocol = this.#checkCompatible(request, member, previous)
+    const isTakeover = isIdNew && info.instanceId !== null
+    const skipsRebalance =
+      previous !== undefined && protocol === this.#protocol && this.#keepsGeneration(previous, member)
+    if (isTakeover) this.#storeTakeover(member, skipsRebalance, ctx)
     this.#protocolType = request.protocolType
-    if (this.#stored === null) this.#storeGeneration([], turn)
+    if (this.#stored === null) this.#storeGeneration([], ctx)
     if (isIdNew && !isTakeover && request.canConfirmId) {
-      this.#offerId(member, turn)
+      this.#addPendingId(member, ctx)
       return
     }
     const leaderId = this.#leaderId
-    if (before !== undefined) this.#succeed(before, member, turn)
-    this.#offeredIds.delete(profile.memberId)
-    if (!isSeamless) this.#beginJoining(turn)
-    this.#members.set(profile.memberId, member)
-    if (!isSeamless) this.#admit(member, turn)
-    else if (!isTakeover) reply(member, this.#joined(member), turn)
+    if (previous !== undefined) this.#replace(previous, member, ctx)
+    this.#pendingIds.delete(info.memberId)
+    if (!skipsRebalance) this.#prepareRebalance(ctx)
+    this.#members.set(info.memberId, member)
+    if (!skipsRebalance) this.#onJoin(member, ctx)
+    else if (!isTakeover) reply(member, this.#joined(member), ctx)
     else if (request.canSkipAssignment)
-      reply(member, { ...this.#joined(member), skipAssignment: this.#leads(member) }, turn)
+      reply(member, { ...this.#joined(member), skipAssignment: this.#isLeader(member) }, ctx)
     // The former id keeps an older client from assigning in vain.
-    else reply(member, { ...this.#joined(member), leaderId, members: [] }, turn)
+    else reply(member, { ...this.#joined(member), leaderId, members: [] }, ctx)
   }
 
   /** @throws VltavaError as `heartbeat`, and REBALANCE_IN_PROGRESS, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED */
-  sync(request: Sync, ticket: Ticket, turn: Turn): void {
-    const member = this.#current(request)
+  sync(request: SyncRequest, requestId: RequestId, ctx: CoordinatorContext): void {
+    const member = this.#validateMember(request)
     if (this.#phase === 'joining') throw this.#rebalancing()
     if (
       (request.protocolType ?? this.#protocolType) !== this.#protocolType ||
       (request.protocol ?? this.#protocol) !== this.#protocol
     )
       throw this.#inconsistent(`uses the protocol ${this.#protocol} of type ${this.#protocolType}`)
-    if (this.#phase === 'syncing' && this.#leads(member)) this.#assign(request, turn)
-    if (member.ticket !== null) reply(member, this.#rebalancing(), turn)
-    member.ticket = ticket
-    member.syncByMs = NEVER
-    if (this.#phase === 'stable') reply(member, this.#synced(member), turn)
+    if (this.#phase === 'syncing' && this.#isLeader(member)) this.#assign(request, ctx)
+    if (member.requestId !== null) reply(member, this.#rebalancing(), ctx)
+    member.requestId = requestId
+    member.syncDeadlineMs = NEVER
+    if (this.#phase === 'stable') reply(member, this.#synced(member), ctx)
   }
 
   /**
    * @returns whether the member must join again.
    * @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION
    */
-  heartbeat(claim: GenerationClaim, turn: Turn): boolean {
-    const member = this.#current(claim)
+  heartbeat(request: MemberGeneration, ctx: CoordinatorContext): boolean {
+    const member = this.#validateMember(request)
     member.isConnected = true
-    renew(member, turn)
+    renewSession(member, ctx)
     return this.#phase === 'joining'
   }
 
@@ -205,54 +205,55 @@ export class ClassicGroup {
    * Members commit before they join again. A commit counts as a heartbeat.
    * @throws VltavaError as `heartbeat`, and REBALANCE_IN_PROGRESS
    */
-  admitCommit(claim: GenerationClaim, turn: Turn): void {
-    const member = this.#current(claim)
+  validateCommit(request: MemberGeneration, ctx: CoordinatorContext): void {
+    const member = this.#validateMember(request)
     if (this.#phase === 'syncing') throw this.#rebalancing()
-    renew(member, turn)
+    renewSession(member, ctx)
   }
 
   /** An administrator names a static member by its instance id and an empty member id. @returns the outcome for each name. */
-  leave(names: readonly MemberName[], turn: Turn): readonly (VltavaError | null)[] {
+  leave(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
     const { size } = this
     const outcomes = names.map((name) => {
-      if (this.#offeredIds.delete(name.memberId)) return null
-      const found = (name.memberId === '' ? this.#instance(name) : undefined) ?? this.#find(name)
+      if (this.#pendingIds.delete(name.memberId)) return null
+      const found = (name.memberId === '' ? this.#findStatic(name) : undefined) ?? this.#find(name)
       if (found instanceof VltavaError) return found
-      this.#remove(found, 'it left', turn)
+      this.#remove(found, 'it left', ctx)
       return null
     })
-    if (this.size < size) this.#regroup(turn)
+    if (this.size < size) this.#rebalance(ctx)
     return outcomes
   }
 
   /** Kafka's clients go on reading without this connection, so a member keeps its session. A newcomer would only get partitions in vain. */
-  disconnected(memberId: string, turn: Turn): void {
+  disconnected(memberId: string, ctx: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     member.isConnected = false
     if (!member.isNew) return
-    this.#remove(member, 'its connection closed while it joined', turn)
-    this.#regroup(turn)
+    this.#remove(member, 'its connection closed while it joined', ctx)
+    this.#rebalance(ctx)
   }
 
-  expire(turn: Turn): void {
+  expire(ctx: CoordinatorContext): void {
     const { size } = this
-    const { nowMs } = turn
+    const { nowMs } = ctx
     for (const member of this.#all) {
-      if (member.ticket !== null) continue
-      if (member.sessionEndMs <= nowMs) this.#remove(member, 'it sent no heartbeat', turn)
-      else if (member.syncByMs <= nowMs) this.#remove(member, 'it did not fetch its assignment in time', turn)
-      else if (this.#joinByMs <= nowMs && member.profile.instanceId === null)
-        this.#remove(member, 'it did not join again in time', turn)
+      if (member.requestId !== null) continue
+      if (member.sessionEndMs <= nowMs) this.#remove(member, 'it sent no heartbeat', ctx)
+      else if (member.syncDeadlineMs <= nowMs)
+        this.#remove(member, 'it did not fetch its assignment in time', ctx)
+      else if (this.#joinDeadlineMs <= nowMs && member.info.instanceId === null)
+        this.#remove(member, 'it did not join again in time', ctx)
     }
-    if (this.size > 0 && this.#joinByMs <= nowMs) this.#endJoining(turn)
-    else if (this.size < size || this.#phase === 'joining') this.#regroup(turn)
+    if (this.size > 0 && this.#joinDeadlineMs <= nowMs) this.#completeJoin(ctx)
+    else if (this.size < size || this.#phase === 'joining') this.#rebalance(ctx)
   }
 
-  views(catalog: Catalog): readonly MemberView[] {
+  views(catalog: TopicCatalog): readonly MemberView[] {
     return this.#all.map((member) => {
-      const { memberId, instanceId, clientId, host, subscription, assignment } = this.#entryOf(member)
-      const { topics = [], rack = null } = subscriptionOf(this.#protocolType, subscription) ?? {}
+      const { memberId, instanceId, clientId, host, subscription, assignment } = this.#toStored(member)
+      const { topics = [], rack = null } = parseSubscription(this.#protocolType, subscription) ?? {}
       return {
         memberId,
         memberEpoch: member.isNew ? 0 : this.#generation,
@@ -263,7 +264,7 @@ export class ClassicGroup {
         topics: topics.slice(0, TOPICS_PER_GROUP_MAX),
         isConnected: member.isConnected,
         assignedAtMs: this.changedAtMs,
-        assignment: assignmentOf(this.#protocolType, assignment, catalog),
+        assignment: parseAssignment(this.#protocolType, assignment, catalog),
       }
     })
   }
@@ -273,19 +274,18 @@ export class ClassicGroup {
   }
 
   /** The member whose place the join takes: itself, or the former process of a static member. */
-  #predecessor({ profile, isIdNew }: Join, { nowMs }: Turn): Member | undefined {
-    if (isIdNew) return this.#instance(profile)
-    if (profile.instanceId === null && nowMs < (this.#offeredIds.get(profile.memberId) ?? nowMs))
-      return undefined
-    const found = this.#find(profile)
+  #predecessor({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
+    if (isIdNew) return this.#findStatic(info)
+    if (info.instanceId === null && nowMs < (this.#pendingIds.get(info.memberId) ?? nowMs)) return undefined
+    const found = this.#find(info)
     if (found instanceof VltavaError) throw found
-    if (found.profile.instanceId !== profile.instanceId) throw unknownMember(this.#groupId)
+    if (found.info.instanceId !== info.instanceId) throw unknownMember(this.#groupId)
     return found
   }
 
   /** @returns the protocol that the group would choose with this member. */
-  #checkFit({ protocolType }: Join, member: Member, before: Member | undefined): string {
-    const others = this.#all.filter((other) => other !== before)
+  #checkCompatible({ protocolType }: JoinRequest, member: Member, previous: Member | undefined): string {
+    const others = this.#all.filter((other) => other !== previous)
     if (others.length >= MEMBERS_PER_GROUP_MAX) {
       const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
       throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
@@ -299,128 +299,133 @@ export class ClassicGroup {
       this.#groupId,
       members.map(({ bytes }) => bytes),
     )
-    const protocol = chosenProtocol(members, this.#protocol)
+    const protocol = selectProtocol(members, this.#protocol)
     if (protocol !== null) return protocol
     const offered = member.protocols.map(({ name }) => name).join(', ')
     throw this.#inconsistent(
-      `assigns with ${chosenProtocol(others, this.#protocol)}, but a member offers only ${offered}`,
+      `assigns with ${selectProtocol(others, this.#protocol)}, but a member offers only ${offered}`,
     )
   }
 
-  #keepsGeneration(before: Member, member: Member): boolean {
+  #keepsGeneration(previous: Member, member: Member): boolean {
     // A process that has restarted owns nothing, so its bytes differ although it wants the same.
-    if (before.profile.memberId !== member.profile.memberId)
-      return this.#phase === 'stable' && this.#topicsOf(before)?.join() === this.#topicsOf(member)?.join()
+    if (previous.info.memberId !== member.info.memberId)
+      return (
+        this.#phase === 'stable' &&
+        this.#memberTopics(previous)?.join() === this.#memberTopics(member)?.join()
+      )
     // The leader of a stable group joins to assign new partitions.
-    const isRepeated = this.#phase === 'syncing' || (this.#phase === 'stable' && !this.#leads(before))
-    return isRepeated && areSameProtocols(before.protocols, member.protocols)
+    const isRepeated = this.#phase === 'syncing' || (this.#phase === 'stable' && !this.#isLeader(previous))
+    return isRepeated && areSameProtocols(previous.protocols, member.protocols)
   }
 
   /** The new id is stored in every phase. Otherwise the next coordinator would fence the new process in favour of the old one. */
-  #storeTakeover(member: Member, isSeamless: boolean, turn: Turn): void {
+  #storeTakeover(member: Member, skipsRebalance: boolean, ctx: CoordinatorContext): void {
     const stored = this.#stored
-    const former = stored?.members.find(({ instanceId }) => instanceId === member.profile.instanceId)
+    const former = stored?.members.find(({ instanceId }) => instanceId === member.info.instanceId)
     if (stored === null || former === undefined) return
-    const { subscription } = isSeamless ? this.#entryOf(member) : former
+    const { subscription } = skipsRebalance ? this.#toStored(member) : former
     const members = stored.members.map((each) =>
-      each === former ? { ...former, ...member.profile, subscription } : each,
+      each === former ? { ...former, ...member.info, subscription } : each,
     )
-    const leaderId = stored.leaderId === former.memberId ? member.profile.memberId : stored.leaderId
-    this.#store({ ...stored, leaderId, members }, turn)
+    const leaderId = stored.leaderId === former.memberId ? member.info.memberId : stored.leaderId
+    this.#store({ ...stored, leaderId, members }, ctx)
   }
 
   /** No rebalance waits for an offered id, so a client that dies now delays no member. */
-  #offerId(member: Member, turn: Turn): void {
-    for (const [memberId, endMs] of this.#offeredIds)
-      if (endMs <= turn.nowMs || this.#offeredIds.size >= MEMBERS_PER_GROUP_MAX)
-        this.#offeredIds.delete(memberId)
-    this.#offeredIds.set(member.profile.memberId, member.sessionEndMs)
-    reply(member, new VltavaError('MEMBER_ID_REQUIRED'), turn)
+  #addPendingId(member: Member, ctx: CoordinatorContext): void {
+    for (const [memberId, endMs] of this.#pendingIds)
+      if (endMs <= ctx.nowMs || this.#pendingIds.size >= MEMBERS_PER_GROUP_MAX)
+        this.#pendingIds.delete(memberId)
+    this.#pendingIds.set(member.info.memberId, member.sessionEndMs)
+    reply(member, new VltavaError('MEMBER_ID_REQUIRED'), ctx)
   }
 
-  #succeed(before: Member, member: Member, turn: Turn): void {
-    const { memberId } = member.profile
-    const isSame = before.profile.memberId === memberId
-    member.assignment = before.assignment
-    member.isNew = before.isNew
-    if (this.#leads(before)) this.#leaderId = memberId
-    if (before.ticket !== null) reply(before, isSame ? this.#rebalancing() : this.#fencedBy(member), turn)
-    if (isSame) member.syncByMs = before.syncByMs
-    else this.#remove(before, `member ${memberId} took over its instance id`, turn)
+  #replace(previous: Member, member: Member, ctx: CoordinatorContext): void {
+    const { memberId } = member.info
+    const isSame = previous.info.memberId === memberId
+    member.assignment = previous.assignment
+    member.isNew = previous.isNew
+    if (this.#isLeader(previous)) this.#leaderId = memberId
+    if (previous.requestId !== null)
+      reply(previous, isSame ? this.#rebalancing() : this.#fencedBy(member), ctx)
+    if (isSame) member.syncDeadlineMs = previous.syncDeadlineMs
+    else this.#remove(previous, `member ${memberId} took over its instance id`, ctx)
   }
 
-  #remove(member: Member, reason: string, turn: Turn): void {
-    const { memberId } = member.profile
-    if (member.ticket !== null) reply(member, unknownMember(this.#groupId), turn)
+  #remove(member: Member, reason: string, ctx: CoordinatorContext): void {
+    const { memberId } = member.info
+    if (member.requestId !== null) reply(member, unknownMember(this.#groupId), ctx)
     this.#members.delete(memberId)
-    turn.removed.push({ memberId, reason })
+    ctx.removed.push({ memberId, reason })
   }
 
-  #beginJoining(turn: Turn): void {
+  #prepareRebalance(ctx: CoordinatorContext): void {
     if (this.#phase === 'joining') return
-    if (this.#phase === 'empty') this.#gatherUntilMs = turn.nowMs
+    if (this.#phase === 'empty') this.#initialDelayEndMs = ctx.nowMs
     this.#phase = 'joining'
     for (const member of this.#members.values()) {
-      member.syncByMs = NEVER
-      if (member.ticket !== null) reply(member, this.#rebalancing(), turn)
+      member.syncDeadlineMs = NEVER
+      if (member.requestId !== null) reply(member, this.#rebalancing(), ctx)
     }
   }
 
-  #admit(member: Member, turn: Turn): void {
-    member.syncByMs = NEVER
-    if (this.#gatherUntilMs !== null) this.#gatherUntilMs = turn.nowMs + turn.timeouts.initialRebalanceDelayMs
-    this.#regroup(turn)
+  #onJoin(member: Member, ctx: CoordinatorContext): void {
+    member.syncDeadlineMs = NEVER
+    if (this.#initialDelayEndMs !== null)
+      this.#initialDelayEndMs = ctx.nowMs + ctx.timeouts.initialRebalanceDelayMs
+    this.#rebalance(ctx)
   }
 
   /** Begins a rebalance unless one is under way, and ends its joins if no member is missing. */
-  #regroup(turn: Turn): void {
-    this.#beginJoining(turn)
-    if (this.#joinByMs === NEVER) this.#joinByMs = this.#rebalanceEndMs(turn)
-    const isGathering = this.size > 0 && turn.nowMs < (this.#gatherUntilMs ?? turn.nowMs)
-    if (!isGathering && this.#all.every(({ ticket }) => ticket !== null)) this.#endJoining(turn)
+  #rebalance(ctx: CoordinatorContext): void {
+    this.#prepareRebalance(ctx)
+    if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceEndMs(ctx)
+    const isDelayed = this.size > 0 && ctx.nowMs < (this.#initialDelayEndMs ?? ctx.nowMs)
+    if (!isDelayed && this.#all.every(({ requestId }) => requestId !== null)) this.#completeJoin(ctx)
   }
 
   /** Static members that have not joined stay in the generation, but cannot lead it. */
-  #endJoining(turn: Turn): void {
+  #completeJoin(ctx: CoordinatorContext): void {
     const all = this.#all
-    const joined = all.filter(({ ticket }) => ticket !== null)
-    const endMs = this.#rebalanceEndMs(turn)
+    const joined = all.filter(({ requestId }) => requestId !== null)
+    const endMs = this.#rebalanceEndMs(ctx)
     if (joined.length === 0 && all.length > 0) {
-      this.#joinByMs = endMs
+      this.#joinDeadlineMs = endMs
       return
     }
-    this.#joinByMs = NEVER
-    this.#gatherUntilMs = null
+    this.#joinDeadlineMs = NEVER
+    this.#initialDelayEndMs = null
     this.#generation++
-    this.#protocol = chosenProtocol(all, this.#protocol) ?? ''
-    this.#leaderId = (joined.find((member) => this.#leads(member)) ?? joined[0])?.profile.memberId ?? ''
+    this.#protocol = selectProtocol(all, this.#protocol) ?? ''
+    this.#leaderId = (joined.find((member) => this.#isLeader(member)) ?? joined[0])?.info.memberId ?? ''
     this.#phase = all.length === 0 ? 'empty' : 'syncing'
-    if (all.length === 0) this.#storeGeneration([], turn)
+    if (all.length === 0) this.#storeGeneration([], ctx)
     for (const member of joined) {
       member.isNew = false
-      member.syncByMs = endMs
-      reply(member, this.#joined(member), turn)
+      member.syncDeadlineMs = endMs
+      reply(member, this.#joined(member), ctx)
     }
   }
 
-  #rebalanceEndMs({ nowMs }: Turn): number {
-    return nowMs + Math.max(1, ...this.#all.map(({ profile }) => profile.rebalanceTimeoutMs))
+  #rebalanceEndMs({ nowMs }: CoordinatorContext): number {
+    return nowMs + Math.max(1, ...this.#all.map(({ info }) => info.rebalanceTimeoutMs))
   }
 
-  #assign({ assignments }: Sync, turn: Turn): void {
-    const roster = this.roster.map((entry) => ({
+  #assign({ assignments }: SyncRequest, ctx: CoordinatorContext): void {
+    const members = this.storedMembers.map((entry) => ({
       ...entry,
       assignment: assignments.get(entry.memberId) ?? new Uint8Array(),
     }))
-    this.#storeGeneration(roster, turn)
+    this.#storeGeneration(members, ctx)
     this.#phase = 'stable'
     for (const [i, member] of this.#all.entries()) {
-      member.assignment = roster[i]!.assignment
-      reply(member, this.#synced(member), turn)
+      member.assignment = members[i]!.assignment
+      reply(member, this.#synced(member), ctx)
     }
   }
 
-  #storeGeneration(members: readonly GenerationMember[], turn: Turn): void {
+  #storeGeneration(members: readonly GenerationMember[], ctx: CoordinatorContext): void {
     const { protocolType, epoch: generation, assignor: protocol } = this
     this.#store(
       {
@@ -428,66 +433,64 @@ export class ClassicGroup {
         generation,
         protocol: protocol || null,
         leaderId: this.#leaderId || null,
-        changedAtMs: turn.wallMs,
+        changedAtMs: ctx.wallMs,
         members,
       },
-      turn,
+      ctx,
     )
   }
 
-  #store(value: Generation, { records }: Turn): void {
+  #store(value: Generation, { records }: CoordinatorContext): void {
     checkGroupBytes(this.#groupId, value.members.map(storedBytes))
     this.#stored = value
     records.push({ type: 'classic', groupId: this.#groupId, value })
   }
 
-  #entryOf({ profile, protocols, assignment }: Member): GenerationMember {
+  #toStored({ info, protocols, assignment }: Member): GenerationMember {
     const { metadata } = protocols.find(({ name }) => name === this.#protocol) ?? protocols[0]!
-    return { ...profile, subscription: metadata, assignment }
+    return { ...info, subscription: metadata, assignment }
   }
 
-  #topicsOf(member: Member): readonly TopicName[] | undefined {
-    return subscriptionOf(this.#protocolType, this.#entryOf(member).subscription)?.topics
+  #memberTopics(member: Member): readonly TopicName[] | undefined {
+    return parseSubscription(this.#protocolType, this.#toStored(member).subscription)?.topics
   }
 
-  #leads({ profile }: Member): boolean {
-    return profile.memberId === this.#leaderId
+  #isLeader({ info }: Member): boolean {
+    return info.memberId === this.#leaderId
   }
 
-  #joined(member: Member): Joined {
+  #joined(member: Member): JoinResult {
     const { epoch: generation, assignor: protocol } = this
-    const members = this.#leads(member) ? this.roster : []
+    const members = this.#isLeader(member) ? this.storedMembers : []
     return { generation, protocol, leaderId: this.#leaderId, skipAssignment: false, members }
   }
 
-  #synced({ assignment }: Member): Synced {
+  #synced({ assignment }: Member): SyncResult {
     return { protocolType: this.#protocolType, protocol: this.#protocol, assignment }
   }
 
-  #instance({ instanceId }: MemberName): Member | undefined {
-    return instanceId === null
-      ? undefined
-      : this.#all.find(({ profile }) => profile.instanceId === instanceId)
+  #findStatic({ instanceId }: MemberIdentity): Member | undefined {
+    return instanceId === null ? undefined : this.#all.find(({ info }) => info.instanceId === instanceId)
   }
 
   /** Older versions of the requests have no instance id. */
-  #find(name: MemberName): Member | VltavaError {
+  #find(name: MemberIdentity): Member | VltavaError {
     const member = this.#members.get(name.memberId)
-    if (member !== undefined && (name.instanceId === null || name.instanceId === member.profile.instanceId))
+    if (member !== undefined && (name.instanceId === null || name.instanceId === member.info.instanceId))
       return member
-    const rival = this.#instance(name)
-    return rival === undefined ? unknownMember(this.#groupId) : this.#fencedBy(rival)
+    const owner = this.#findStatic(name)
+    return owner === undefined ? unknownMember(this.#groupId) : this.#fencedBy(owner)
   }
 
-  #current(claim: GenerationClaim): Member {
-    const found = this.#find(claim)
+  #validateMember(request: MemberGeneration): Member {
+    const found = this.#find(request)
     if (found instanceof VltavaError) throw found
-    if (claim.generation === this.#generation) return found
-    const detail = `Group ${this.#groupId} is in generation ${this.#generation}, not ${claim.generation}. Drop all partitions and join again.`
+    if (request.generation === this.#generation) return found
+    const detail = `Group ${this.#groupId} is in generation ${this.#generation}, not ${request.generation}. Drop all partitions and join again.`
     throw new VltavaError('ILLEGAL_GENERATION', detail)
   }
 
-  #fencedBy({ profile: { memberId, host, instanceId } }: Member): VltavaError {
+  #fencedBy({ info: { memberId, host, instanceId } }: Member): VltavaError {
     const detail = `Member ${memberId} at ${host} has the instance id ${instanceId} in group ${this.#groupId}. Give each process its own.`
     return new VltavaError('FENCED_INSTANCE_ID', detail)
   }
@@ -496,10 +499,10 @@ export class ClassicGroup {
     return new VltavaError('REBALANCE_IN_PROGRESS', `Group ${this.#groupId} rebalances; join again.`)
   }
 
-  #inconsistent(fact: string): VltavaError {
+  #inconsistent(problem: string): VltavaError {
     return new VltavaError(
       'INCONSISTENT_GROUP_PROTOCOL',
-      `Group ${this.#groupId} ${fact}. Configure its members alike, or choose another group name.`,
+      `Group ${this.#groupId} ${problem}. Configure its members alike, or choose another group name.`,
     )
   }
 }
@@ -511,38 +514,45 @@ export function unknownMember(groupId: string): VltavaError {
   )
 }
 
-function checkSessionTimeout({ sessionTimeoutMs }: ClassicProfile, { timeouts }: Turn): void {
+function checkSessionTimeout(
+  { sessionTimeoutMs }: ClassicMemberInfo,
+  { timeouts }: CoordinatorContext,
+): void {
   const { sessionTimeoutMinMs: minMs, sessionTimeoutMaxMs: maxMs } = timeouts
   if (sessionTimeoutMs >= minMs && sessionTimeoutMs <= maxMs) return
   const detail = `session.timeout.ms must be from ${minMs} (group.min.session.timeout.ms) to ${maxMs} (group.max.session.timeout.ms), got ${sessionTimeoutMs}.`
   throw new VltavaError('INVALID_SESSION_TIMEOUT', detail)
 }
 
-function newMember(profile: ClassicProfile, protocols: readonly Protocol[], { nowMs }: Turn): Member {
+function newMember(
+  info: ClassicMemberInfo,
+  protocols: readonly Protocol[],
+  { nowMs }: CoordinatorContext,
+): Member {
   return {
-    profile,
+    info,
     protocols,
-    bytes: profileBytes(profile) + Math.max(0, ...protocols.map(({ metadata }) => metadata.length)),
+    bytes: memberInfoBytes(info) + Math.max(0, ...protocols.map(({ metadata }) => metadata.length)),
     assignment: new Uint8Array(),
-    ticket: null,
+    requestId: null,
     isNew: true,
     isConnected: true,
-    sessionEndMs: nowMs + profile.sessionTimeoutMs,
-    syncByMs: NEVER,
+    sessionEndMs: nowMs + info.sessionTimeoutMs,
+    syncDeadlineMs: NEVER,
   }
 }
 
-function dueMsOf({ ticket, sessionEndMs, syncByMs }: Member): number {
-  return ticket === null ? Math.min(sessionEndMs, syncByMs) : NEVER
+function deadlineMs({ requestId, sessionEndMs, syncDeadlineMs }: Member): number {
+  return requestId === null ? Math.min(sessionEndMs, syncDeadlineMs) : NEVER
 }
 
-function renew(member: Member, { nowMs }: Turn): void {
-  member.sessionEndMs = nowMs + member.profile.sessionTimeoutMs
+function renewSession(member: Member, { nowMs }: CoordinatorContext): void {
+  member.sessionEndMs = nowMs + member.info.sessionTimeoutMs
 }
 
-function reply(member: Member, outcome: Reply['outcome'], turn: Turn): void {
-  if (member.ticket === null) return
-  turn.replies.push({ ticket: member.ticket, outcome })
-  member.ticket = null
-  renew(member, turn)
+function reply(member: Member, outcome: Reply['outcome'], ctx: CoordinatorContext): void {
+  if (member.requestId === null) return
+  ctx.replies.push({ requestId: member.requestId, outcome })
+  member.requestId = null
+  renewSession(member, ctx)
 }

@@ -6,10 +6,10 @@ import { VltavaError } from '../model/errors.ts'
 import type { TopicName } from '../model/ids.ts'
 import { CLASSIC_GROUP_MAX_BYTES, TOPIC_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import type { Protocol } from './classic-requests.ts'
-import type { ClassicProfile, GenerationMember } from './group-records.ts'
+import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 import type { AssignedTopic } from './group-view.ts'
 import { byNamedTopic } from './partition-sets.ts'
-import type { Catalog } from './turn.ts'
+import type { TopicCatalog } from './turn.ts'
 
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 /** The lengths and timeouts of a stored member. */
@@ -18,12 +18,12 @@ const MEMBER_FIXED_BYTES = 24
 type Members = readonly { readonly protocols: readonly Protocol[] }[]
 
 /** Each member votes for its first protocol that all support; the present one wins a tie. @returns null if they share none. */
-export function chosenProtocol(members: Members, present: string): string | null {
+export function selectProtocol(members: Members, current: string): string | null {
   const shared = (members[0]?.protocols ?? []).filter(({ name }) =>
     members.every(({ protocols }) => protocols.some((own) => own.name === name)),
   )
   if (shared.length === 0) return null
-  const votes = new Map(shared.map(({ name }) => [name, name === present ? 0.5 : 0]))
+  const votes = new Map(shared.map(({ name }) => [name, name === current ? 0.5 : 0]))
   for (const { protocols } of members) {
     const { name } = protocols.find((own) => votes.has(own.name))!
     votes.set(name, votes.get(name)! + 1)
@@ -39,13 +39,13 @@ export function areSameProtocols(a: readonly Protocol[], b: readonly Protocol[])
 }
 
 /** An upper bound for a stored member without its subscription and assignment. */
-export function profileBytes({ memberId, instanceId, clientId, host }: ClassicProfile): number {
+export function memberInfoBytes({ memberId, instanceId, clientId, host }: ClassicMemberInfo): number {
   const text = `${memberId}${instanceId ?? ''}${clientId}${host}`
   return MEMBER_FIXED_BYTES + text.length * (/^\p{ASCII}*$/u.test(text) ? 1 : 3)
 }
 
 export function storedBytes(member: GenerationMember): number {
-  return profileBytes(member) + member.subscription.length + member.assignment.length
+  return memberInfoBytes(member) + member.subscription.length + member.assignment.length
 }
 
 /**
@@ -62,7 +62,7 @@ export function checkGroupBytes(groupId: string, membersBytes: readonly number[]
 }
 
 /** @returns null if the bytes do not tell it. */
-export function subscriptionOf(
+export function parseSubscription(
   protocolType: string,
   metadata: Uint8Array,
 ): { readonly topics: readonly TopicName[]; readonly rack: string | null } | null {
@@ -78,14 +78,14 @@ export function subscriptionOf(
 }
 
 /** Leaves out partitions that do not exist. */
-export function assignmentOf(
+export function parseAssignment(
   protocolType: string,
   bytes: Uint8Array,
-  catalog: Catalog,
+  catalog: TopicCatalog,
 ): readonly AssignedTopic[] {
   const topics = decoded(protocolType, () => decodeAssignment(bytes))?.partitions ?? []
   const keys = topics.flatMap(({ topic, partitions }) =>
-    partitions.flatMap((index) => catalog.named(topic)?.partitions[index]?.key ?? []),
+    partitions.flatMap((index) => catalog.byName(topic)?.partitions[index]?.key ?? []),
   )
   return byNamedTopic(new Set(keys), catalog).slice(0, TOPICS_PER_GROUP_MAX)
 }

@@ -1,9 +1,9 @@
 // The requests and answers of Kafka's classic protocol of groups. A join and a sync wait for other members, so each brings a
 // ticket, and a turn answers each ticket once: the same turn or a later one.
 import type { VltavaError } from '../model/errors.ts'
-import type { ClassicProfile, GenerationMember } from './group-records.ts'
+import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 
-export type Ticket = number
+export type RequestId = number
 
 /** A way to assign, and the member's input for it. */
 export interface Protocol {
@@ -11,8 +11,8 @@ export interface Protocol {
   readonly metadata: Uint8Array
 }
 
-export interface Join {
-  readonly profile: ClassicProfile
+export interface JoinRequest {
+  readonly info: ClassicMemberInfo
   /** The member sent no id, and the one in the profile was just made for it. */
   readonly isIdNew: boolean
   /** The member can take its id first and join again, so a lost answer leaves no member behind (KIP-394). */
@@ -24,7 +24,7 @@ export interface Join {
   readonly protocols: readonly Protocol[]
 }
 
-export interface Joined {
+export interface JoinResult {
   readonly generation: number
   readonly protocol: string
   readonly leaderId: string
@@ -33,16 +33,16 @@ export interface Joined {
   readonly members: readonly GenerationMember[]
 }
 
-export interface MemberName {
+export interface MemberIdentity {
   readonly memberId: string
   readonly instanceId: string | null
 }
 
-export interface GenerationClaim extends MemberName {
+export interface MemberGeneration extends MemberIdentity {
   readonly generation: number
 }
 
-export interface Sync extends GenerationClaim {
+export interface SyncRequest extends MemberGeneration {
   /** null: not told. */
   readonly protocolType: string | null
   readonly protocol: string | null
@@ -50,13 +50,13 @@ export interface Sync extends GenerationClaim {
   readonly assignments: ReadonlyMap<string, Uint8Array>
 }
 
-export interface Synced {
+export interface SyncResult {
   readonly protocolType: string
   readonly protocol: string
   readonly assignment: Uint8Array
 }
 
 export interface Reply {
-  readonly ticket: Ticket
-  readonly outcome: Joined | Synced | VltavaError
+  readonly requestId: RequestId
+  readonly outcome: JoinResult | SyncResult | VltavaError
 }

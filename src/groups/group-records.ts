@@ -2,7 +2,7 @@
 import type { AssignorName } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, PartitionKey, TopicId, TopicName } from '../model/ids.ts'
 
-export interface Position {
+export interface CommittedOffset {
   readonly topicId: TopicId
   /** Kafka's clients may store a negative one: kafkajs resets a group with -1 and -2. Only they see it. */
   readonly offset: Offset
@@ -13,7 +13,7 @@ export interface Position {
 }
 
 /** A member as it describes itself. */
-export interface Profile {
+export interface MemberMetadata {
   readonly instanceId: string | null
   readonly rack: string | null
   readonly clientId: string
@@ -26,22 +26,22 @@ export interface Profile {
 }
 
 /** Partitions, each with the member epoch in which the member got it (KIP-1251). */
-export type Grants = ReadonlyMap<PartitionKey, number>
+export type PartitionEpochs = ReadonlyMap<PartitionKey, number>
 
 /** Kafka's member epoch of a static member that left and will return. */
-export const AWAY_EPOCH = -2
+export const STATIC_LEAVE_EPOCH = -2
 
 /** The partitions that a member may commit. */
-export interface Holding {
+export interface CurrentAssignment {
   readonly epoch: number
   /** The oldest epoch that the member may believe in, because answers get lost. */
   readonly previousEpoch: number
-  readonly assigned: Grants
+  readonly assigned: PartitionEpochs
   /** The member was told to give these up, and has not confirmed it. */
-  readonly revoking: Grants
+  readonly revoking: PartitionEpochs
 }
 
-export interface ClassicProfile {
+export interface ClassicMemberInfo {
   readonly memberId: string
   readonly instanceId: string | null
   readonly clientId: string
@@ -50,7 +50,7 @@ export interface ClassicProfile {
   readonly sessionTimeoutMs: number
 }
 
-export interface GenerationMember extends ClassicProfile {
+export interface GenerationMember extends ClassicMemberInfo {
   /** Its metadata for the chosen protocol. */
   readonly subscription: Uint8Array
   readonly assignment: Uint8Array
@@ -72,12 +72,12 @@ export type GroupRecord = { readonly groupId: string } & (
       readonly type: 'offset'
       readonly topic: TopicName
       readonly partition: PartitionIndex
-      readonly value: Position | null
+      readonly value: CommittedOffset | null
     }
   | { readonly type: 'classic'; readonly value: Generation | null }
   | { readonly type: 'epoch'; readonly value: number | null }
-  | { readonly type: 'member'; readonly memberId: string; readonly value: Profile | null }
-  | { readonly type: 'assignment'; readonly memberId: string; readonly value: Holding | null }
+  | { readonly type: 'member'; readonly memberId: string; readonly value: MemberMetadata | null }
+  | { readonly type: 'assignment'; readonly memberId: string; readonly value: CurrentAssignment | null }
 )
 
 /** The last values of the records of one group. */
@@ -86,22 +86,22 @@ export class StoredGroup {
   /** The time of the record of the epoch. */
   changedAtMs = 0
   classic: Generation | null = null
-  readonly profiles = new Map<string, Profile>()
-  readonly holdings = new Map<string, Holding>()
-  readonly positions = new Map<TopicName, Map<PartitionIndex, Position>>()
+  readonly members = new Map<string, MemberMetadata>()
+  readonly assignments = new Map<string, CurrentAssignment>()
+  readonly offsets = new Map<TopicName, Map<PartitionIndex, CommittedOffset>>()
 
   get isDeleted(): boolean {
-    const entries = this.profiles.size + this.holdings.size + this.positions.size
+    const entries = this.members.size + this.assignments.size + this.offsets.size
     return this.epoch === null && this.classic === null && entries === 0
   }
 
   replay(record: GroupRecord, timestampMs: number): void {
     if (record.type === 'offset') {
-      const ofTopic = this.positions.get(record.topic) ?? new Map<PartitionIndex, Position>()
+      const ofTopic = this.offsets.get(record.topic) ?? new Map<PartitionIndex, CommittedOffset>()
       put(ofTopic, record.partition, record.value)
-      put(this.positions, record.topic, ofTopic.size === 0 ? null : ofTopic)
-    } else if (record.type === 'member') put(this.profiles, record.memberId, record.value)
-    else if (record.type === 'assignment') put(this.holdings, record.memberId, record.value)
+      put(this.offsets, record.topic, ofTopic.size === 0 ? null : ofTopic)
+    } else if (record.type === 'member') put(this.members, record.memberId, record.value)
+    else if (record.type === 'assignment') put(this.assignments, record.memberId, record.value)
     else if (record.type === 'classic') this.classic = record.value
     else {
       this.epoch = record.value

@@ -2,7 +2,7 @@
 import type { GroupKind, GroupState } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 
-export interface PositionView {
+export interface OffsetView {
   readonly topic: TopicName
   readonly topicId: TopicId
   readonly partition: PartitionIndex
@@ -37,5 +37,5 @@ export interface GroupView {
   readonly groupEpoch: number
   readonly assignor: string
   readonly members: readonly MemberView[]
-  readonly positions: readonly PositionView[]
+  readonly positions: readonly OffsetView[]
 }

@@ -13,15 +13,15 @@ import type {
 } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
 import { ClassicGroup, unknownMember } from './classic-group.ts'
-import type { Join, MemberName, Ticket } from './classic-requests.ts'
+import type { JoinRequest, MemberIdentity, RequestId } from './classic-requests.ts'
 import { StoredGroup } from './group-records.ts'
 import type { GroupView } from './group-view.ts'
-import { type Heartbeat, type HeartbeatAnswer, Membership } from './membership.ts'
+import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, GROUP_BYTES } from './memory-sizes.ts'
-import { Positions } from './positions.ts'
-import type { Catalog, TopicFacts, Turn } from './turn.ts'
+import { CommittedOffsets } from './positions.ts'
+import type { CoordinatorContext, TopicCatalog, TopicInfo } from './turn.ts'
 
-export interface CommittedPosition extends TopicPartition {
+export interface OffsetToCommit extends TopicPartition {
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
   /** Whether the position may go back. */
@@ -38,7 +38,7 @@ export interface Commit {
   } | null
   /** The starts of whole topics, which count only for a topic without positions. */
   readonly initial: boolean
-  readonly positions: readonly CommittedPosition[]
+  readonly positions: readonly OffsetToCommit[]
 }
 
 /** The end of a log, as its leader told it after the commit arrived. */
@@ -49,29 +49,29 @@ export interface LogEnd {
 
 export type LogEnds = ReadonlyMap<PartitionKey, LogEnd>
 
-export interface Refusal {
+export interface CommitError {
   readonly code: ErrorName
   readonly detail: string
 }
 
-type MayCommit = (topic: TopicFacts, key: PartitionKey) => boolean
+type MayCommit = (topic: TopicInfo, key: PartitionKey) => boolean
 
 export class Group {
   readonly groupId: string
-  readonly positions: Positions
+  readonly offsets: CommittedOffsets
   #members: Membership
   #classic: ClassicGroup | null
 
   /** @param stored the group takes it over; an empty one for a new group. */
-  constructor(groupId: string, stored: StoredGroup, turn: Turn) {
+  constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.groupId = groupId
-    this.#members = new Membership(groupId, stored, turn)
-    this.#classic = stored.classic && new ClassicGroup(groupId, stored.classic, turn)
+    this.#members = new Membership(groupId, stored, ctx)
+    this.#classic = stored.classic && new ClassicGroup(groupId, stored.classic, ctx)
     // A replica that was away for longer than tombstones last has both kinds. The newer one counts.
-    if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs) this.#dropClassic(turn)
-    else if (stored.classic !== null) this.#dropMembers(turn)
-    this.positions = new Positions(groupId, stored)
-    this.positions.markDeletedTopics(turn)
+    if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs) this.#dropClassic(ctx)
+    else if (stored.classic !== null) this.#dropMembers(ctx)
+    this.offsets = new CommittedOffsets(groupId, stored)
+    this.offsets.markDeletedTopics(ctx)
   }
 
   /** The members of the kind `consumer`. */
@@ -94,36 +94,36 @@ export class Group {
 
   /** Whether the log has a record of the group. */
   get exists(): boolean {
-    return this.members.epoch > 0 || this.positions.size > 0 || this.#classic !== null
+    return this.members.epoch > 0 || this.offsets.size > 0 || this.#classic !== null
   }
 
   /** The estimated memory of the group and its committed offsets, without its members. */
   get memoryBytes(): number {
-    return GROUP_BYTES + this.positions.memoryBytes
+    return GROUP_BYTES + this.offsets.memoryBytes
   }
 
   /** @throws VltavaError INCONSISTENT_GROUP_PROTOCOL, and as `Membership.heartbeat` */
-  heartbeat(request: Heartbeat, turn: Turn): HeartbeatAnswer {
+  heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
     if (this.#classic !== null && this.#classic.size > 0)
-      throw this.#taken(`Kafka's classic protocol (type ${this.#classic.protocolType})`)
-    const answer = this.#members.heartbeat(request, turn)
-    this.#dropClassic(turn)
+      throw this.#protocolConflict(`Kafka's classic protocol (type ${this.#classic.protocolType})`)
+    const answer = this.#members.heartbeat(request, ctx)
+    this.#dropClassic(ctx)
     return answer
   }
 
   /** @throws VltavaError INCONSISTENT_GROUP_PROTOCOL, and as `ClassicGroup.join` */
-  join(request: Join, ticket: Ticket, turn: Turn): void {
-    if (this.#members.size > 0) throw this.#taken("Vltava's protocol or group.protocol=consumer")
-    const classic = this.#classic ?? new ClassicGroup(this.groupId, null, turn)
-    classic.join(request, ticket, turn)
+  join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
+    if (this.#members.size > 0) throw this.#protocolConflict("Vltava's protocol or group.protocol=consumer")
+    const classic = this.#classic ?? new ClassicGroup(this.groupId, null, ctx)
+    classic.join(request, requestId, ctx)
     this.#classic = classic
-    this.#dropMembers(turn)
+    this.#dropMembers(ctx)
   }
 
   /** As `ClassicGroup.leave`. Kafka's administrators remove members of the other kind in the same way. */
-  dismiss(names: readonly MemberName[], turn: Turn): readonly (VltavaError | null)[] {
-    if (this.#classic !== null) return this.#classic.leave(names, turn)
-    const members = this.#members.views(turn.catalog)
+  removeMembers(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
+    if (this.#classic !== null) return this.#classic.leave(names, ctx)
+    const members = this.#members.views(ctx.catalog)
     return names.map((name) => {
       const found = members.find(({ memberId, instanceId }) =>
         name.memberId === ''
@@ -131,7 +131,7 @@ export class Group {
           : memberId === name.memberId,
       )
       if (found === undefined) return unknownMember(this.groupId)
-      this.#members.leave({ memberId: found.memberId, willReturn: false }, turn)
+      this.#members.leave({ memberId: found.memberId, willReturn: false }, ctx)
       return null
     })
   }
@@ -150,45 +150,45 @@ export class Group {
 
   /**
    * @returns the outcome of each position.
-   * @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, NON_EMPTY_GROUP, and as `ClassicGroup.admitCommit`
+   * @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, NON_EMPTY_GROUP, and as `ClassicGroup.validateCommit`
    */
-  commit(request: Commit, ends: LogEnds, turn: Turn): readonly (Refusal | null)[] {
-    const mayCommit = this.#rightsOf(request, turn)
+  commit(request: Commit, ends: LogEnds, ctx: CoordinatorContext): readonly (CommitError | null)[] {
+    const mayCommit = this.#commitFilter(request, ctx)
     const { positions, initial } = request
-    let room = PARTITIONS_PER_GROUP_MAX - this.positions.size
-    let freeBytes = turn.freeOffsetBytes ?? Number.POSITIVE_INFINITY
-    const checked = positions.map((position) => {
-      const facts = turn.catalog.withId(position.topicId)
-      const topic = facts?.name ?? ''
-      if (initial && this.positions.hasTopic(topic)) return null
-      let refusal = refusalOf(position, facts, { mayCommit, ends })
-      const stored = this.positions.get(topic, position.partition)
-      if (refusal === null && stored === undefined && room-- <= 0) refusal = this.#full()
-      const addedBytes = committedOffsetBytes(position) - committedOffsetBytes(stored)
-      if (refusal === null && addedBytes > 0) {
+    let slotsLeft = PARTITIONS_PER_GROUP_MAX - this.offsets.size
+    let freeBytes = ctx.freeOffsetBytes ?? Number.POSITIVE_INFINITY
+    const checked = positions.map((entry) => {
+      const info = ctx.catalog.byId(entry.topicId)
+      const topic = info?.name ?? ''
+      if (initial && this.offsets.hasTopic(topic)) return null
+      let error = validateOffset(entry, info, { mayCommit, ends })
+      const stored = this.offsets.get(topic, entry.partition)
+      if (error === null && stored === undefined && slotsLeft-- <= 0) error = this.#tooManyOffsets()
+      const addedBytes = committedOffsetBytes(entry) - committedOffsetBytes(stored)
+      if (error === null && addedBytes > 0) {
         freeBytes -= addedBytes
-        if (freeBytes < 0) refusal = this.#outOfMemory()
+        if (freeBytes < 0) error = this.#outOfMemory()
       }
-      return { topic, position, refusal }
+      return { topic, entry, error }
     })
     // The starts of a topic stand or fall together.
-    const failed = new Map<string, Refusal>()
-    if (initial) for (const each of checked) if (each?.refusal) failed.set(each.topic, each.refusal)
+    const failed = new Map<string, CommitError>()
+    if (initial) for (const each of checked) if (each?.error) failed.set(each.topic, each.error)
     return checked.map((each) => {
       if (each === null) return null
       const {
         topic,
-        position: { topicId, partition, offset, leaderEpoch, rewind, metadata },
+        entry: { topicId, partition, offset, leaderEpoch, rewind, metadata },
       } = each
-      const refusal = each.refusal ?? failed.get(topic) ?? null
-      const isLate = !rewind && offset < (this.positions.get(topic, partition)?.offset ?? 0)
-      if (refusal === null && !isLate)
-        this.positions.put(
+      const error = each.error ?? failed.get(topic) ?? null
+      const isRewind = !rewind && offset < (this.offsets.get(topic, partition)?.offset ?? 0)
+      if (error === null && !isRewind)
+        this.offsets.put(
           { topic, partition },
-          { topicId, offset, leaderEpoch, metadata, committedAtMs: turn.wallMs },
-          turn,
+          { topicId, offset, leaderEpoch, metadata, committedAtMs: ctx.wallMs },
+          ctx,
         )
-      return refusal
+      return error
     })
   }
 
@@ -196,44 +196,44 @@ export class Group {
    * @returns the subscribed topics, which keep their positions.
    * @throws VltavaError NON_EMPTY_GROUP, if the members do not tell their topics.
    */
-  deletePositions(
-    places: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
-    turn: Turn,
+  deleteOffsets(
+    targets: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
+    ctx: CoordinatorContext,
   ): ReadonlySet<TopicName> {
     const { topics } = this.active
     if (topics === null) this.#requireEmpty('delete positions')
-    for (const place of places)
-      if (!topics?.has(place.topic) && this.positions.get(place.topic, place.partition) !== undefined)
-        this.positions.put(place, null, turn)
+    for (const target of targets)
+      if (!topics?.has(target.topic) && this.offsets.get(target.topic, target.partition) !== undefined)
+        this.offsets.put(target, null, ctx)
     return new Set(topics)
   }
 
-  topicsChanged(turn: Turn): void {
-    this.positions.markDeletedTopics(turn)
-    this.members.topicsChanged(turn)
+  topicsChanged(ctx: CoordinatorContext): void {
+    this.offsets.markDeletedTopics(ctx)
+    this.members.topicsChanged(ctx)
   }
 
   /** Drops the positions of topics that had no subscriber and no commit since the time, and then a group that has nothing left. */
-  expirePositions(beforeMs: number, turn: Turn): void {
-    const { active: members, positions } = this
+  expireOffsets(beforeMs: number, ctx: CoordinatorContext): void {
+    const { active: members, offsets } = this
     const { topics } = members
     if (topics === null) return
     // The last subscriber of a topic may have left with the last change.
     if (members.changedAtMs <= beforeMs)
-      positions.dropTopics((topic, committedAtMs) => !topics.has(topic) && committedAtMs <= beforeMs, turn)
-    if (members.size === 0 && positions.size === 0) this.delete(turn)
+      offsets.dropTopics((topic, committedAtMs) => !topics.has(topic) && committedAtMs <= beforeMs, ctx)
+    if (members.size === 0 && offsets.size === 0) this.delete(ctx)
   }
 
   /** @throws VltavaError NON_EMPTY_GROUP */
-  delete(turn: Turn): void {
+  delete(ctx: CoordinatorContext): void {
     this.#requireEmpty('delete it')
-    this.positions.dropTopics(() => true, turn)
-    this.#dropMembers(turn)
-    this.#dropClassic(turn)
+    this.offsets.dropTopics(() => true, ctx)
+    this.#dropMembers(ctx)
+    this.#dropClassic(ctx)
   }
 
-  view(catalog: Catalog): GroupView {
-    const { groupId, kind, active: members, positions } = this
+  view(catalog: TopicCatalog): GroupView {
+    const { groupId, kind, active: members, offsets } = this
     const { state, epoch: groupEpoch, assignor } = members
     return {
       groupId,
@@ -242,42 +242,42 @@ export class Group {
       groupEpoch,
       assignor,
       members: members.views(catalog),
-      positions: positions.all(),
+      positions: offsets.all(),
     }
   }
 
-  #dropClassic({ records }: Turn): void {
+  #dropClassic({ records }: CoordinatorContext): void {
     if (this.#classic !== null) records.push({ type: 'classic', groupId: this.groupId, value: null })
     this.#classic = null
   }
 
-  #dropMembers(turn: Turn): void {
+  #dropMembers(ctx: CoordinatorContext): void {
     if (this.#members.epoch === 0) return
-    for (const { memberId } of this.#members.views(turn.catalog))
-      this.#members.leave({ memberId, willReturn: false }, turn)
-    turn.records.push({ type: 'epoch', groupId: this.groupId, value: null })
-    this.#members = new Membership(this.groupId, new StoredGroup(), turn)
+    for (const { memberId } of this.#members.views(ctx.catalog))
+      this.#members.leave({ memberId, willReturn: false }, ctx)
+    ctx.records.push({ type: 'epoch', groupId: this.groupId, value: null })
+    this.#members = new Membership(this.groupId, new StoredGroup(), ctx)
   }
 
-  #taken(protocol: string): VltavaError {
+  #protocolConflict(protocol: string): VltavaError {
     const detail = `Group ${this.groupId} has members that use ${protocol}. Stop them all first, or choose another group name.`
     return new VltavaError('INCONSISTENT_GROUP_PROTOCOL', detail)
   }
 
-  #rightsOf({ member, initial }: Commit, turn: Turn): MayCommit {
+  #commitFilter({ member, initial }: Commit, ctx: CoordinatorContext): MayCommit {
     if (member === null) {
       this.#requireEmpty('change its positions')
       return () => true
     }
     if (this.#classic !== null) {
       const { memberId, instanceId = null, memberEpoch: generation } = member
-      this.#classic.admitCommit({ memberId, instanceId, generation }, turn)
+      this.#classic.validateCommit({ memberId, instanceId, generation }, ctx)
       return () => true
     }
-    const { holding, profile } = this.members.committer(member.memberId, member.memberEpoch)
-    if (initial) return ({ name }) => profile.topics.includes(name)
+    const { current, metadata } = this.members.validateMember(member.memberId, member.memberEpoch)
+    if (initial) return ({ name }) => metadata.topics.includes(name)
     return (_topic, key) => {
-      const sinceEpoch = holding.assigned.get(key) ?? holding.revoking.get(key)
+      const sinceEpoch = current.assigned.get(key) ?? current.revoking.get(key)
       return sinceEpoch !== undefined && sinceEpoch <= member.memberEpoch
     }
   }
@@ -291,22 +291,22 @@ export class Group {
     )
   }
 
-  #full(): Refusal {
+  #tooManyOffsets(): CommitError {
     const detail = `Group ${this.groupId} may have ${PARTITIONS_PER_GROUP_MAX} positions at most. Divide its topics among several groups.`
     return { code: 'GROUP_MAX_SIZE_REACHED', detail }
   }
 
-  #outOfMemory(): Refusal {
+  #outOfMemory(): CommitError {
     const detail = `The coordinator has no memory for more committed offsets of group ${this.groupId}. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`
     return { code: 'GROUP_MAX_SIZE_REACHED', detail }
   }
 }
 
-function refusalOf(
-  { topicId, partition, offset, leaderEpoch }: CommittedPosition,
-  topic: TopicFacts | null,
+function validateOffset(
+  { topicId, partition, offset, leaderEpoch }: OffsetToCommit,
+  topic: TopicInfo | null,
   { mayCommit, ends }: { readonly mayCommit: MayCommit; readonly ends: LogEnds },
-): Refusal | null {
+): CommitError | null {
   if (topic === null)
     return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${topicId}; it may have been deleted.` }
   const key = topic.partitions[partition]?.key

@@ -6,21 +6,32 @@ import type { AssignorName, GroupState } from '../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../model/ids.ts'
 import { MEMBERS_PER_GROUP_MAX } from '../model/limits.ts'
 import { assign } from './assignors.ts'
-import type { MemberName } from './classic-requests.ts'
-import { AWAY_EPOCH, type Holding, type Profile, type StoredGroup } from './group-records.ts'
+import type { MemberIdentity } from './classic-requests.ts'
+import {
+  type CurrentAssignment,
+  type MemberMetadata,
+  STATIC_LEAVE_EPOCH,
+  type StoredGroup,
+} from './group-records.ts'
 import type { AssignedTopic, MemberView } from './group-view.ts'
 import { ASSIGNED_PARTITION_BYTES, MEMBER_BYTES, subscriptionBytes } from './memory-sizes.ts'
 import { byNamedTopic } from './partition-sets.ts'
-import { type Claim, heldKeys, isCredible, only, reconcile } from './reconcile.ts'
-import { checkSubscription, chosenAssignor, isSameWish, shapeOf, topicsOf } from './subscriptions.ts'
-import type { Catalog, Turn } from './turn.ts'
+import { filterEpochs, isAcceptableEpoch, ownedKeys, type ReportedState, reconcile } from './reconcile.ts'
+import {
+  checkSubscription,
+  isSameSubscription,
+  selectAssignor,
+  subscribedTopics,
+  topicsFingerprint,
+} from './subscriptions.ts'
+import type { CoordinatorContext, TopicCatalog } from './turn.ts'
 
-export interface Heartbeat extends Claim {
+export interface Heartbeat extends ReportedState {
   readonly memberId: string
-  readonly profile: Profile
+  readonly metadata: MemberMetadata
 }
 
-export interface HeartbeatAnswer {
+export interface HeartbeatResult {
   readonly memberEpoch: number
   readonly assignment: readonly AssignedTopic[]
   readonly missingTopics: readonly TopicName[]
@@ -28,20 +39,20 @@ export interface HeartbeatAnswer {
 
 interface Member {
   readonly memberId: string
-  profile: Profile
+  metadata: MemberMetadata
   subscriptionBytes: number
-  holding: Holding
+  current: CurrentAssignment
   /** Its part of the target. */
-  wanted: PartitionKey[]
+  target: PartitionKey[]
   isConnected: boolean
   /** Whether it was told to send a heartbeat since its last one. */
-  isTold: boolean
+  isNotified: boolean
   sessionEndMs: number
-  revokeByMs: number
+  revokeDeadlineMs: number
   assignedAtMs: number
 }
 
-export type MemberState = Readonly<Pick<Member, 'profile' | 'holding' | 'wanted'>>
+export type MemberState = Readonly<Pick<Member, 'metadata' | 'current' | 'target'>>
 
 const NEVER = Number.POSITIVE_INFINITY
 /**
@@ -54,37 +65,37 @@ const PAUSE_PER_ITEM_MS = 0.01
 export class Membership {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
-  readonly #held = new Set<PartitionKey>()
+  readonly #owned = new Set<PartitionKey>()
   #target = new Map<PartitionKey, string>()
   #topics = new Set<TopicName>()
   /** The subscribed topics as the target knows them. */
-  #shape = ''
+  #fingerprint = ''
   #epoch: number
   #changedAtMs: number
-  #pauseEndMs = Number.NEGATIVE_INFINITY
+  #nextTargetAtMs = Number.NEGATIVE_INFINITY
   #isTargetStale = false
 
   /** Members keep their epochs and partitions, and get time to find this coordinator. */
-  constructor(groupId: string, stored: StoredGroup, turn: Turn) {
+  constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#epoch = stored.epoch ?? 0
     this.#changedAtMs = stored.changedAtMs
     // A replica that was away for longer than tombstones last still has removed members. The newer holder of a partition wins.
-    for (const [memberId, holding] of [...stored.holdings].toSorted(([, a], [, b]) => b.epoch - a.epoch)) {
-      const profile = stored.profiles.get(memberId)
-      if (profile === undefined || heldKeys(holding).some((key) => this.#held.has(key))) continue
-      this.#epoch = Math.max(this.#epoch, holding.epoch)
-      this.#hold(this.#add(memberId, profile, turn), holding, turn)
+    for (const [memberId, current] of [...stored.assignments].toSorted(([, a], [, b]) => b.epoch - a.epoch)) {
+      const metadata = stored.members.get(memberId)
+      if (metadata === undefined || ownedKeys(current).some((key) => this.#owned.has(key))) continue
+      this.#epoch = Math.max(this.#epoch, current.epoch)
+      this.#setAssignment(this.#add(memberId, metadata, ctx), current, ctx)
     }
-    for (const memberId of new Set([...stored.profiles.keys(), ...stored.holdings.keys()]))
-      if (!this.#members.has(memberId)) this.#erase(memberId, turn)
+    for (const memberId of new Set([...stored.members.keys(), ...stored.assignments.keys()]))
+      if (!this.#members.has(memberId)) this.#writeTombstones(memberId, ctx)
     this.#target = new Map(
-      this.#all.flatMap(({ memberId, holding }) =>
-        Array.from(holding.assigned.keys(), (key) => [key, memberId] as const),
+      this.#all.flatMap(({ memberId, current }) =>
+        Array.from(current.assigned.keys(), (key) => [key, memberId] as const),
       ),
     )
-    this.#retarget(turn.catalog)
-    if (this.state === 'reconciling') this.#rebalance(turn)
+    this.#computeTarget(ctx.catalog)
+    if (this.state === 'reconciling') this.#rebalance(ctx)
   }
 
   get size(): number {
@@ -113,7 +124,7 @@ export class Membership {
   }
 
   get assignor(): AssignorName {
-    return chosenAssignor(this.#all)
+    return selectAssignor(this.#all)
   }
 
   get state(): GroupState {
@@ -123,85 +134,85 @@ export class Membership {
 
   /** The time at which `expire` computes a target that was put off. */
   get targetDueMs(): number {
-    return this.#isTargetStale ? this.#pauseEndMs : NEVER
+    return this.#isTargetStale ? this.#nextTargetAtMs : NEVER
   }
 
   /** The time at which `expire` removes this member, or else the first of all. */
   dueMs(memberId?: string): number {
-    if (memberId === undefined) return Math.min(...this.#all.map(dueMsOf))
+    if (memberId === undefined) return Math.min(...this.#all.map(deadlineMs))
     const member = this.#members.get(memberId)
-    return member === undefined ? NEVER : dueMsOf(member)
+    return member === undefined ? NEVER : deadlineMs(member)
   }
 
   /** @throws VltavaError for a member that may not join, or not go on */
-  heartbeat(request: Heartbeat, turn: Turn): HeartbeatAnswer {
-    const profile = { ...request.profile, topics: [...new Set(request.profile.topics)].toSorted() }
+  heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
+    const metadata = { ...request.metadata, topics: [...new Set(request.metadata.topics)].toSorted() }
     const isJoin = request.memberEpoch === 0
-    const member = isJoin ? this.#join(request, profile, turn) : this.#resume(request, profile, turn)
-    const holding = reconcile(member.holding, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
+    const member = isJoin ? this.#join(request, metadata, ctx) : this.#resume(request, metadata, ctx)
+    const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
-      isWanted: (key) => this.#target.get(key) === member.memberId,
-      free: member.wanted.filter((key) => !this.#held.has(key)),
+      isInTarget: (key) => this.#target.get(key) === member.memberId,
+      free: member.target.filter((key) => !this.#owned.has(key)),
     })
-    if (isJoin || holding !== member.holding) this.#store(member, holding, turn)
+    if (isJoin || current !== member.current) this.#store(member, current, ctx)
     member.isConnected = true
-    member.isTold = false
-    member.sessionEndMs = turn.nowMs + turn.timeouts.sessionTimeoutMs
+    member.isNotified = false
+    member.sessionEndMs = ctx.nowMs + ctx.timeouts.sessionTimeoutMs
     return {
-      memberEpoch: holding.epoch,
-      assignment: byNamedTopic(holding.assigned.keys(), turn.catalog),
-      missingTopics: profile.topics.filter((name) => turn.catalog.named(name) === null),
+      memberEpoch: current.epoch,
+      assignment: byNamedTopic(current.assigned.keys(), ctx.catalog),
+      missingTopics: metadata.topics.filter((name) => ctx.catalog.byName(name) === null),
     }
   }
 
   leave(
     { memberId, willReturn }: { readonly memberId: string; readonly willReturn: boolean },
-    turn: Turn,
+    ctx: CoordinatorContext,
   ): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
-    if (willReturn && member.profile.instanceId !== null) {
+    if (willReturn && member.metadata.instanceId !== null) {
       member.isConnected = false
-      member.sessionEndMs = turn.nowMs + turn.timeouts.sessionTimeoutMs
-      this.#storeAway(member, turn)
+      member.sessionEndMs = ctx.nowMs + ctx.timeouts.sessionTimeoutMs
+      this.#storeStaticLeave(member, ctx)
       return
     }
-    this.#remove(member, 'it left', turn)
-    this.#rebalance(turn)
+    this.#remove(member, 'it left', ctx)
+    this.#rebalance(ctx)
   }
 
-  disconnected(memberId: string, { nowMs, timeouts }: Turn): void {
+  disconnected(memberId: string, { nowMs, timeouts }: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     member.isConnected = false
-    if (!keepsSession(member.profile))
+    if (!keepsSession(member.metadata))
       member.sessionEndMs = Math.min(member.sessionEndMs, nowMs + timeouts.disconnectGraceMs)
   }
 
-  expire(turn: Turn): void {
-    const due = this.#all.filter((member) => dueMsOf(member) <= turn.nowMs)
+  expire(ctx: CoordinatorContext): void {
+    const due = this.#all.filter((member) => deadlineMs(member) <= ctx.nowMs)
     for (const member of due) {
-      const silence = member.isConnected ? 'it sent no heartbeat' : 'it did not connect again'
+      const reason = member.isConnected ? 'it sent no heartbeat' : 'it did not connect again'
       this.#remove(
         member,
-        member.revokeByMs <= turn.nowMs ? 'it did not give up partitions in time' : silence,
-        turn,
+        member.revokeDeadlineMs <= ctx.nowMs ? 'it did not give up partitions in time' : reason,
+        ctx,
       )
     }
-    if (due.length > 0 || this.targetDueMs <= turn.nowMs) this.#rebalance(turn)
+    if (due.length > 0 || this.targetDueMs <= ctx.nowMs) this.#rebalance(ctx)
   }
 
-  topicsChanged(turn: Turn): void {
-    if (shapeOf(this.#topics, turn.catalog) === this.#shape) return
-    this.#rebalance(turn)
+  topicsChanged(ctx: CoordinatorContext): void {
+    if (topicsFingerprint(this.#topics, ctx.catalog) === this.#fingerprint) return
+    this.#rebalance(ctx)
     // Their missing topics may have changed, too.
-    for (const member of this.#members.values()) tell(member, turn)
+    for (const member of this.#members.values()) notify(member, ctx)
   }
 
   /** @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH */
-  committer(memberId: string, memberEpoch: number): MemberState {
+  validateMember(memberId: string, memberEpoch: number): MemberState {
     const member = this.#require(memberId)
-    if (memberEpoch > member.holding.epoch) throw this.#fenced(member, memberEpoch)
+    if (memberEpoch > member.current.epoch) throw this.#fenced(member, memberEpoch)
     return member
   }
 
@@ -210,21 +221,21 @@ export class Membership {
   }
 
   /** Whether a join under this name would replace a member instead of adding one. */
-  includes({ memberId, instanceId }: MemberName): boolean {
-    return this.#members.has(memberId) || this.#rival(memberId, { instanceId }) !== undefined
+  includes({ memberId, instanceId }: MemberIdentity): boolean {
+    return this.#members.has(memberId) || this.#findSameInstance(memberId, { instanceId }) !== undefined
   }
 
   /** Whether the member has all of its target and no more. */
-  isSettled(memberId: string): boolean {
+  isReconciled(memberId: string): boolean {
     const member = this.#members.get(memberId)
     return member !== undefined && !this.#isTargetStale && isAtTarget(member)
   }
 
-  views(catalog: Catalog): readonly MemberView[] {
-    return this.#all.map(({ memberId, profile, holding, isConnected, assignedAtMs }) => {
-      const { instanceId, clientId, host, rack, topics } = profile
-      const assignment = byNamedTopic(heldKeys(holding), catalog)
-      const memberEpoch = Math.max(0, holding.epoch)
+  views(catalog: TopicCatalog): readonly MemberView[] {
+    return this.#all.map(({ memberId, metadata, current, isConnected, assignedAtMs }) => {
+      const { instanceId, clientId, host, rack, topics } = metadata
+      const assignment = byNamedTopic(ownedKeys(current), catalog)
+      const memberEpoch = Math.max(0, current.epoch)
       return {
         memberId,
         memberEpoch,
@@ -244,162 +255,171 @@ export class Membership {
     return [...this.#members.values()]
   }
 
-  #join({ memberId, owned }: Heartbeat, profile: Profile, turn: Turn): Member {
+  #join({ memberId, owned }: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
     if (owned.some(({ partitions }) => partitions.length > 0))
       throw new VltavaError('INVALID_REQUEST', 'A member that joins owns no partitions; drop them first.')
-    const rival = this.#rival(memberId, profile)
-    if (rival?.isConnected) throw this.#instanceTaken('UNRELEASED_INSTANCE_ID', rival)
+    const duplicate = this.#findSameInstance(memberId, metadata)
+    if (duplicate?.isConnected) throw this.#instanceTaken('UNRELEASED_INSTANCE_ID', duplicate)
     const known = this.#members.get(memberId)
-    if (known === undefined && rival === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
+    if (known === undefined && duplicate === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
       const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
       throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
     }
-    this.#checkSubscription(profile, known ?? rival, turn)
-    if (rival !== undefined) {
-      this.#remove(rival, `member ${memberId} took over its instance id`, turn)
-      for (const key of rival.wanted) this.#target.set(key, memberId)
+    this.#checkSubscription(metadata, known ?? duplicate, ctx)
+    if (duplicate !== undefined) {
+      this.#remove(duplicate, `member ${memberId} took over its instance id`, ctx)
+      for (const key of duplicate.target) this.#target.set(key, memberId)
     }
-    if (known !== undefined) this.#hold(known, nothingIn(0), turn)
-    const member = this.#add(memberId, profile, turn)
-    member.wanted = [...(known?.wanted ?? []), ...(rival?.wanted ?? [])]
-    this.#describe(member, profile, turn)
-    member.holding = nothingIn(this.#epoch)
+    if (known !== undefined) this.#setAssignment(known, emptyAssignment(0), ctx)
+    const member = this.#add(memberId, metadata, ctx)
+    member.target = [...(known?.target ?? []), ...(duplicate?.target ?? [])]
+    this.#updateMetadata(member, metadata, ctx)
+    member.current = emptyAssignment(this.#epoch)
     return member
   }
 
-  #resume(request: Heartbeat, profile: Profile, turn: Turn): Member {
-    const rival = this.#members.has(request.memberId) ? undefined : this.#rival(request.memberId, profile)
-    if (rival !== undefined) throw this.#instanceTaken('FENCED_INSTANCE_ID', rival)
+  #resume(request: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
+    const duplicate = this.#members.has(request.memberId)
+      ? undefined
+      : this.#findSameInstance(request.memberId, metadata)
+    if (duplicate !== undefined) throw this.#instanceTaken('FENCED_INSTANCE_ID', duplicate)
     const member = this.#require(request.memberId)
-    if (!isCredible(member.holding, request)) throw this.#fenced(member, request.memberEpoch)
-    if (profile.instanceId !== member.profile.instanceId)
+    if (!isAcceptableEpoch(member.current, request)) throw this.#fenced(member, request.memberEpoch)
+    if (metadata.instanceId !== member.metadata.instanceId)
       throw new VltavaError(
         'INVALID_REQUEST',
         'A member keeps its instance id; leave and join again to change it.',
       )
-    const isSame = isSameWish(member.profile, profile)
-    if (!isSame) this.#checkSubscription(profile, member, turn)
+    const isSame = isSameSubscription(member.metadata, metadata)
+    if (!isSame) this.#checkSubscription(metadata, member, ctx)
     // The answer brings it all news of this turn.
-    member.isTold = true
-    if (!isSame) this.#describe(member, profile, turn)
+    member.isNotified = true
+    if (!isSame) this.#updateMetadata(member, metadata, ctx)
     return member
   }
 
-  #checkSubscription({ topics }: Profile, replaced: Member | undefined, { catalog }: Turn): void {
+  #checkSubscription(
+    { topics }: MemberMetadata,
+    replaced: Member | undefined,
+    { catalog }: CoordinatorContext,
+  ): void {
     if (topics.every((name) => this.#topics.has(name))) return
-    const others = topicsOf(this.#all.filter((member) => member !== replaced))
+    const others = subscribedTopics(this.#all.filter((member) => member !== replaced))
     checkSubscription(this.#groupId, new Set([...others, ...topics]), catalog)
   }
 
   /** Another member with the same instance id. */
-  #rival(memberId: string, { instanceId }: Pick<Profile, 'instanceId'>): Member | undefined {
+  #findSameInstance(
+    memberId: string,
+    { instanceId }: Pick<MemberMetadata, 'instanceId'>,
+  ): Member | undefined {
     if (instanceId === null) return undefined
-    return this.#all.find((other) => other.profile.instanceId === instanceId && other.memberId !== memberId)
+    return this.#all.find((other) => other.metadata.instanceId === instanceId && other.memberId !== memberId)
   }
 
-  #add(memberId: string, profile: Profile, { nowMs, wallMs, timeouts }: Turn): Member {
+  #add(memberId: string, metadata: MemberMetadata, { nowMs, wallMs, timeouts }: CoordinatorContext): Member {
     const member: Member = {
       memberId,
-      profile,
-      subscriptionBytes: subscriptionBytes(profile),
-      holding: nothingIn(0),
-      wanted: [],
+      metadata,
+      subscriptionBytes: subscriptionBytes(metadata),
+      current: emptyAssignment(0),
+      target: [],
       isConnected: false,
-      isTold: false,
-      sessionEndMs: nowMs + (keepsSession(profile) ? timeouts.sessionTimeoutMs : timeouts.failoverGraceMs),
-      revokeByMs: NEVER,
+      isNotified: false,
+      sessionEndMs: nowMs + (keepsSession(metadata) ? timeouts.sessionTimeoutMs : timeouts.failoverGraceMs),
+      revokeDeadlineMs: NEVER,
       assignedAtMs: wallMs,
     }
     this.#members.set(memberId, member)
     return member
   }
 
-  #describe(member: Member, profile: Profile, turn: Turn): void {
-    member.profile = profile
-    member.subscriptionBytes = subscriptionBytes(profile)
-    for (const name of profile.topics) this.#topics.add(name)
-    turn.records.push({ type: 'member', groupId: this.#groupId, memberId: member.memberId, value: profile })
-    this.#rebalance(turn)
+  #updateMetadata(member: Member, metadata: MemberMetadata, ctx: CoordinatorContext): void {
+    member.metadata = metadata
+    member.subscriptionBytes = subscriptionBytes(metadata)
+    for (const name of metadata.topics) this.#topics.add(name)
+    ctx.records.push({ type: 'member', groupId: this.#groupId, memberId: member.memberId, value: metadata })
+    this.#rebalance(ctx)
   }
 
-  #remove(member: Member, reason: string, turn: Turn): void {
+  #remove(member: Member, reason: string, ctx: CoordinatorContext): void {
     const { memberId } = member
-    for (const key of heldKeys(member.holding)) this.#held.delete(key)
+    for (const key of ownedKeys(member.current)) this.#owned.delete(key)
     this.#members.delete(memberId)
-    this.#erase(memberId, turn)
-    turn.removed.push({ memberId, reason })
+    this.#writeTombstones(memberId, ctx)
+    ctx.removed.push({ memberId, reason })
   }
 
-  #erase(memberId: string, { records }: Turn): void {
+  #writeTombstones(memberId: string, { records }: CoordinatorContext): void {
     const tombstone = { groupId: this.#groupId, memberId, value: null }
     records.push({ type: 'assignment', ...tombstone }, { type: 'member', ...tombstone })
   }
 
-  #hold(member: Member, holding: Holding, turn: Turn): void {
-    const before = member.holding
-    member.holding = holding
-    for (const key of heldKeys(before)) this.#held.delete(key)
-    for (const key of heldKeys(holding)) {
-      assert(!this.#held.has(key), 'two members hold one partition')
-      this.#held.add(key)
+  #setAssignment(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
+    const before = member.current
+    member.current = current
+    for (const key of ownedKeys(before)) this.#owned.delete(key)
+    for (const key of ownedKeys(current)) {
+      assert(!this.#owned.has(key), 'two members hold one partition')
+      this.#owned.add(key)
     }
-    if ([...holding.assigned.keys()].some((key) => !before.assigned.has(key)))
-      member.assignedAtMs = turn.wallMs
-    if (holding.revoking.size === 0) member.revokeByMs = NEVER
-    else if ([...holding.revoking.keys()].some((key) => !before.revoking.has(key)))
-      member.revokeByMs = turn.nowMs + member.profile.rebalanceTimeoutMs
-    for (const key of heldKeys(before)) {
-      const heir = this.#held.has(key) ? undefined : this.#members.get(this.#target.get(key) ?? '')
-      if (heir !== undefined && heir !== member) tell(heir, turn)
+    if ([...current.assigned.keys()].some((key) => !before.assigned.has(key)))
+      member.assignedAtMs = ctx.wallMs
+    if (current.revoking.size === 0) member.revokeDeadlineMs = NEVER
+    else if ([...current.revoking.keys()].some((key) => !before.revoking.has(key)))
+      member.revokeDeadlineMs = ctx.nowMs + member.metadata.rebalanceTimeoutMs
+    for (const key of ownedKeys(before)) {
+      const nextOwner = this.#owned.has(key) ? undefined : this.#members.get(this.#target.get(key) ?? '')
+      if (nextOwner !== undefined && nextOwner !== member) notify(nextOwner, ctx)
     }
   }
 
-  #store(member: Member, holding: Holding, turn: Turn): void {
-    this.#hold(member, holding, turn)
-    turn.records.push({
+  #store(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
+    this.#setAssignment(member, current, ctx)
+    ctx.records.push({
       type: 'assignment',
       groupId: this.#groupId,
       memberId: member.memberId,
-      value: holding,
+      value: current,
     })
   }
 
   /** A member that is away reads nothing, so it gives up partitions without being asked. */
-  #storeAway(member: Member, turn: Turn): void {
-    const { holding, memberId } = member
-    const assigned = only(holding.assigned, (key) => this.#target.get(key) === memberId)
-    if (holding.epoch !== AWAY_EPOCH || assigned.size < holding.assigned.size)
-      this.#store(member, { ...nothingIn(AWAY_EPOCH), assigned }, turn)
+  #storeStaticLeave(member: Member, ctx: CoordinatorContext): void {
+    const { current, memberId } = member
+    const assigned = filterEpochs(current.assigned, (key) => this.#target.get(key) === memberId)
+    if (current.epoch !== STATIC_LEAVE_EPOCH || assigned.size < current.assigned.size)
+      this.#store(member, { ...emptyAssignment(STATIC_LEAVE_EPOCH), assigned }, ctx)
   }
 
-  #rebalance(turn: Turn): void {
+  #rebalance(ctx: CoordinatorContext): void {
     this.#epoch++
-    this.#changedAtMs = turn.wallMs
-    turn.records.push({ type: 'epoch', groupId: this.#groupId, value: this.#epoch })
-    this.#isTargetStale = turn.nowMs < this.#pauseEndMs && this.size > 0
+    this.#changedAtMs = ctx.wallMs
+    ctx.records.push({ type: 'epoch', groupId: this.#groupId, value: this.#epoch })
+    this.#isTargetStale = ctx.nowMs < this.#nextTargetAtMs && this.size > 0
     if (this.#isTargetStale) return
-    this.#retarget(turn.catalog)
-    const items = this.#all.reduce((sum, { profile }) => sum + profile.topics.length, this.#target.size)
-    this.#pauseEndMs = turn.nowMs + (items > LARGE_GROUP_ITEMS ? items * PAUSE_PER_ITEM_MS : 0)
+    this.#computeTarget(ctx.catalog)
+    const items = this.#all.reduce((sum, { metadata }) => sum + metadata.topics.length, this.#target.size)
+    this.#nextTargetAtMs = ctx.nowMs + (items > LARGE_GROUP_ITEMS ? items * PAUSE_PER_ITEM_MS : 0)
     for (const member of this.#members.values()) {
-      if (member.holding.epoch === AWAY_EPOCH) this.#storeAway(member, turn)
-      else if (!member.isTold && this.#canMove(member)) tell(member, turn)
+      if (member.current.epoch === STATIC_LEAVE_EPOCH) this.#storeStaticLeave(member, ctx)
+      else if (!member.isNotified && this.#canMove(member)) notify(member, ctx)
     }
   }
 
-  #canMove({ wanted, holding: { assigned } }: Member): boolean {
-    const missing = wanted.filter((key) => !assigned.has(key))
-    return wanted.length - missing.length < assigned.size || missing.some((key) => !this.#held.has(key))
+  #canMove({ target, current: { assigned } }: Member): boolean {
+    const missing = target.filter((key) => !assigned.has(key))
+    return target.length - missing.length < assigned.size || missing.some((key) => !this.#owned.has(key))
   }
 
-  #retarget(catalog: Catalog): void {
+  #computeTarget(catalog: TopicCatalog): void {
     const all = this.#all
-    const members = all.map(({ memberId, profile: { rack, topics } }) => ({ memberId, rack, topics }))
-    this.#topics = topicsOf(all)
-    this.#shape = shapeOf(this.#topics, catalog)
+    const members = all.map(({ memberId, metadata: { rack, topics } }) => ({ memberId, rack, topics }))
+    this.#topics = subscribedTopics(all)
+    this.#fingerprint = topicsFingerprint(this.#topics, catalog)
     this.#target = assign(this.assignor, { members, catalog, previous: this.#target })
-    for (const member of all) member.wanted = []
-    for (const [key, memberId] of this.#target) this.#members.get(memberId)!.wanted.push(key)
+    for (const member of all) member.target = []
+    for (const [key, memberId] of this.#target) this.#members.get(memberId)!.target.push(key)
   }
 
   #require(memberId: string): Member {
@@ -411,9 +431,9 @@ export class Membership {
     )
   }
 
-  #fenced({ memberId, holding }: Member, memberEpoch: number): VltavaError {
+  #fenced({ memberId, current }: Member, memberEpoch: number): VltavaError {
     const state =
-      holding.epoch === AWAY_EPOCH ? 'has left' : `is in epoch ${holding.epoch}, not ${memberEpoch}`
+      current.epoch === STATIC_LEAVE_EPOCH ? 'has left' : `is in epoch ${current.epoch}, not ${memberEpoch}`
     return new VltavaError(
       'FENCED_MEMBER_EPOCH',
       `Member ${memberId} of group ${this.#groupId} ${state}. Drop its partitions and join again.`,
@@ -422,34 +442,34 @@ export class Membership {
 
   #instanceTaken(
     code: 'UNRELEASED_INSTANCE_ID' | 'FENCED_INSTANCE_ID',
-    { memberId, profile }: Member,
+    { memberId, metadata }: Member,
   ): VltavaError {
     return new VltavaError(
       code,
-      `Member ${memberId} at ${profile.host} has the instance id ${profile.instanceId} in group ${this.#groupId}. Give each process its own.`,
+      `Member ${memberId} at ${metadata.host} has the instance id ${metadata.instanceId} in group ${this.#groupId}. Give each process its own.`,
     )
   }
 }
 
 /** Without a connection a static member may be restarting, and one of Kafka's clients reads on until its next heartbeat is due. */
-function keepsSession({ instanceId, pattern }: Profile): boolean {
+function keepsSession({ instanceId, pattern }: MemberMetadata): boolean {
   return instanceId !== null || pattern !== undefined
 }
 
-function nothingIn(epoch: number): Holding {
+function emptyAssignment(epoch: number): CurrentAssignment {
   return { epoch, previousEpoch: epoch, assigned: new Map(), revoking: new Map() }
 }
 
-function dueMsOf({ sessionEndMs, revokeByMs }: Member): number {
-  return Math.min(sessionEndMs, revokeByMs)
+function deadlineMs({ sessionEndMs, revokeDeadlineMs }: Member): number {
+  return Math.min(sessionEndMs, revokeDeadlineMs)
 }
 
-function isAtTarget({ wanted, holding: { assigned, revoking } }: Member): boolean {
-  return revoking.size === 0 && assigned.size === wanted.length && wanted.every((key) => assigned.has(key))
+function isAtTarget({ target, current: { assigned, revoking } }: Member): boolean {
+  return revoking.size === 0 && assigned.size === target.length && target.every((key) => assigned.has(key))
 }
 
-function tell(member: Member, turn: Turn): void {
-  if (member.isTold || !member.isConnected) return
-  member.isTold = true
-  turn.told.push(member.memberId)
+function notify(member: Member, ctx: CoordinatorContext): void {
+  if (member.isNotified || !member.isConnected) return
+  member.isNotified = true
+  ctx.notified.push(member.memberId)
 }

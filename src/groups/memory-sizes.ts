@@ -1,5 +1,5 @@
 // Estimates of the heap that the parts of a group take, from measurements in Node 20. The coordinator's budgets count them.
-import type { Profile } from './group-records.ts'
+import type { MemberMetadata } from './group-records.ts'
 
 /** A group without members and offsets. */
 export const GROUP_BYTES = 1_536
@@ -25,6 +25,6 @@ export function committedOffsetBytes(
   return OFFSET_BYTES + 2 * METADATA_STEP_CHARACTERS * steps
 }
 
-export function subscriptionBytes({ topics, pattern = '' }: Profile): number {
+export function subscriptionBytes({ topics, pattern = '' }: MemberMetadata): number {
   return topics.reduce((sum, { length }) => sum + STRING_BYTES + length, pattern.length)
 }

@@ -7,14 +7,14 @@ import {
   type TopicId,
 } from '../model/ids.ts'
 import type { AssignedTopic } from './group-view.ts'
-import type { Catalog } from './turn.ts'
+import type { TopicCatalog } from './turn.ts'
 
 export type PartitionSet = readonly {
   readonly topicId: TopicId
   readonly partitions: readonly PartitionIndex[]
 }[]
 
-export function keysOf(set: PartitionSet): ReadonlySet<PartitionKey> {
+export function toKeys(set: PartitionSet): ReadonlySet<PartitionKey> {
   const keys = new Set<PartitionKey>()
   for (const { topicId, partitions } of set)
     for (const partition of partitions) keys.add(partitionKey(topicId, partition))
@@ -35,9 +35,9 @@ export function byTopic(keys: Iterable<PartitionKey>): PartitionSet {
 }
 
 /** Leaves out deleted topics. */
-export function byNamedTopic(keys: Iterable<PartitionKey>, catalog: Catalog): readonly AssignedTopic[] {
+export function byNamedTopic(keys: Iterable<PartitionKey>, catalog: TopicCatalog): readonly AssignedTopic[] {
   return byTopic(keys).flatMap(({ topicId, partitions }) => {
-    const topic = catalog.withId(topicId)
+    const topic = catalog.byId(topicId)
     return topic === null ? [] : [{ topic: topic.name, topicId, partitions }]
   })
 }

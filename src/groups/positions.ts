@@ -8,26 +8,26 @@
 //   tools see it as a committed offset. Native members see none, and start at the log start offset, even if that is above 0.
 import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
-import type { Position, StoredGroup } from './group-records.ts'
-import type { PositionView } from './group-view.ts'
+import type { CommittedOffset, StoredGroup } from './group-records.ts'
+import type { OffsetView } from './group-view.ts'
 import { COMMITTED_TOPIC_BYTES, committedOffsetBytes } from './memory-sizes.ts'
 import type { PartitionSet } from './partition-sets.ts'
-import type { TopicFacts, Turn } from './turn.ts'
+import type { CoordinatorContext, TopicInfo } from './turn.ts'
 
-export class Positions {
+export class CommittedOffsets {
   readonly #groupId: string
-  readonly #topics: StoredGroup['positions']
+  readonly #topics: StoredGroup['offsets']
   /** The topics with markers, and the id that each name has now; null while it has none. */
-  readonly #successors = new Map<TopicName, TopicId | null>()
+  readonly #currentIds = new Map<TopicName, TopicId | null>()
   #size = 0
   #offsetsBytes = 0
 
   constructor(groupId: string, stored: StoredGroup) {
     this.#groupId = groupId
-    this.#topics = stored.positions
+    this.#topics = stored.offsets
     for (const { size } of this.#topics.values()) this.#size += size
-    for (const ofTopic of this.#topics.values())
-      for (const position of ofTopic.values()) this.#offsetsBytes += committedOffsetBytes(position)
+    for (const offsets of this.#topics.values())
+      for (const committed of offsets.values()) this.#offsetsBytes += committedOffsetBytes(committed)
   }
 
   get memoryBytes(): number {
@@ -38,9 +38,9 @@ export class Positions {
     return this.#size
   }
 
-  get byTopic(): ReadonlyMap<TopicName, ReadonlyMap<PartitionIndex, Position>> {
-    if (this.#successors.size === 0) return this.#topics
-    return new Map([...this.#topics].filter(([topic]) => this.#successors.get(topic) !== null))
+  get byTopic(): ReadonlyMap<TopicName, ReadonlyMap<PartitionIndex, CommittedOffset>> {
+    if (this.#currentIds.size === 0) return this.#topics
+    return new Map([...this.#topics].filter(([topic]) => this.#currentIds.get(topic) !== null))
   }
 
   hasTopic(topic: TopicName): boolean {
@@ -48,73 +48,76 @@ export class Positions {
     return false
   }
 
-  get(topic: TopicName, partition: PartitionIndex): Position | undefined {
+  get(topic: TopicName, partition: PartitionIndex): CommittedOffset | undefined {
     return this.#topics.get(topic)?.get(partition)
   }
 
   /** A value of null deletes. */
   put(
     { topic, partition }: { readonly topic: TopicName; readonly partition: PartitionIndex },
-    value: Position | null,
-    turn: Turn,
+    value: CommittedOffset | null,
+    ctx: CoordinatorContext,
   ): void {
-    const ofTopic = this.#topics.get(topic) ?? new Map<PartitionIndex, Position>()
-    this.#offsetsBytes += committedOffsetBytes(value) - committedOffsetBytes(ofTopic.get(partition))
-    this.#size -= ofTopic.size
-    if (value === null) ofTopic.delete(partition)
-    else ofTopic.set(partition, value)
-    this.#size += ofTopic.size
-    if (ofTopic.size === 0) this.#topics.delete(topic)
-    else this.#topics.set(topic, ofTopic)
-    turn.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
+    const offsets = this.#topics.get(topic) ?? new Map<PartitionIndex, CommittedOffset>()
+    this.#offsetsBytes += committedOffsetBytes(value) - committedOffsetBytes(offsets.get(partition))
+    this.#size -= offsets.size
+    if (value === null) offsets.delete(partition)
+    else offsets.set(partition, value)
+    this.#size += offsets.size
+    if (offsets.size === 0) this.#topics.delete(topic)
+    else this.#topics.set(topic, offsets)
+    ctx.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
   }
 
   /** Replaces the offsets of deleted topics by markers. Call it whenever topics were created or deleted. */
-  markDeletedTopics(turn: Turn): void {
+  markDeletedTopics(ctx: CoordinatorContext): void {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
-    this.#successors.clear()
-    for (const [topic, ofTopic] of [...this.#topics]) {
-      const successor = turn.catalog.named(topic)
-      let newest: Position | null = null
-      for (const position of ofTopic.values())
-        if (position.topicId !== successor?.topicId && position.committedAtMs >= (newest?.committedAtMs ?? 0))
-          newest = position
+    this.#currentIds.clear()
+    for (const [topic, offsets] of [...this.#topics]) {
+      const successor = ctx.catalog.byName(topic)
+      let newest: CommittedOffset | null = null
+      for (const committed of offsets.values())
+        if (
+          committed.topicId !== successor?.topicId &&
+          committed.committedAtMs >= (newest?.committedAtMs ?? 0)
+        )
+          newest = committed
       if (newest === null) continue
-      this.#successors.set(topic, successor?.topicId ?? null)
-      this.#putMarkers({ topic, successor, newest }, turn)
+      this.#currentIds.set(topic, successor?.topicId ?? null)
+      this.#putMarkers({ topic, successor, newest }, ctx)
       if (successor === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
     }
     // A group that follows short-lived topics by a pattern must not fill up with markers.
     const oldest = deleted.toSorted((a, b) => b.committedAtMs - a.committedAtMs).slice(TOPICS_PER_GROUP_MAX)
-    for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, turn)
+    for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, ctx)
   }
 
   /** A topic loses all positions or none: a single missing one would mean a new partition, which is read from its beginning. */
-  dropTopics(test: (topic: TopicName, committedAtMs: number) => boolean, turn: Turn): void {
-    for (const [topic, ofTopic] of this.#topics) {
-      const newestMs = Math.max(...Array.from(ofTopic.values(), ({ committedAtMs }) => committedAtMs))
+  dropTopics(test: (topic: TopicName, committedAtMs: number) => boolean, ctx: CoordinatorContext): void {
+    for (const [topic, offsets] of this.#topics) {
+      const newestMs = Math.max(...Array.from(offsets.values(), ({ committedAtMs }) => committedAtMs))
       if (test(topic, newestMs))
-        for (const partition of ofTopic.keys()) this.put({ topic, partition }, null, turn)
+        for (const partition of offsets.keys()) this.put({ topic, partition }, null, ctx)
     }
   }
 
-  all(): readonly PositionView[] {
-    return [...this.#topics].flatMap(([topic, ofTopic]) =>
-      Array.from(ofTopic, ([partition, position]) => {
-        const topicId = this.#successors.get(topic) ?? position.topicId
-        return { topic, partition, ...position, topicId }
+  all(): readonly OffsetView[] {
+    return [...this.#topics].flatMap(([topic, offsets]) =>
+      Array.from(offsets, ([partition, committed]) => {
+        const topicId = this.#currentIds.get(topic) ?? committed.topicId
+        return { topic, partition, ...committed, topicId }
       }).filter(({ offset }) => offset >= 0),
     )
   }
 
-  of(wanted: PartitionSet, { catalog }: Turn): readonly PositionView[] {
-    const found = new Map<Position, PositionView>()
-    for (const { topicId, partitions } of wanted) {
-      const topic = catalog.withId(topicId)?.name ?? ''
+  select(requested: PartitionSet, { catalog }: CoordinatorContext): readonly OffsetView[] {
+    const found = new Map<CommittedOffset, OffsetView>()
+    for (const { topicId, partitions } of requested) {
+      const topic = catalog.byId(topicId)?.name ?? ''
       for (const partition of partitions) {
-        const position = this.get(topic, partition)
-        if (position?.topicId === topicId && position.offset >= 0)
-          found.set(position, { topic, partition, ...position })
+        const committed = this.get(topic, partition)
+        if (committed?.topicId === topicId && committed.offset >= 0)
+          found.set(committed, { topic, partition, ...committed })
       }
     }
     return [...found.values()]
@@ -126,8 +129,8 @@ export class Positions {
       topic,
       successor,
       newest,
-    }: { readonly topic: TopicName; readonly successor: TopicFacts | null; readonly newest: Position },
-    turn: Turn,
+    }: { readonly topic: TopicName; readonly successor: TopicInfo | null; readonly newest: CommittedOffset },
+    ctx: CoordinatorContext,
   ): void {
     const { topicId, committedAtMs } = newest
     const marker = { topicId, offset: successor === null ? -1 : 0, leaderEpoch: -1, committedAtMs }
@@ -139,9 +142,9 @@ export class Positions {
           ? partition === 0 || this.#size < PARTITIONS_PER_GROUP_MAX
           : stored.topicId !== successor?.topicId &&
             (stored.offset !== marker.offset || stored.leaderEpoch !== -1 || Boolean(stored.metadata))
-      if (needsMarker) this.put({ topic, partition }, marker, turn)
+      if (needsMarker) this.put({ topic, partition }, marker, ctx)
     }
     for (const partition of this.#topics.get(topic)!.keys())
-      if (partition >= count) this.put({ topic, partition }, null, turn)
+      if (partition >= count) this.put({ topic, partition }, null, ctx)
   }
 }

@@ -21,7 +21,14 @@ import {
 import { VltavaError } from '../model/errors.ts'
 import { ASSIGNORS } from '../model/group-names.ts'
 import { type PartitionIndex, partitionKey } from '../model/ids.ts'
-import type { Generation, Grants, GroupRecord, Holding, Position, Profile } from './group-records.ts'
+import type {
+  CommittedOffset,
+  CurrentAssignment,
+  Generation,
+  GroupRecord,
+  MemberMetadata,
+  PartitionEpochs,
+} from './group-records.ts'
 import { byTopic } from './partition-sets.ts'
 
 /** OffsetCommit, GroupMetadata, ConsumerGroupMetadata, ConsumerGroupMemberMetadata, ConsumerGroupCurrentMemberAssignment. */
@@ -88,7 +95,7 @@ export interface RecordBytes {
 }
 
 /** As in Kafka: abs(groupId.hashCode()) % partitions, where abs(Integer.MIN_VALUE) is 0. */
-export function partitionOfGroup(groupId: string, partitions: number): PartitionIndex {
+export function partitionForGroup(groupId: string, partitions: number): PartitionIndex {
   let hash = 0
   for (let i = 0; i < groupId.length; i++) hash = (Math.imul(hash, 31) + groupId.charCodeAt(i)) | 0
   return (Math.abs(hash) % 2 ** 31) % partitions
@@ -124,7 +131,7 @@ function encodeValue({ type, value }: GroupRecord): Encoder | null {
   }
 }
 
-function toTopicLists(epochs: Grants): Encodable<typeof TOPIC_PARTITIONS> {
+function toTopicLists(epochs: PartitionEpochs): Encodable<typeof TOPIC_PARTITIONS> {
   return byTopic(epochs.keys()).map(({ topicId, partitions }) => ({
     topicId,
     partitions,
@@ -194,12 +201,12 @@ function orInvalidRecord<T>({ length }: Uint8Array, read: () => T): T {
   }
 }
 
-function readOffset(body: Decoder): Position {
+function readOffset(body: Decoder): CommittedOffset {
   const { offset, leaderEpoch, metadata, committedAtMs, topicId } = body.read(OFFSET_VALUE)
   return { offset, leaderEpoch, metadata: metadata || undefined, committedAtMs, topicId }
 }
 
-function readMember(body: Decoder): Profile {
+function readMember(body: Decoder): MemberMetadata {
   const { clientId, host, topics, pattern, assignor, ...rest } = body.readUntagged(MEMBER_VALUE)
   return {
     ...rest,
@@ -212,9 +219,9 @@ function readMember(body: Decoder): Profile {
 }
 
 /** Ignores the stored member state, which can be derived from the partitions. */
-function readAssignment(body: Decoder): Holding {
+function readAssignment(body: Decoder): CurrentAssignment {
   const { epoch, previousEpoch, assigned, revoking } = body.readUntagged(ASSIGNMENT_VALUE)
-  const toMap = (topics: typeof assigned): Grants =>
+  const toMap = (topics: typeof assigned): PartitionEpochs =>
     new Map(
       topics?.flatMap(({ topicId, partitions, epochs }) =>
         (partitions ?? []).map((index, i) => [partitionKey(topicId, index), epochs?.[i] ?? epoch] as const),

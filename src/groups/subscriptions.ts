@@ -4,25 +4,25 @@ import type { AssignorName } from '../model/group-names.ts'
 import type { TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import { checkExistingTopicName } from '../model/topic-name.ts'
-import type { Profile } from './group-records.ts'
-import type { Catalog } from './turn.ts'
+import type { MemberMetadata } from './group-records.ts'
+import type { TopicCatalog } from './turn.ts'
 
-type Members = readonly { readonly profile: Profile }[]
+type Members = readonly { readonly metadata: MemberMetadata }[]
 
-export function topicsOf(members: Members): Set<TopicName> {
+export function subscribedTopics(members: Members): Set<TopicName> {
   const topics = new Set<TopicName>()
-  for (const { profile } of members) for (const name of profile.topics) topics.add(name)
+  for (const { metadata } of members) for (const name of metadata.topics) topics.add(name)
   return topics
 }
 
-export function chosenAssignor(members: Members): AssignorName {
+export function selectAssignor(members: Members): AssignorName {
   const votes = (name: AssignorName): number =>
-    members.filter(({ profile }) => profile.assignor === name).length
+    members.filter(({ metadata }) => metadata.assignor === name).length
   return votes('range') > votes('uniform') ? 'range' : 'uniform'
 }
 
 /** The host does not count: it changes with each connection. */
-export function isSameWish(a: Profile, b: Profile): boolean {
+export function isSameSubscription(a: MemberMetadata, b: MemberMetadata): boolean {
   if (a.rack !== b.rack || a.assignor !== b.assignor || a.rebalanceTimeoutMs !== b.rebalanceTimeoutMs)
     return false
   if (a.pattern !== b.pattern) return false
@@ -30,17 +30,22 @@ export function isSameWish(a: Profile, b: Profile): boolean {
 }
 
 /** A text that changes when one of the topics is made, deleted or grown. */
-export function shapeOf(topics: Iterable<TopicName>, catalog: Catalog): string {
+export function topicsFingerprint(topics: Iterable<TopicName>, catalog: TopicCatalog): string {
   return Array.from(topics, (name) => {
-    const topic = catalog.named(name)
+    const topic = catalog.byName(name)
     return topic === null ? '' : `${topic.topicId}/${topic.partitions.length}`
   }).join()
 }
 
 /** @throws VltavaError INVALID_TOPIC, GROUP_MAX_SIZE_REACHED */
-export function checkSubscription(groupId: string, topics: ReadonlySet<TopicName>, catalog: Catalog): void {
+export function checkSubscription(
+  groupId: string,
+  topics: ReadonlySet<TopicName>,
+  catalog: TopicCatalog,
+): void {
   let partitions = 0
-  for (const name of topics) partitions += catalog.named(checkExistingTopicName(name))?.partitions.length ?? 0
+  for (const name of topics)
+    partitions += catalog.byName(checkExistingTopicName(name))?.partitions.length ?? 0
   if (topics.size <= TOPICS_PER_GROUP_MAX && partitions <= PARTITIONS_PER_GROUP_MAX) return
   throw new VltavaError(
     'GROUP_MAX_SIZE_REACHED',

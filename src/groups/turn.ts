@@ -4,22 +4,22 @@ import type { PartitionKey, TopicId, TopicName } from '../model/ids.ts'
 import type { Reply } from './classic-requests.ts'
 import type { GroupRecord } from './group-records.ts'
 
-export interface PartitionFacts {
+export interface PartitionInfo {
   readonly key: PartitionKey
   /** The racks of its replicas. */
   readonly racks: readonly string[]
 }
 
-export interface TopicFacts {
+export interface TopicInfo {
   readonly topicId: TopicId
   readonly name: TopicName
-  readonly partitions: readonly PartitionFacts[]
+  readonly partitions: readonly PartitionInfo[]
 }
 
 /** The topics of the cluster. A coordinator knows all that its predecessors knew, so a stored id without a topic was deleted. */
-export interface Catalog {
-  named(name: TopicName): TopicFacts | null
-  withId(topicId: TopicId): TopicFacts | null
+export interface TopicCatalog {
+  byName(name: TopicName): TopicInfo | null
+  byId(topicId: TopicId): TopicInfo | null
 }
 
 export interface GroupTimeouts {
@@ -32,29 +32,29 @@ export interface GroupTimeouts {
   readonly sessionTimeoutMaxMs: number
 }
 
-export interface Turn {
+export interface CoordinatorContext {
   /** Monotonic. */
   readonly nowMs: number
   readonly wallMs: number
-  readonly catalog: Catalog
+  readonly catalog: TopicCatalog
   readonly timeouts: GroupTimeouts
   /** The memory that a commit may add. Default: no limit. */
   readonly freeOffsetBytes?: number
   /** The log must commit these before anyone gets an answer. Each prefix of them restores to a sound group. */
   readonly records: GroupRecord[]
   /** Members that should send a heartbeat now. */
-  readonly told: string[]
+  readonly notified: string[]
   readonly removed: { readonly memberId: string; readonly reason: string }[]
   readonly replies: Reply[]
 }
 
-export function newTurn({
+export function newContext({
   nowMs,
   wallMs,
   catalog,
   timeouts,
   freeOffsetBytes = Number.POSITIVE_INFINITY,
-}: Omit<Turn, 'records' | 'told' | 'removed' | 'replies'>): Turn {
+}: Omit<CoordinatorContext, 'records' | 'notified' | 'removed' | 'replies'>): CoordinatorContext {
   return {
     nowMs,
     wallMs,
@@ -62,7 +62,7 @@ export function newTurn({
     timeouts,
     freeOffsetBytes,
     records: [],
-    told: [],
+    notified: [],
     removed: [],
     replies: [],
   }

@@ -71,7 +71,7 @@ it.each(ASSIGNORS)(
         previous,
         members: equals(count).map((member) => ({ ...member, rack: member.memberId })),
       })
-    for (const { key, racks } of catalog.named('t')!.partitions) expect([previous.get(key)]).toEqual(racks)
+    for (const { key, racks } of catalog.byName('t')!.partitions) expect([previous.get(key)]).toEqual(racks)
   },
 )
 
@@ -80,6 +80,6 @@ it('range: a second topic of the same size -> equal indexes go to the members th
   const previous = assign('range', { catalog, members: equals(2).toReversed(), previous: new Map() })
   const target = assign('range', { catalog: catalog.set('t', 5), members: equals(2), previous })
   const owners = (assignment: Target, name: string): unknown =>
-    catalog.named(name)!.partitions.map(({ key }) => assignment.get(key))
+    catalog.byName(name)!.partitions.map(({ key }) => assignment.get(key))
   for (const name of ['t', 'u']) expect(owners(target, name)).toEqual(owners(previous, 'u'))
 })

@@ -1,23 +1,29 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { ClassicGroup } from '../../src/groups/classic-group.ts'
-import type { GenerationClaim, Join, Joined, Sync, Synced } from '../../src/groups/classic-requests.ts'
-import type { ClassicProfile } from '../../src/groups/group-records.ts'
+import type {
+  JoinRequest,
+  JoinResult,
+  MemberGeneration,
+  SyncRequest,
+  SyncResult,
+} from '../../src/groups/classic-requests.ts'
+import type { ClassicMemberInfo } from '../../src/groups/group-records.ts'
 import { encodeRecord } from '../../src/groups/record-format.ts'
-import type { Turn } from '../../src/groups/turn.ts'
+import type { CoordinatorContext } from '../../src/groups/turn.ts'
 import { encodeAssignment, encodeSubscription } from '../../src/kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { MAX_MESSAGE_BYTES_DEFAULT, MEMBERS_PER_GROUP_MAX } from '../../src/model/limits.ts'
 import { TestGroup } from './test-group.ts'
 
-type Wish = Partial<Omit<Join, 'profile'> & ClassicProfile>
+type Wish = Partial<Omit<JoinRequest, 'info'> & ClassicMemberInfo>
 /** The answer so far, or its error code. */
 type Outcome<T> = () => T | string | undefined
 
 const offering = (
   names: readonly string[],
   metadata = encodeSubscription({ topics: ['t'] }),
-): Pick<Join, 'protocols'> => ({ protocols: names.map((name) => ({ name, metadata })) })
+): Pick<JoinRequest, 'protocols'> => ({ protocols: names.map((name) => ({ name, metadata })) })
 const part = (...partitions: number[]): Uint8Array =>
   encodeAssignment({ partitions: [{ topic: 't', partitions }] })
 
@@ -52,9 +58,9 @@ class Classic {
   join(
     memberId: string,
     { instanceId = null, sessionTimeoutMs = 10_000, ...wish }: Wish = {},
-  ): Outcome<Joined> {
-    const request: Join = {
-      profile: {
+  ): Outcome<JoinResult> {
+    const request: JoinRequest = {
+      info: {
         memberId,
         instanceId,
         sessionTimeoutMs,
@@ -69,10 +75,10 @@ class Classic {
       ...offering(['range']),
       ...wish,
     }
-    return this.#ask((ticket, turn) => this.test.group.join(request, ticket, turn))
+    return this.#ask((requestId, ctx) => this.test.group.join(request, requestId, ctx))
   }
 
-  sync(memberId: string, rest: Partial<Sync> = {}): Outcome<Synced> {
+  sync(memberId: string, rest: Partial<SyncRequest> = {}): Outcome<SyncResult> {
     const request = {
       ...this.#claim(memberId),
       protocolType: null,
@@ -80,34 +86,34 @@ class Classic {
       assignments: new Map(),
       ...rest,
     }
-    return this.#ask((ticket, turn) => this.group.sync(request, ticket, turn))
+    return this.#ask((requestId, ctx) => this.group.sync(request, requestId, ctx))
   }
 
-  beat(memberId: string, rest: Partial<GenerationClaim> = {}): string {
+  beat(memberId: string, rest: Partial<MemberGeneration> = {}): string {
     return codeOr(() =>
-      this.test.run((turn) => this.group.heartbeat({ ...this.#claim(memberId), ...rest }, turn))
+      this.test.run((ctx) => this.group.heartbeat({ ...this.#claim(memberId), ...rest }, ctx))
         ? 'join'
         : 'ok',
     )
   }
 
   leave(memberId: string, instanceId: string | null = null): string {
-    return this.test.run((turn) => this.group.leave([{ memberId, instanceId }], turn))[0]?.code ?? 'ok'
+    return this.test.run((ctx) => this.group.leave([{ memberId, instanceId }], ctx))[0]?.code ?? 'ok'
   }
 
   commit(memberId: string, memberEpoch = this.group.epoch): string {
     return codeOr(() => this.test.commit({ memberId, memberEpoch }, { 0: 7 })[0] ?? 'ok')
   }
 
-  #claim(memberId: string): GenerationClaim {
+  #claim(memberId: string): MemberGeneration {
     return { memberId, instanceId: null, generation: this.group.epoch }
   }
 
-  #ask<T>(step: (ticket: number, turn: Turn) => void): Outcome<T> {
-    const ticket = this.#tickets++
-    const refusal = codeOr(() => this.test.run((turn) => step(ticket, turn)))
+  #ask<T>(step: (requestId: number, ctx: CoordinatorContext) => void): Outcome<T> {
+    const requestId = this.#tickets++
+    const refusal = codeOr(() => this.test.run((ctx) => step(requestId, ctx)))
     return () => {
-      const outcome = this.test.replies.find((reply) => reply.ticket === ticket)?.outcome
+      const outcome = this.test.replies.find((reply) => reply.requestId === requestId)?.outcome
       if (typeof refusal === 'string') return refusal
       return outcome instanceof VltavaError ? outcome.code : (outcome as T | undefined)
     }
@@ -328,7 +334,7 @@ describe('kinds and positions', () => {
     const classic = new Classic()
     const { test } = classic
     const expire = (beforeMs: number): readonly number[] => {
-      test.run((turn) => test.group.expirePositions(beforeMs, turn))
+      test.run((ctx) => test.group.expireOffsets(beforeMs, ctx))
       return test.offsets
     }
     test.catalog.set('u', 1)
@@ -365,11 +371,11 @@ describe('kinds and positions', () => {
 /** Takes one step of the protocol at a time, as Kafka's clients do. As a leader it writes a new plan number into all parts. */
 class Client {
   memberId = ''
-  joined: Joined | null = null
+  joined: JoinResult | null = null
   /** Of its last assignment. */
   plan: { readonly generation: number; readonly number: number } | null = null
   next: 'join' | 'sync' | 'beat' = 'join'
-  waiting: Outcome<Joined | Synced> | null = null
+  waiting: Outcome<JoinResult | SyncResult> | null = null
   readonly #instanceId: string | null
 
   constructor(index: number) {
@@ -393,7 +399,7 @@ class Client {
     }
   }
 
-  #take(outcome: ReturnType<Outcome<Joined | Synced>>): void {
+  #take(outcome: ReturnType<Outcome<JoinResult | SyncResult>>): void {
     if (outcome === undefined || outcome === 'ok') return
     this.waiting = null
     if (typeof outcome === 'string') {
@@ -466,7 +472,7 @@ it('any steps, restarts, lost answers and failovers -> a generation has one plan
     expect([classic.group.phase, members.length]).toEqual(['stable', 4])
     for (const { plan } of clients)
       expect(plan).toEqual({ generation, number: members[0]!.assignment.length })
-    expect(new Set(test.replies.map(({ ticket }) => ticket)).size).toBe(test.replies.length)
+    expect(new Set(test.replies.map(({ requestId }) => requestId)).size).toBe(test.replies.length)
   }
   fc.assert(
     fc.property(fc.array(fc.tuple(action, fc.nat(3)), { minLength: 20, maxLength: 120, size: 'max' }), play),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Profile } from '../../src/groups/group-records.ts'
+import type { MemberMetadata } from '../../src/groups/group-records.ts'
 import {
   MEMBERS_PER_GROUP_MAX,
   PARTITIONS_PER_GROUP_MAX,
@@ -13,7 +13,7 @@ const STATIC = { instanceId: 'one' }
 const STALE = 'STALE_MEMBER_EPOCH'
 
 /** Both are in epoch 2: a with partitions 0 and 1, b with 2 and 3. */
-function pair(ofB: Partial<Profile> = {}): TestGroup {
+function pair(ofB: Partial<MemberMetadata> = {}): TestGroup {
   const test = new TestGroup()
   for (const memberId of ['a', 'b', 'a', 'a', 'b']) test.beat(memberId, memberId === 'b' ? ofB : {})
   return test
@@ -41,7 +41,7 @@ describe('members', () => {
     test.leave('b')
     test.send('a')
     test.catalog.set('t', 5)
-    test.run((turn) => test.group.topicsChanged(turn))
+    test.run((ctx) => test.group.topicsChanged(ctx))
     test.send('a')
     expect(test.beat('a')).toEqual([0, 1, 2, 3, 4])
   })
@@ -63,7 +63,7 @@ describe('members', () => {
     test.beat('a', profile)
     expect(test.send('a', profile).missingTopics).toEqual(['u'])
     test.catalog.set('u', 2)
-    test.run((turn) => test.group.topicsChanged(turn))
+    test.run((ctx) => test.group.topicsChanged(ctx))
     expect([[...test.told], test.beat('a', profile)]).toEqual([['a'], [0, 1]])
   })
 
@@ -102,7 +102,7 @@ describe('members', () => {
     test.beat('b')
     test.log = test.log.filter(({ record }) => record.value !== null)
     test.failOver()
-    expect([test.beat('b'), [...test.stored.profiles.keys()]]).toEqual([[0, 1, 2, 3], ['b']])
+    expect([test.beat('b'), [...test.stored.members.keys()]]).toEqual([[0, 1, 2, 3], ['b']])
   })
 
   it('SEC-42: the largest group joins at once -> one more target serves all, and a further member is refused', () => {
@@ -153,7 +153,7 @@ it.each<[string, string, (test: TestGroup) => unknown]>([
   ['a commit of a stranger', 'UNKNOWN_MEMBER_ID', (t) => t.commit(as('c', 2), { 0: 1 })],
   ['a commit in an epoch ahead', 'FENCED_MEMBER_EPOCH', (t) => t.commit(as('a', 3), { 0: 1 })],
   ['a reset beside members', 'NON_EMPTY_GROUP', (t) => t.commit(null, { 0: 1 })],
-  ['a deletion beside members', 'NON_EMPTY_GROUP', (t) => t.run((turn) => t.group.delete(turn))],
+  ['a deletion beside members', 'NON_EMPTY_GROUP', (t) => t.run((ctx) => t.group.delete(ctx))],
 ])('bad input: %s -> %s, and nothing changes', (_name, code, act) => {
   const test = pair(STATIC)
   const before = test.group.view(test.catalog)
@@ -187,7 +187,7 @@ describe('positions', () => {
     [11, 2, null],
   ])('offset %i of epoch 3, the leader of epoch %i ends at 10 -> %s', (offset, leaderEpoch, code) => {
     const test = new TestGroup()
-    const ends = new Map([[test.catalog.named('t')!.partitions[0]!.key, { logEndOffset: 10, leaderEpoch }]])
+    const ends = new Map([[test.catalog.byName('t')!.partitions[0]!.key, { logEndOffset: 10, leaderEpoch }]])
     expect(test.commit(null, { 0: offset }, { ends })).toEqual([code])
   })
 
@@ -217,21 +217,21 @@ describe('positions', () => {
     (coordinator) => {
       const test = new TestGroup()
       const notice = (): void =>
-        coordinator === 'runs' ? test.run((turn) => test.group.topicsChanged(turn)) : test.failOver()
+        coordinator === 'runs' ? test.run((ctx) => test.group.topicsChanged(ctx)) : test.failOver()
       test.commit(null, { 1: 5, 3: 7 })
       test.catalog.topics.clear()
       notice()
-      expect([test.offsets, test.group.positions.byTopic.size, test.group.positions.size]).toEqual([[], 0, 1])
-      const { topicId } = test.catalog.set('t', 3).named('t')!
+      expect([test.offsets, test.group.offsets.byTopic.size, test.group.offsets.size]).toEqual([[], 0, 1])
+      const { topicId } = test.catalog.set('t', 3).byName('t')!
       notice()
       test.beat('a')
       test.commit(as('a', 1), { 0: 9, 1: 9, 2: 9 }, { initial: true })
-      expect(test.group.positions.all()).toMatchObject(
+      expect(test.group.offsets.all()).toMatchObject(
         [0, 1, 2].map((partition) => ({ topicId, partition, offset: 0 })),
       )
       test.commit(as('a', 1), { 0: 2 })
       test.failOver()
-      const ofMember = test.run((turn) => test.group.positions.of([{ topicId, partitions: [0, 1, 2] }], turn))
+      const ofMember = test.run((ctx) => test.group.offsets.select([{ topicId, partitions: [0, 1, 2] }], ctx))
       expect([test.offsets, ofMember.map(({ offset }) => offset)]).toEqual([[2, 0, 0], [2]])
     },
   )
@@ -257,11 +257,11 @@ describe('positions', () => {
     }
     test.catalog.topics.clear()
     test.failOver()
-    expect([test.group.positions.size, test.group.positions.get('t0', 0)]).toEqual([
+    expect([test.group.offsets.size, test.group.offsets.get('t0', 0)]).toEqual([
       TOPICS_PER_GROUP_MAX,
       undefined,
     ])
-    test.run((turn) => test.group.expirePositions(test.nowMs, turn))
+    test.run((ctx) => test.group.expireOffsets(test.nowMs, ctx))
     expect([test.group.exists, test.stored.isDeleted]).toEqual([false, true])
   })
 
@@ -269,7 +269,7 @@ describe('positions', () => {
     const test = new TestGroup()
     const expire = (beforeMs: number): readonly number[] => {
       test.failOver()
-      test.run((turn) => test.group.expirePositions(beforeMs, turn))
+      test.run((ctx) => test.group.expireOffsets(beforeMs, ctx))
       return test.offsets
     }
     test.beat('a')

@@ -1,8 +1,8 @@
 // Members, topics and coordinators come and go in any order.
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import type { Profile } from '../../src/groups/group-records.ts'
-import { keysOf } from '../../src/groups/partition-sets.ts'
+import type { MemberMetadata } from '../../src/groups/group-records.ts'
+import { toKeys } from '../../src/groups/partition-sets.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { TestGroup } from './test-group.ts'
 
@@ -34,7 +34,7 @@ type Step = typeof steps extends fc.Arbitrary<(infer S)[]> ? S : never
 
 class World {
   readonly test = new TestGroup()
-  readonly profiles: Record<string, Partial<Profile>> = {
+  readonly profiles: Record<string, Partial<MemberMetadata>> = {
     a: {},
     b: { assignor: 'range' },
     c: { instanceId: 'i' },
@@ -46,7 +46,7 @@ class World {
   /** As a client does it: `told` also holds the members that have their own reason for another heartbeat. */
   beat(id: string, isLost = false): void {
     const { test } = this
-    const before = keysOf(test.claims.get(id)?.owned ?? [])
+    const before = toKeys(test.claims.get(id)?.owned ?? [])
     try {
       if (isLost) test.send(id, this.profiles[id])
       else test.beat(id, this.profiles[id])
@@ -58,7 +58,7 @@ class World {
       return
     }
     const { owned = [], memberEpoch = 0 } = test.claims.get(id) ?? {}
-    const after = keysOf(owned)
+    const after = toKeys(owned)
     if (isLost || [...before].some((key) => !after.has(key))) test.told.add(id)
     for (const key of isLost ? [] : after) {
       const last = this.#readers.get(key)
@@ -86,8 +86,8 @@ class World {
       for (const memberId of test.claims.keys()) test.told.add(memberId)
     } else {
       if (kind === 'delete') test.catalog.topics.delete('u')
-      else test.catalog.set('u', (test.catalog.named('u')?.partitions.length ?? 1) + n)
-      test.run((turn) => test.group.topicsChanged(turn))
+      else test.catalog.set('u', (test.catalog.byName('u')?.partitions.length ?? 1) + n)
+      test.run((ctx) => test.group.topicsChanged(ctx))
     }
   }
 
@@ -95,11 +95,11 @@ class World {
   committers(): readonly (readonly string[])[] {
     const { test } = this
     const members = test.group.view(test.catalog).members.filter(({ memberId }) => test.claims.has(memberId))
-    return test.catalog.named('t')!.partitions.map(({ key }, partition) =>
+    return test.catalog.byName('t')!.partitions.map(({ key }, partition) =>
       members.flatMap(({ memberId }) => {
         const { memberEpoch, owned } = test.claims.get(memberId)!
         const [refusal] = test.commit({ memberId, memberEpoch }, { [partition]: 0 })
-        if (refusal !== null && keysOf(owned).has(key))
+        if (refusal !== null && toKeys(owned).has(key))
           throw new Error(`${memberId} reads ${key} and cannot commit it`)
         return refusal === null ? [memberId] : []
       }),
@@ -129,7 +129,7 @@ it.each([
       const { state, members } = test.group.view(test.catalog)
       expect([state === 'reconciling', test.told.size]).toEqual([false, 0])
       for (const { memberId, assignment } of members)
-        expect(keysOf(test.claims.get(memberId)!.owned)).toEqual(keysOf(assignment))
+        expect(toKeys(test.claims.get(memberId)!.owned)).toEqual(toKeys(assignment))
       const { length } = test.log
       test.failOver()
       expect([test.group.members.state, test.log.length]).toEqual([state, length])

@@ -4,7 +4,7 @@ import type { GroupRecord } from '../../src/groups/group-records.ts'
 import {
   decodeRecord,
   encodeRecord,
-  partitionOfGroup,
+  partitionForGroup,
   type RecordBytes,
 } from '../../src/groups/record-format.ts'
 import { PROFILE } from './test-group.ts'
@@ -107,5 +107,5 @@ it('a later release: an unknown type -> skipped; an unknown version -> an error'
 
 it("the partition of a group -> Kafka's, also for the lowest hash", () => {
   const names = ['billing', 'orders-service', 'polygenelubricants', 'úl']
-  expect(names.map((name) => partitionOfGroup(name, 50))).toEqual([9, 17, 0, 8])
+  expect(names.map((name) => partitionForGroup(name, 50))).toEqual([9, 17, 0, 8])
 })

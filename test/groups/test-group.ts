@@ -2,11 +2,16 @@
 import { toBase64Url } from '../../src/base/bytes.ts'
 import type { Reply } from '../../src/groups/classic-requests.ts'
 import { type Commit, Group, type LogEnds } from '../../src/groups/group.ts'
-import { type GroupRecord, type Profile, StoredGroup } from '../../src/groups/group-records.ts'
-import type { HeartbeatAnswer } from '../../src/groups/membership.ts'
-import type { Claim } from '../../src/groups/reconcile.ts'
+import { type GroupRecord, type MemberMetadata, StoredGroup } from '../../src/groups/group-records.ts'
+import type { HeartbeatResult } from '../../src/groups/membership.ts'
+import type { ReportedState } from '../../src/groups/reconcile.ts'
 import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
-import { type Catalog, newTurn, type TopicFacts, type Turn } from '../../src/groups/turn.ts'
+import {
+  type CoordinatorContext,
+  newContext,
+  type TopicCatalog,
+  type TopicInfo,
+} from '../../src/groups/turn.ts'
 import { partitionKey } from '../../src/model/ids.ts'
 
 const TIMEOUTS = {
@@ -17,7 +22,7 @@ const TIMEOUTS = {
   sessionTimeoutMinMs: 6_000,
   sessionTimeoutMaxMs: 1_800_000,
 }
-export const PROFILE: Profile = {
+export const PROFILE: MemberMetadata = {
   instanceId: null,
   rack: null,
   clientId: 'c',
@@ -26,15 +31,15 @@ export const PROFILE: Profile = {
   rebalanceTimeoutMs: 5_000,
   assignor: null,
 }
-export const JOIN: Claim = { memberEpoch: 0, owned: [] }
+export const JOIN: ReportedState = { memberEpoch: 0, owned: [] }
 
-export class TestCatalog implements Catalog {
-  readonly topics = new Map<string, TopicFacts>()
+export class TestCatalog implements TopicCatalog {
+  readonly topics = new Map<string, TopicInfo>()
   #made = 0
 
   /** Makes or resizes a topic. */
   set(name: string, count: number, racksOf: (partition: number) => readonly string[] = () => []): this {
-    const topicId = this.named(name)?.topicId ?? toBase64Url(new Uint8Array(16).fill(++this.#made))
+    const topicId = this.byName(name)?.topicId ?? toBase64Url(new Uint8Array(16).fill(++this.#made))
     const partitions = Array.from({ length: count }, (_, i) => ({
       key: partitionKey(topicId, i),
       racks: racksOf(i),
@@ -43,11 +48,11 @@ export class TestCatalog implements Catalog {
     return this
   }
 
-  named(name: string): TopicFacts | null {
+  byName(name: string): TopicInfo | null {
     return this.topics.get(name) ?? null
   }
 
-  withId(id: string): TopicFacts | null {
+  byId(id: string): TopicInfo | null {
     return [...this.topics.values()].find(({ topicId }) => topicId === id) ?? null
   }
 }
@@ -55,20 +60,20 @@ export class TestCatalog implements Catalog {
 export class TestGroup {
   readonly catalog = new TestCatalog().set('t', 4)
   /** The last answer that each member got. */
-  readonly claims = new Map<string, Claim>()
+  readonly claims = new Map<string, ReportedState>()
   readonly told = new Set<string>()
   log: { readonly record: GroupRecord; readonly atMs: number }[] = []
   readonly replies: Reply[] = []
   nowMs = 0
-  group: Group = this.run((turn) => new Group('g', new StoredGroup(), turn))
+  group: Group = this.run((ctx) => new Group('g', new StoredGroup(), ctx))
 
-  run<T>(step: (turn: Turn) => T): T {
+  run<T>(step: (ctx: CoordinatorContext) => T): T {
     const { nowMs, catalog } = this
-    const turn = newTurn({ nowMs, wallMs: nowMs, catalog, timeouts: TIMEOUTS })
-    const outcome = step(turn)
-    for (const record of turn.records) this.log.push({ record, atMs: nowMs })
-    for (const memberId of turn.told) this.told.add(memberId)
-    this.replies.push(...turn.replies)
+    const ctx = newContext({ nowMs, wallMs: nowMs, catalog, timeouts: TIMEOUTS })
+    const outcome = step(ctx)
+    for (const record of ctx.records) this.log.push({ record, atMs: nowMs })
+    for (const memberId of ctx.notified) this.told.add(memberId)
+    this.replies.push(...ctx.replies)
     return outcome
   }
 
@@ -79,22 +84,22 @@ export class TestGroup {
   }
 
   failOver(stored = this.stored): void {
-    this.group = this.run((turn) => new Group('g', stored, turn))
+    this.group = this.run((ctx) => new Group('g', stored, ctx))
   }
 
   /** A heartbeat whose answer is lost. */
   send(
     memberId: string,
-    profile: Partial<Profile> = {},
+    profile: Partial<MemberMetadata> = {},
     claim = this.claims.get(memberId) ?? JOIN,
-  ): HeartbeatAnswer {
+  ): HeartbeatResult {
     this.told.delete(memberId)
-    return this.run((turn) =>
-      this.group.heartbeat({ memberId, ...claim, profile: { ...PROFILE, ...profile } }, turn),
+    return this.run((ctx) =>
+      this.group.heartbeat({ memberId, ...claim, metadata: { ...PROFILE, ...profile } }, ctx),
     )
   }
 
-  beat(memberId: string, profile: Partial<Profile> = {}, claim?: Claim): readonly number[] {
+  beat(memberId: string, profile: Partial<MemberMetadata> = {}, claim?: ReportedState): readonly number[] {
     const { memberEpoch, assignment } = this.send(memberId, profile, claim)
     this.claims.set(memberId, { memberEpoch, owned: assignment })
     return assignment.flatMap(({ partitions }) => partitions)
@@ -103,19 +108,19 @@ export class TestGroup {
   leave(memberId: string, willReturn = false): void {
     this.claims.delete(memberId)
     this.told.delete(memberId)
-    this.run((turn) => this.group.members.leave({ memberId, willReturn }, turn))
+    this.run((ctx) => this.group.members.leave({ memberId, willReturn }, ctx))
   }
 
   disconnect(memberId: string): void {
-    this.run((turn) => this.group.active.disconnected(memberId, turn))
+    this.run((ctx) => this.group.active.disconnected(memberId, ctx))
   }
 
   /** @returns why members were removed */
   pass(ms: number): readonly string[] {
     this.nowMs += ms
-    return this.run((turn) => {
-      this.group.active.expire(turn)
-      return turn.removed.map(({ memberId, reason }) => `${memberId}: ${reason}`)
+    return this.run((ctx) => {
+      this.group.active.expire(ctx)
+      return ctx.removed.map(({ memberId, reason }) => `${memberId}: ${reason}`)
     })
   }
 
@@ -125,7 +130,7 @@ export class TestGroup {
     offsets: Readonly<Record<number, number>>,
     { initial = false, rewind = false, topic = 't', ends = new Map() as LogEnds } = {},
   ): readonly (string | null)[] {
-    const { topicId } = this.catalog.named(topic)!
+    const { topicId } = this.catalog.byName(topic)!
     const positions = Object.entries(offsets).map(([partition, offset]) => ({
       topicId,
       partition: Number(partition),
@@ -133,12 +138,12 @@ export class TestGroup {
       leaderEpoch: 3,
       rewind,
     }))
-    return this.run((turn) => this.group.commit({ member, initial, positions }, ends, turn)).map(
+    return this.run((ctx) => this.group.commit({ member, initial, positions }, ends, ctx)).map(
       (refusal) => refusal?.code ?? null,
     )
   }
 
   get offsets(): readonly number[] {
-    return this.group.positions.all().map(({ offset }) => offset)
+    return this.group.offsets.all().map(({ offset }) => offset)
   }
 }

@@ -1,5 +1,5 @@
 // Names the coordinator of a group, and has the controller make the internal topic at its first use.
-import { partitionOfGroup } from '../../groups/record-format.ts'
+import { partitionForGroup } from '../../groups/record-format.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
@@ -24,7 +24,7 @@ export interface FoundCoordinator extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
 }
 
-export function offsetsTopicOf({ topics, topicIds }: ClusterImage): TopicImage | null {
+export function findOffsetsTopic({ topics, topicIds }: ClusterImage): TopicImage | null {
   return topics.get(topicIds.get(OFFSETS_TOPIC) ?? '') ?? null
 }
 
@@ -47,7 +47,7 @@ export class CoordinatorFinder {
     const { registry } = this.#options
     checkGroupId(groupId)
     if (!registry.isOpened) throw new VltavaError('BROKER_FENCED')
-    if (offsetsTopicOf(registry.applied) === null) {
+    if (findOffsetsTopic(registry.applied) === null) {
       if (!create)
         throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(groupId)}.`)
       this.#creating ??= this.#create().finally(() => {
@@ -55,11 +55,11 @@ export class CoordinatorFinder {
       })
       await this.#creating
     }
-    const topic = offsetsTopicOf(registry.applied)
+    const topic = findOffsetsTopic(registry.applied)
     if (topic === null)
       throw new VltavaError('COORDINATOR_NOT_AVAILABLE', `${OFFSETS_TOPIC} is being made; try again.`)
     const { partition, leader, leaderEpoch, replicas } =
-      topic.partitions[partitionOfGroup(groupId, topic.partitions.length)]!
+      topic.partitions[partitionForGroup(groupId, topic.partitions.length)]!
     if (leader !== null) return { brokerId: leader, topicId: topic.topicId, partition, leaderEpoch }
     throw new VltavaError(
       'COORDINATOR_NOT_AVAILABLE',

@@ -2,25 +2,25 @@
 // partition of the internal topic that this broker leads. It knows no protocol: native-groups.ts and kafka/groups translate.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
-  GenerationClaim,
-  Join,
-  Joined,
-  MemberName,
-  Sync,
-  Synced,
+  JoinRequest,
+  JoinResult,
+  MemberGeneration,
+  MemberIdentity,
+  SyncRequest,
+  SyncResult,
 } from '../../groups/classic-requests.ts'
-import type { Commit, Group, Refusal } from '../../groups/group.ts'
-import type { GroupView, PositionView } from '../../groups/group-view.ts'
-import type { Heartbeat, HeartbeatAnswer, MemberState } from '../../groups/membership.ts'
+import type { Commit, CommitError, Group } from '../../groups/group.ts'
+import type { GroupView, OffsetView } from '../../groups/group-view.ts'
+import type { Heartbeat, HeartbeatResult, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
-import { partitionOfGroup } from '../../groups/record-format.ts'
-import type { Catalog } from '../../groups/turn.ts'
+import { partitionForGroup } from '../../groups/record-format.ts'
+import type { TopicCatalog } from '../../groups/turn.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type PartitionIndex, partitionKey, type TopicName } from '../../model/ids.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
-import { CoordinatorFinder, type CoordinatorFinderOptions, offsetsTopicOf } from './coordinator-finder.ts'
+import { CoordinatorFinder, type CoordinatorFinderOptions, findOffsetsTopic } from './coordinator-finder.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type Leave, type ListedGroup } from './group-shard.ts'
 import { ImageCatalog } from './image-catalog.ts'
@@ -60,26 +60,26 @@ export class GroupCoordinator {
     this.#logEnds = new LogEndLookup(options)
     this.#catalog = new ImageCatalog(options.registry.applied)
     this.#retention = new WakeTimer(clock, () => {
-      this.#expirePositions().catch((error: unknown) => process.fail('the expiry of groups stopped', error))
+      this.#expireOffsets().catch((error: unknown) => process.fail('the expiry of groups stopped', error))
     })
   }
 
   /** Call it when the hosted partitions have taken the roles of an image. */
   imageApplied(): void {
     const { registry, environment, settings } = this.#options
-    const topic = offsetsTopicOf(registry.applied)
+    const topic = findOffsetsTopic(registry.applied)
     if (topic === null || this.#isStopped) return
     const before = this.#catalog
     this.#catalog = new ImageCatalog(registry.applied)
     const haveTopicsChanged = this.#catalog.differsFrom(before)
     for (const { partition } of topic.partitions) {
       const role = registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
-      const present = this.#shards.get(partition)
-      if (present?.role === role) {
-        if (haveTopicsChanged) present.forEachGroup((group, turn) => group.topicsChanged(turn))
+      const existing = this.#shards.get(partition)
+      if (existing?.role === role) {
+        if (haveTopicsChanged) existing.forEachGroup((group, ctx) => group.topicsChanged(ctx))
         continue
       }
-      present?.stop()
+      existing?.stop()
       this.#shards.delete(partition)
       if (role === null) continue
       const shard = new GroupShard({
@@ -123,7 +123,7 @@ export class GroupCoordinator {
     )
   }
 
-  heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatAnswer> {
+  heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatResult> {
     return this.#shardFor(groupId).heartbeat(groupId, request, link)
   }
 
@@ -138,32 +138,34 @@ export class GroupCoordinator {
 
   /** Whether the member has exactly its target assignment. */
   isReconciled(groupId: string, memberId: string): boolean {
-    return this.#shards.get(this.#partitionFor(groupId))?.find(groupId)?.members.isSettled(memberId) ?? false
+    return (
+      this.#shards.get(this.#partitionFor(groupId))?.find(groupId)?.members.isReconciled(memberId) ?? false
+    )
   }
 
-  join(groupId: string, request: Join, link: MemberLink): Promise<Joined> {
+  join(groupId: string, request: JoinRequest, link: MemberLink): Promise<JoinResult> {
     return this.#shardFor(groupId).join(groupId, request, link)
   }
 
-  sync(groupId: string, request: Sync): Promise<Synced> {
+  sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
     return this.#shardFor(groupId).sync(groupId, request)
   }
 
   /** @returns whether the member must rejoin */
-  classicHeartbeat(groupId: string, claim: GenerationClaim, link: MemberLink): Promise<boolean> {
+  classicHeartbeat(groupId: string, claim: MemberGeneration, link: MemberLink): Promise<boolean> {
     return this.#shardFor(groupId).classicHeartbeat(groupId, claim, link)
   }
 
-  removeMembers(groupId: string, names: readonly MemberName[]): Promise<readonly (VltavaError | null)[]> {
-    return this.#shardFor(groupId).dismiss(groupId, names)
+  removeMembers(groupId: string, names: readonly MemberIdentity[]): Promise<readonly (VltavaError | null)[]> {
+    return this.#shardFor(groupId).removeMembers(groupId, names)
   }
 
   /** Like `commit`, but accepts offsets beyond the log end. */
-  commitUnchecked(groupId: string, request: Commit): Promise<readonly (Refusal | null)[]> {
+  commitUnchecked(groupId: string, request: Commit): Promise<readonly (CommitError | null)[]> {
     return this.#shardFor(groupId).commit(groupId, request, new Map())
   }
 
-  commit(groupId: string, request: Commit): Promise<readonly (Refusal | null)[]> {
+  commit(groupId: string, request: Commit): Promise<readonly (CommitError | null)[]> {
     const shard = this.#shardFor(groupId)
     const key = memberKey(groupId, request.member?.memberId ?? '')
     const earlier = this.#waitingCommits.get(key)
@@ -179,23 +181,23 @@ export class GroupCoordinator {
   }
 
   /** @param wanted null: all. */
-  positions(groupId: string, wanted: PartitionSet | null): Promise<readonly PositionView[]> {
-    return this.#shardFor(groupId).answer(groupId, ({ positions }, turn) =>
-      wanted === null ? positions.all() : positions.of(wanted, turn),
+  fetchOffsets(groupId: string, requested: PartitionSet | null): Promise<readonly OffsetView[]> {
+    return this.#shardFor(groupId).apply(groupId, ({ offsets: positions }, ctx) =>
+      requested === null ? positions.all() : positions.select(requested, ctx),
     )
   }
 
   /** @returns the subscribed topics, whose offsets are kept */
   deleteOffsets(
     groupId: string,
-    partitions: Parameters<Group['deletePositions']>[0],
+    partitions: Parameters<Group['deleteOffsets']>[0],
   ): Promise<ReadonlySet<TopicName>> {
-    return this.#shardFor(groupId).change(groupId, (group, turn) => group.deletePositions(partitions, turn))
+    return this.#shardFor(groupId).alter(groupId, (group, ctx) => group.deleteOffsets(partitions, ctx))
   }
 
   /** Reads a group, which may not exist, now; resolves once the state that was read is committed. `read` must not modify it. */
-  inspect<T>(groupId: string, read: (group: Group, catalog: Catalog) => T): Promise<T> {
-    return this.#shardFor(groupId).answer(groupId, (group, { catalog }) => read(group, catalog))
+  inspect<T>(groupId: string, read: (group: Group, catalog: TopicCatalog) => T): Promise<T> {
+    return this.#shardFor(groupId).apply(groupId, (group, { catalog }) => read(group, catalog))
   }
 
   /** Like `inspect`, for all groups of this broker. */
@@ -205,14 +207,14 @@ export class GroupCoordinator {
   }
 
   describe(groupId: string): Promise<GroupView & { readonly nowMs: number }> {
-    return this.#shardFor(groupId).answer(groupId, (group, { catalog, wallMs }) => ({
+    return this.#shardFor(groupId).apply(groupId, (group, { catalog, wallMs }) => ({
       ...group.requireExists().view(catalog),
       nowMs: wallMs,
     }))
   }
 
   delete(groupId: string): Promise<void> {
-    return this.#shardFor(groupId).change(groupId, (group, turn) => group.delete(turn))
+    return this.#shardFor(groupId).alter(groupId, (group, ctx) => group.delete(ctx))
   }
 
   list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
@@ -225,10 +227,10 @@ export class GroupCoordinator {
   }
 
   /** Whether this broker may serve the group in a moment: it loads the group, or has yet to hear of the internal topic. */
-  isPreparing(groupId: string): boolean {
-    const topic = offsetsTopicOf(this.#options.registry.applied)
+  isLoading(groupId: string): boolean {
+    const topic = findOffsetsTopic(this.#options.registry.applied)
     if (topic === null) return !this.#isStopped
-    const partition = partitionOfGroup(groupId, topic.partitions.length)
+    const partition = partitionForGroup(groupId, topic.partitions.length)
     const shard = this.#shards.get(partition)
     if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
     // The shard starts shortly after the log of the partition is created.
@@ -255,7 +257,10 @@ export class GroupCoordinator {
   }
 
   #partitionFor(groupId: string): PartitionIndex {
-    return partitionOfGroup(groupId, offsetsTopicOf(this.#options.registry.applied)?.partitions.length ?? 1)
+    return partitionForGroup(
+      groupId,
+      findOffsetsTopic(this.#options.registry.applied)?.partitions.length ?? 1,
+    )
   }
 
   #shardAt(partition: PartitionIndex): GroupShard {
@@ -276,12 +281,12 @@ export class GroupCoordinator {
   }
 
   /** A clock that jumped ahead must not delete positions, so only a confirmed one counts. */
-  async #expirePositions(): Promise<void> {
+  async #expireOffsets(): Promise<void> {
     const { clockCheck, settings } = this.#options
     const { wallMs, isTrusted } = await clockCheck.now()
     this.#armRetention()
     if (!isTrusted) return
     for (const shard of this.#shards.values())
-      shard.forEachGroup((group, turn) => group.expirePositions(wallMs - settings.retentionMs, turn))
+      shard.forEachGroup((group, ctx) => group.expireOffsets(wallMs - settings.retentionMs, ctx))
   }
 }

@@ -50,7 +50,7 @@ export class GroupMemory {
   /** @throws VltavaError GROUP_MAX_SIZE_REACHED */
   admitGroup(groupId: string): void {
     if (this.#groups.usedBytes < this.#groups.limitBytes) return
-    throw this.#refusal(
+    throw this.#exhausted(
       'groups',
       `The coordinator cannot create group ${groupId}: its groups and their committed offsets use up the memory budget of ${this.#groups.limitBytes} bytes. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`,
     )
@@ -59,7 +59,7 @@ export class GroupMemory {
   /** @param isMember called only at the limit. @throws VltavaError GROUP_MAX_SIZE_REACHED */
   admitMember(groupId: string, isMember: () => boolean): void {
     if (this.#members.usedBytes < this.#members.limitBytes || isMember()) return
-    throw this.#refusal(
+    throw this.#exhausted(
       'group_members',
       `The coordinator cannot add a member to group ${groupId}: the members of its groups use up the memory budget of ${this.#members.limitBytes} bytes. Stop other consumers, or give the brokers more memory.`,
     )
@@ -88,7 +88,7 @@ export class GroupMemory {
   }
 
   /** Most responses of Kafka's protocol have no field for the reason, so it is logged too. */
-  #refusal(budget: MemoryBudgetName, reason: string): VltavaError {
+  #exhausted(budget: MemoryBudgetName, reason: string): VltavaError {
     this.#warnings.warn('memory-budget-exhausted', { budget, reason }, budget)
     return new VltavaError('GROUP_MAX_SIZE_REACHED', reason)
   }

@@ -3,18 +3,18 @@
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
-  GenerationClaim,
-  Join,
-  Joined,
-  MemberName,
-  Sync,
-  Synced,
-  Ticket,
+  JoinRequest,
+  JoinResult,
+  MemberGeneration,
+  MemberIdentity,
+  RequestId,
+  SyncRequest,
+  SyncResult,
 } from '../../groups/classic-requests.ts'
-import { type Commit, Group, type LogEnds, type Refusal } from '../../groups/group.ts'
+import { type Commit, type CommitError, Group, type LogEnds } from '../../groups/group.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
-import type { Heartbeat, HeartbeatAnswer } from '../../groups/membership.ts'
-import { type Catalog, newTurn, type Turn } from '../../groups/turn.ts'
+import type { Heartbeat, HeartbeatResult } from '../../groups/membership.ts'
+import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/turn.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
@@ -49,13 +49,13 @@ export interface Leave {
 }
 
 export interface GroupShardOptions extends GroupWriterOptions {
-  readonly catalog: () => Catalog
+  readonly catalog: () => TopicCatalog
   readonly counts: GroupCounts
   /** Shared by all shards of the broker. */
   readonly memory: GroupMemory
 }
 
-type Step<T> = (group: Group, turn: Turn) => T
+type Operation<T> = (group: Group, ctx: CoordinatorContext) => T
 
 export class GroupShard {
   readonly role: LeaderRole
@@ -104,9 +104,9 @@ export class GroupShard {
     const groups = await this.#read()
     if (groups === null || this.hasEnded) return
     for (const [groupId, stored] of groups) {
-      const turn = this.#turn()
-      const group = new Group(groupId, stored, turn)
-      this.#carryOut(group, turn)
+      const ctx = this.#newContext()
+      const group = new Group(groupId, stored, ctx)
+      this.#applyEffects(group, ctx)
       this.#expireAt(group.active.dueMs())
     }
     this.#isLoaded = true
@@ -119,98 +119,102 @@ export class GroupShard {
   requireLoaded(): void {
     if (this.#isLoaded) return
     const { role } = this
-    const place = `partition ${role.partition} of ${OFFSETS_TOPIC}`
+    const location = `partition ${role.partition} of ${OFFSETS_TOPIC}`
     if (this.#loadError !== null)
       throw new VltavaError(
         'COORDINATOR_NOT_AVAILABLE',
-        `The coordinator cannot read ${place}: ${this.#loadError.message}`,
+        `The coordinator cannot read ${location}: ${this.#loadError.message}`,
       )
     const state = role.core.isSettled ? 'try again' : role.describeMissing(role.log.logEndOffset)
-    throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${place}; ${state}.`)
+    throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${location}; ${state}.`)
   }
 
   /** Members stay while the log takes no records; only newcomers are refused then. */
-  heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatAnswer> {
-    const { memberId, memberEpoch, profile } = request
-    if (memberEpoch === 0) this.#admitMember(groupId, { memberId, instanceId: profile.instanceId })
-    else this.#writer.requireRoom()
-    return this.answer(groupId, (group, turn) => {
-      const answer = group.heartbeat(request, turn)
+  heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatResult> {
+    const { memberId, memberEpoch, metadata } = request
+    if (memberEpoch === 0) this.#admitMember(groupId, { memberId, instanceId: metadata.instanceId })
+    else this.#writer.requireCapacity()
+    return this.apply(groupId, (group, ctx) => {
+      const result = group.heartbeat(request, ctx)
       this.#groups.set(groupId, group)
-      this.#links.tie(groupId, memberId, link)
+      this.#links.attach(groupId, memberId, link)
       this.#expireAt(group.members.dueMs(memberId))
-      return answer
+      return result
     })
   }
 
   leave(groupId: string, request: Leave): Promise<void> {
-    this.#links.untie(groupId, request.memberId)
-    return this.answer(groupId, (group, turn) => group.members.leave(request, turn))
+    this.#links.detach(groupId, request.memberId)
+    return this.apply(groupId, (group, ctx) => group.members.leave(request, ctx))
   }
 
-  join(groupId: string, request: Join, link: MemberLink): Promise<Joined> {
-    this.#admitMember(groupId, request.profile)
-    const joined = this.#park<Joined>(groupId, (group, ticket, turn) => group.join(request, ticket, turn))
-    this.#tieClassic(groupId, request.profile, link)
+  join(groupId: string, request: JoinRequest, link: MemberLink): Promise<JoinResult> {
+    this.#admitMember(groupId, request.info)
+    const joined = this.#park<JoinResult>(groupId, (group, requestId, ctx) =>
+      group.join(request, requestId, ctx),
+    )
+    this.#attachClassic(groupId, request.info, link)
     return joined
   }
 
-  sync(groupId: string, request: Sync): Promise<Synced> {
-    this.#writer.requireRoom()
-    return this.#park(groupId, (group, ticket, turn) => group.requireClassic().sync(request, ticket, turn))
+  sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
+    this.#writer.requireCapacity()
+    return this.#park(groupId, (group, requestId, ctx) =>
+      group.requireClassic().sync(request, requestId, ctx),
+    )
   }
 
   /** @returns whether the member must join again. */
-  classicHeartbeat(groupId: string, claim: GenerationClaim, link: MemberLink): Promise<boolean> {
-    const mustJoin = this.answer(groupId, (group, turn) => group.requireClassic().heartbeat(claim, turn))
-    this.#tieClassic(groupId, claim, link)
+  classicHeartbeat(groupId: string, claim: MemberGeneration, link: MemberLink): Promise<boolean> {
+    const mustJoin = this.apply(groupId, (group, ctx) => group.requireClassic().heartbeat(claim, ctx))
+    this.#attachClassic(groupId, claim, link)
     return mustJoin
   }
 
-  dismiss(groupId: string, names: readonly MemberName[]): Promise<readonly (VltavaError | null)[]> {
-    return this.answer(groupId, (group, turn) => {
-      const outcomes = group.dismiss(names, turn)
+  removeMembers(groupId: string, names: readonly MemberIdentity[]): Promise<readonly (VltavaError | null)[]> {
+    return this.apply(groupId, (group, ctx) => {
+      const outcomes = group.removeMembers(names, ctx)
       this.#expireAt(group.active.dueMs())
       return outcomes
     })
   }
 
-  commit(groupId: string, request: Commit, ends: LogEnds): Promise<readonly (Refusal | null)[]> {
-    this.#requirePlace(groupId)
-    return this.answer(groupId, (group, turn) => group.commit(request, ends, turn))
+  commit(groupId: string, request: Commit, ends: LogEnds): Promise<readonly (CommitError | null)[]> {
+    this.#admitGroup(groupId)
+    return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))
   }
 
   /** Takes an administrator's step in a group that exists. */
-  change<T>(groupId: string, step: Step<T>): Promise<T> {
+  alter<T>(groupId: string, operation: Operation<T>): Promise<T> {
     this.#writer.requireWritable()
-    return this.answer(groupId, (group, turn) => step(group.requireExists(), turn))
+    return this.apply(groupId, (group, ctx) => operation(group.requireExists(), ctx))
   }
 
-  async list<T>(entryOf: (group: Group) => T): Promise<readonly T[]> {
-    const listed = Array.from(this.groups, entryOf)
+  async list<T>(summarize: (group: Group) => T): Promise<readonly T[]> {
+    const listed = Array.from(this.groups, summarize)
     await this.#writer.whenStored(null)
     return listed
   }
 
   /** Takes the step now, and tells its outcome when the log has the state that it saw. A refusal tells of that state too. */
-  async answer<T>(groupId: string, step: Step<T>): Promise<T> {
+  async apply<T>(groupId: string, operation: Operation<T>): Promise<T> {
     try {
-      return this.#take(groupId, step)
+      return this.#applyNow(groupId, operation)
     } finally {
       await this.#writer.whenStored(groupId)
     }
   }
 
-  forEachGroup(step: Step<void>): void {
-    if (!this.hasEnded) for (const groupId of this.#groups.keys()) this.#take(groupId, step)
+  forEachGroup(operation: Operation<void>): void {
+    if (!this.hasEnded) for (const groupId of this.#groups.keys()) this.#applyNow(groupId, operation)
   }
 
   stop(): void {
     this.#sleeper.stop()
     this.#expiry.cancel()
     this.#writer.stop()
-    this.#links.dismissAll()
-    this.#waiting.dismissAll()
+    this.#links.detachAll()
+    this.#waiting.rejectAll()
     for (const group of this.#groups.values()) this.#options.memory.release(group)
   }
 
@@ -230,12 +234,12 @@ export class GroupShard {
     return null
   }
 
-  #admitMember(groupId: string, name: MemberName): void {
-    this.#requirePlace(groupId)
+  #admitMember(groupId: string, name: MemberIdentity): void {
+    this.#admitGroup(groupId)
     this.#options.memory.admitMember(groupId, () => this.find(groupId)?.active.includes(name) ?? false)
   }
 
-  #requirePlace(groupId: string): void {
+  #admitGroup(groupId: string): void {
     this.#writer.requireWritable()
     if (this.#groups.has(groupId)) return
     this.#options.memory.admitGroup(groupId)
@@ -246,7 +250,7 @@ export class GroupShard {
     )
   }
 
-  #turn(): Turn {
+  #newContext(): CoordinatorContext {
     const {
       environment: { clock },
       catalog,
@@ -254,7 +258,7 @@ export class GroupShard {
       memory: { freeOffsetBytes },
     } = this.#options
     const wallMs = Math.max(0, Math.floor(clock.wallMs()))
-    return newTurn({
+    return newContext({
       nowMs: clock.monotonicMs(),
       wallMs,
       catalog: catalog(),
@@ -264,14 +268,14 @@ export class GroupShard {
   }
 
   /** As `answer`, for a request that a later turn may answer. */
-  async #park<T extends Joined | Synced>(
+  async #park<T extends JoinResult | SyncResult>(
     groupId: string,
-    step: (group: Group, ticket: Ticket, turn: Turn) => void,
+    operation: (group: Group, requestId: RequestId, ctx: CoordinatorContext) => void,
   ): Promise<T> {
     try {
-      return await this.#waiting.wait<T>((ticket) =>
-        this.#take(groupId, (group, turn) => {
-          step(group, ticket, turn)
+      return await this.#waiting.wait<T>((requestId) =>
+        this.#applyNow(groupId, (group, ctx) => {
+          operation(group, requestId, ctx)
           this.#expireAt(group.active.dueMs())
         }),
       )
@@ -281,21 +285,21 @@ export class GroupShard {
   }
 
   /** Not inside a step: a link that has closed already takes one of its own. */
-  #tieClassic(groupId: string, { memberId }: MemberName, link: MemberLink): void {
-    if (this.find(groupId)?.classic?.has(memberId)) this.#links.tie(groupId, memberId, link)
+  #attachClassic(groupId: string, { memberId }: MemberIdentity, link: MemberLink): void {
+    if (this.find(groupId)?.classic?.has(memberId)) this.#links.attach(groupId, memberId, link)
   }
 
-  #take<T>(groupId: string, step: Step<T>): T {
-    const turn = this.#turn()
-    const group = this.#groups.get(groupId) ?? new Group(groupId, new StoredGroup(), turn)
+  #applyNow<T>(groupId: string, operation: Operation<T>): T {
+    const ctx = this.#newContext()
+    const group = this.#groups.get(groupId) ?? new Group(groupId, new StoredGroup(), ctx)
     const generation = group.classic?.epoch ?? 0
-    const outcome = step(group, turn)
+    const outcome = operation(group, ctx)
     if ((group.classic?.epoch ?? 0) > generation) this.#options.counts.rebalances++
-    this.#carryOut(group, turn)
+    this.#applyEffects(group, ctx)
     return outcome
   }
 
-  #carryOut(group: Group, { records, told, removed, replies }: Turn): void {
+  #applyEffects(group: Group, { records, notified, removed, replies }: CoordinatorContext): void {
     const { groupId } = group
     const { counts, environment, memory } = this.#options
     if (group.exists) this.#groups.set(groupId, group)
@@ -310,18 +314,18 @@ export class GroupShard {
       if (type === 'offset' && value !== null) counts.commits++
       else if (type === 'epoch' && value !== null) counts.rebalances++
     }
-    this.#waiting.answer(replies)
-    for (const memberId of told) this.#links.tell(groupId, memberId)
+    this.#waiting.complete(replies)
+    for (const memberId of notified) this.#links.notify(groupId, memberId)
     for (const { memberId, reason } of removed) {
       environment.log.info('group-member-removed', { groupId, memberId, reason })
-      this.#links.tell(groupId, memberId)
-      this.#links.untie(groupId, memberId)
+      this.#links.notify(groupId, memberId)
+      this.#links.detach(groupId, memberId)
     }
   }
 
   #disconnected(groupId: string, memberId: string): void {
-    this.#take(groupId, ({ active: members }, turn) => {
-      members.disconnected(memberId, turn)
+    this.#applyNow(groupId, ({ active: members }, ctx) => {
+      members.disconnected(memberId, ctx)
       this.#expireAt(members.dueMs(memberId))
     })
   }
@@ -331,8 +335,8 @@ export class GroupShard {
   }
 
   #expireMembers(): void {
-    this.forEachGroup(({ active: members }, turn) => {
-      members.expire(turn)
+    this.forEachGroup(({ active: members }, ctx) => {
+      members.expire(ctx)
       this.#expireAt(members.dueMs())
     })
   }

@@ -36,10 +36,10 @@ export class GroupWriter {
   readonly #deadline: WakeTimer
   /** The last round of each group with records that are not committed. */
   readonly #lastRounds = new Map<string, Round>()
-  #filling: Round | null = null
-  #underWay: Round | null = null
+  #pending: Round | null = null
+  #inFlight: Round | null = null
   /** Why the round under way does not get on; null while it does. */
-  #obstacle: string | null = null
+  #stallReason: string | null = null
 
   constructor(options: GroupWriterOptions) {
     this.#options = options
@@ -51,20 +51,20 @@ export class GroupWriter {
   requireWritable(): void {
     const { role } = this.#options
     if (role.core.isBelowMinIsr) throw this.#unavailable(`${role.describeIsr()}. Start the missing brokers.`)
-    if (this.#obstacle !== null) throw this.#unavailable(this.#obstacle)
-    this.requireRoom()
+    if (this.#stallReason !== null) throw this.#unavailable(this.#stallReason)
+    this.requireCapacity()
   }
 
   /** @throws VltavaError COORDINATOR_NOT_AVAILABLE */
-  requireRoom(): void {
-    const waiting = this.#filling?.records.length ?? 0
+  requireCapacity(): void {
+    const waiting = this.#pending?.records.length ?? 0
     if (waiting >= GROUP_RECORDS_WAITING_MAX)
       throw this.#unavailable(`${waiting} records wait already; try again.`)
   }
 
   write(groupId: string, records: readonly GroupRecord[]): void {
     if (records.length === 0) return
-    const round = this.#filling ?? this.#open()
+    const round = this.#pending ?? this.#open()
     for (const record of records) round.records.push(record)
     this.#lastRounds.set(groupId, round)
   }
@@ -74,7 +74,7 @@ export class GroupWriter {
    * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed then.
    */
   whenStored(groupId: string | null): Promise<void> {
-    const round = groupId === null ? (this.#filling ?? this.#underWay) : this.#lastRounds.get(groupId)
+    const round = groupId === null ? (this.#pending ?? this.#inFlight) : this.#lastRounds.get(groupId)
     return round?.stored.promise ?? Promise.resolve()
   }
 
@@ -85,7 +85,7 @@ export class GroupWriter {
       'NOT_COORDINATOR',
       'The coordinator was replaced meanwhile; ask the new one.',
     )
-    for (const round of [this.#underWay, this.#filling]) round?.stored.reject(error)
+    for (const round of [this.#inFlight, this.#pending]) round?.stored.reject(error)
   }
 
   #open(): Round {
@@ -94,9 +94,9 @@ export class GroupWriter {
     const round: Round = { records: [], dueMs, stored: deferred() }
     // No request waits for the records of an expiry.
     round.stored.promise.catch(() => {})
-    this.#filling = round
+    this.#pending = round
     this.#deadline.arm(dueMs)
-    if (this.#underWay === null) this.#sendSoon()
+    if (this.#inFlight === null) this.#sendSoon()
     return round
   }
 
@@ -110,18 +110,18 @@ export class GroupWriter {
 
   async #send(): Promise<void> {
     const { environment, role } = this.#options
-    const round = this.#filling!
-    this.#underWay = round
-    this.#filling = null
-    for (const batch of batchesOf(round.records, environment)) {
+    const round = this.#pending!
+    this.#inFlight = round
+    this.#pending = null
+    for (const batch of toBatches(round.records, environment)) {
       const endOffset = await this.#append(batch)
       if (endOffset === null || !(await whenCommitted(role, endOffset))) return this.stop()
     }
-    this.#underWay = null
-    this.#obstacle = null
+    this.#inFlight = null
+    this.#stallReason = null
     for (const [groupId, last] of this.#lastRounds) if (last === round) this.#lastRounds.delete(groupId)
     round.stored.resolve()
-    if (this.#filling !== null) this.#sendSoon()
+    if (this.#pending !== null) this.#sendSoon()
   }
 
   /** @returns the end offset; null once the leadership has ended. */
@@ -135,7 +135,7 @@ export class GroupWriter {
         return endOffset
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
-        this.#obstacle = error.message
+        this.#stallReason = error.message
         // The log may have stamped the batch, and it takes only unstamped ones.
         stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
         await this.#sleeper.sleep(APPEND_RETRY_MS)
@@ -146,12 +146,12 @@ export class GroupWriter {
 
   #failLateRounds(): void {
     const { environment, role } = this.#options
-    for (const round of [this.#underWay, this.#filling]) {
+    for (const round of [this.#inFlight, this.#pending]) {
       if (round === null) continue
       if (round.dueMs > environment.clock.monotonicMs()) this.#deadline.arm(round.dueMs)
       else {
-        this.#obstacle ??= `${role.describeMissing(role.log.logEndOffset)}.`
-        round.stored.reject(this.#unavailable(this.#obstacle))
+        this.#stallReason ??= `${role.describeMissing(role.log.logEndOffset)}.`
+        round.stored.reject(this.#unavailable(this.#stallReason))
       }
     }
   }
@@ -174,7 +174,7 @@ export function whenCommitted(role: LeaderRole, endOffset: Offset): Promise<bool
   })
 }
 
-function* batchesOf(
+function* toBatches(
   records: readonly GroupRecord[],
   { cpu, clock }: BrokerEnvironment,
 ): Generator<Uint8Array> {

@@ -1,21 +1,21 @@
-import type { Catalog, TopicFacts } from '../../groups/turn.ts'
+import type { TopicCatalog, TopicInfo } from '../../groups/turn.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 
 /** The topics of one image as groups need them. Only topics that a group asks for cost anything. */
-export class ImageCatalog implements Catalog {
+export class ImageCatalog implements TopicCatalog {
   readonly #image: ClusterImage
-  readonly #known = new Map<TopicId, TopicFacts>()
+  readonly #known = new Map<TopicId, TopicInfo>()
 
   constructor(image: ClusterImage) {
     this.#image = image
   }
 
-  named(name: TopicName): TopicFacts | null {
-    return this.withId(this.#image.topicIds.get(name) ?? '')
+  byName(name: TopicName): TopicInfo | null {
+    return this.byId(this.#image.topicIds.get(name) ?? '')
   }
 
-  withId(topicId: TopicId): TopicFacts | null {
+  byId(topicId: TopicId): TopicInfo | null {
     const known = this.#known.get(topicId)
     if (known !== undefined) return known
     const { topics, brokers } = this.#image
@@ -25,9 +25,9 @@ export class ImageCatalog implements Catalog {
       key: partitionKey(topicId, partition),
       racks: replicas.flatMap((brokerId) => brokers.get(brokerId)?.rack ?? []),
     }))
-    const facts = { topicId, name: topic.name, partitions }
-    this.#known.set(topicId, facts)
-    return facts
+    const info = { topicId, name: topic.name, partitions }
+    this.#known.set(topicId, info)
+    return info
   }
 
   /** Whether a topic was made, deleted or grown in between. */

@@ -1,7 +1,7 @@
 // Finds the log ends that commits are checked against. A replica on this broker settles most commits; for the others the leader is
 // asked. The check guards against mistakes, so a leader that does not answer holds no commit back for long.
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { CommittedPosition, LogEnd, LogEnds } from '../../groups/group.ts'
+import type { LogEnd, LogEnds, OffsetToCommit } from '../../groups/group.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type NodeId, type PartitionKey, partitionKey, partitionOfKey } from '../../model/ids.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
@@ -26,51 +26,51 @@ interface Lookup {
 export class LogEndLookup {
   readonly #options: LogEndLookupOptions
   readonly #unsent = new Map<NodeId, Lookup>()
-  readonly #underWay = new Map<NodeId, Promise<LogEnds>>()
+  readonly #inFlight = new Map<NodeId, Promise<LogEnds>>()
 
   constructor(options: LogEndLookupOptions) {
     this.#options = options
   }
 
   /** The ends that these positions may lie beyond. Never rejects. */
-  find(positions: readonly CommittedPosition[]): LogEnds | Promise<LogEnds> {
+  find(offsets: readonly OffsetToCommit[]): LogEnds | Promise<LogEnds> {
     const { registry } = this.#options
     const ends = new Map<PartitionKey, LogEnd>()
-    const asked: Promise<void>[] = []
-    for (const position of positions) {
-      const key = partitionKey(position.topicId, position.partition)
+    const lookups: Promise<void>[] = []
+    for (const entry of offsets) {
+      const key = partitionKey(entry.topicId, entry.partition)
       const hosted = registry.find(key)
-      if (position.offset <= (hosted?.log.logEndOffset ?? 0)) continue
-      const leaderId = partitionOf(registry.applied, position)?.leader ?? null
+      if (entry.offset <= (hosted?.log.logEndOffset ?? 0)) continue
+      const leaderId = partitionOf(registry.applied, entry)?.leader ?? null
       if (hosted?.leader)
         ends.set(key, { logEndOffset: hosted.log.logEndOffset, leaderEpoch: hosted.leader.leaderEpoch })
       else if (leaderId !== null) {
         const { keys, found } = this.#unsent.get(leaderId) ?? this.#open(leaderId)
         keys.add(key)
-        asked.push(found.then((all) => void (all.has(key) && ends.set(key, all.get(key)!))))
+        lookups.push(found.then((all) => void (all.has(key) && ends.set(key, all.get(key)!))))
       }
     }
-    return asked.length === 0 ? ends : Promise.all(asked).then(() => ends)
+    return lookups.length === 0 ? ends : Promise.all(lookups).then(() => ends)
   }
 
   #open(leaderId: NodeId): Lookup {
     const keys = new Set<PartitionKey>()
-    const found = Promise.resolve(this.#underWay.get(leaderId)).then(async () => {
+    const found = Promise.resolve(this.#inFlight.get(leaderId)).then(async () => {
       this.#unsent.delete(leaderId)
       const ends = new Map<PartitionKey, LogEnd>()
       await settledWithin(
         this.#options.environment.clock,
-        [this.#ask(leaderId, [...keys], ends)],
+        [this.#request(leaderId, [...keys], ends)],
         LOOKUP_TIMEOUT_MS,
       )
       return ends
     })
-    this.#underWay.set(leaderId, found)
+    this.#inFlight.set(leaderId, found)
     this.#unsent.set(leaderId, { keys, found })
     return { keys, found }
   }
 
-  async #ask(
+  async #request(
     leaderId: NodeId,
     keys: readonly PartitionKey[],
     ends: Map<PartitionKey, LogEnd>,
@@ -84,6 +84,6 @@ export class LogEndLookup {
       spec: { type: 'earliest' } as const,
     }))
     const { body } = await connection.request(listOffsets, { partitions }, { timeoutMs: LOOKUP_TIMEOUT_MS })
-    for (const [i, answer] of body.partitions.entries()) if (answer.error === null) ends.set(keys[i]!, answer)
+    for (const [i, result] of body.partitions.entries()) if (result.error === null) ends.set(keys[i]!, result)
   }
 }

@@ -24,7 +24,7 @@ export function addGroupHandlers(
   const { sessionTimeoutMs } = settings
   router.handle(findCoordinator, async ({ body }) => ({ body: await groups.finder.find(body) }))
   router.handle(groupHeartbeat, async ({ body, connection }) => {
-    if (!links.has(connection)) links.set(connection, linkOver(connection))
+    if (!links.has(connection)) links.set(connection, toMemberLink(connection))
     const {
       groupId,
       memberId,
@@ -37,7 +37,7 @@ export function addGroupHandlers(
       rebalanceTimeoutMs,
       assignor,
     } = body
-    const profile = {
+    const metadata = {
       instanceId,
       rack,
       clientId,
@@ -46,23 +46,23 @@ export function addGroupHandlers(
       rebalanceTimeoutMs,
       assignor,
     }
-    const answer = await groups.heartbeat(
+    const result = await groups.heartbeat(
       groupId,
-      { memberId, memberEpoch, owned, profile },
+      { memberId, memberEpoch, owned, metadata },
       links.get(connection)!,
     )
-    return { body: { heartbeatIntervalMs: groups.nextHeartbeatMs, sessionTimeoutMs, ...answer } }
+    return { body: { heartbeatIntervalMs: groups.nextHeartbeatMs, sessionTimeoutMs, ...result } }
   })
   router.handle(leaveGroup, async ({ body }) => {
     await groups.leave(body.groupId, body)
     return { body: {} }
   })
   router.handle(commitPositions, async ({ body }) => {
-    const refusals = await groups.commit(body.groupId, body)
-    return { body: { positions: refusals.map((refusal) => ({ error: wireErrorOrNone(refusal) })) } }
+    const errors = await groups.commit(body.groupId, body)
+    return { body: { positions: errors.map((error) => ({ error: wireErrorOrNone(error) })) } }
   })
   router.handle(fetchPositions, async ({ body }) => ({
-    body: { positions: await groups.positions(body.groupId, body.topics) },
+    body: { positions: await groups.fetchOffsets(body.groupId, body.topics) },
   }))
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
   router.handle(describeGroup, async ({ body }) => ({
@@ -74,9 +74,9 @@ export function addGroupHandlers(
   })
 }
 
-function linkOver(connection: Connection): MemberLink {
+function toMemberLink(connection: Connection): MemberLink {
   return {
-    tell: (groupId, memberId) => void connection.notify(groupChanged, { groupId, memberId }),
+    notify: (groupId, memberId) => void connection.notify(groupChanged, { groupId, memberId }),
     onClose: (callback) => connection.onClose(callback),
   }
 }

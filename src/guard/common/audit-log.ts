@@ -5,25 +5,25 @@ import type { Log, LogFields } from '../../base/log.ts'
 /** Strangers cause refusals at will, so each event gets this many lines in an interval (SEC-53). */
 const LINES_MAX = 20
 /** One address gets only some of them, so that its flood does not hide the others. */
-const LINES_OF_ADDRESS_MAX = 5
+const LINES_PER_ADDRESS_MAX = 5
 const INTERVAL_MS = 10_000
 /** Longer than the name of any topic. */
-const TEXT_MAX_LENGTH = 300
+const STRING_MAX_LENGTH = 300
 
-interface Refusal {
+interface AuditEvent {
   readonly protocol: 'native' | 'kafka' | 'http'
   /** Without the port, which changes with each connection. */
   readonly remoteAddress: string
 }
 
-export interface RefusedLogin extends Refusal {
+export interface FailedLogin extends AuditEvent {
   /** The name that the client gave, if it came so far. Never a password or a token. */
   readonly user: string | null
   readonly mechanism: string
   readonly reason: string
 }
 
-export interface RefusedOperation extends Refusal {
+export interface DeniedOperation extends AuditEvent {
   readonly principal: string
   readonly api: string
   readonly operation: string
@@ -33,12 +33,12 @@ export interface RefusedOperation extends Refusal {
 
 /** Logs and counts the refusals of one node. */
 export class AuditLog {
-  readonly #logins: Trail
-  readonly #operations: Trail
+  readonly #logins: EventLog
+  readonly #operations: EventLog
 
-  constructor(ports: Ports) {
-    this.#logins = new Trail('login-refused', ports)
-    this.#operations = new Trail('operation-refused', ports)
+  constructor(environment: Environment) {
+    this.#logins = new EventLog('login-refused', environment)
+    this.#operations = new EventLog('operation-refused', environment)
   }
 
   get refusedLogins(): number {
@@ -49,58 +49,58 @@ export class AuditLog {
     return this.#operations.count
   }
 
-  loginRefused(refusal: RefusedLogin): void {
-    this.#logins.add(refusal)
+  loginFailed(event: FailedLogin): void {
+    this.#logins.add(event)
   }
 
-  operationRefused(refusal: RefusedOperation): void {
-    this.#operations.add(refusal)
+  operationDenied(event: DeniedOperation): void {
+    this.#operations.add(event)
   }
 }
 
-interface Ports {
+interface Environment {
   readonly clock: Clock
   readonly log: Log
 }
 
 /** The lines of one event. Each tells in `omitted` how many were left out before it. */
-class Trail {
+class EventLog {
   count = 0
-  readonly #event: string
-  readonly #ports: Ports
+  readonly #name: string
+  readonly #environment: Environment
   /** The address of each line of this interval. */
   #addresses: string[] = []
   #endMs = Number.NEGATIVE_INFINITY
   #omitted = 0
 
-  constructor(event: string, ports: Ports) {
-    this.#event = event
-    this.#ports = ports
+  constructor(name: string, environment: Environment) {
+    this.#name = name
+    this.#environment = environment
   }
 
-  add(refusal: Refusal): void {
+  add(event: AuditEvent): void {
     this.count++
-    const nowMs = this.#ports.clock.monotonicMs()
+    const nowMs = this.#environment.clock.monotonicMs()
     if (nowMs >= this.#endMs) {
       this.#endMs = nowMs + INTERVAL_MS
       this.#addresses = []
     }
-    const own = this.#addresses.filter((address) => address === refusal.remoteAddress)
-    if (this.#addresses.length >= LINES_MAX || own.length >= LINES_OF_ADDRESS_MAX) {
+    const sameAddress = this.#addresses.filter((address) => address === event.remoteAddress)
+    if (this.#addresses.length >= LINES_MAX || sameAddress.length >= LINES_PER_ADDRESS_MAX) {
       this.#omitted++
       return
     }
-    this.#addresses.push(refusal.remoteAddress)
-    this.#ports.log.warn(this.#event, { ...shortened(refusal), omitted: this.#omitted })
+    this.#addresses.push(event.remoteAddress)
+    this.#environment.log.warn(this.#name, { ...truncateStrings(event), omitted: this.#omitted })
     this.#omitted = 0
   }
 }
 
-function shortened(refusal: Refusal): LogFields {
+function truncateStrings(event: AuditEvent): LogFields {
   return Object.fromEntries(
-    Object.entries(refusal).map(([key, value]) => [
+    Object.entries(event).map(([key, value]) => [
       key,
-      typeof value === 'string' ? value.slice(0, TEXT_MAX_LENGTH) : value,
+      typeof value === 'string' ? value.slice(0, STRING_MAX_LENGTH) : value,
     ]),
   )
 }

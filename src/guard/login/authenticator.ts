@@ -15,11 +15,11 @@ import type { ScramMechanism } from '../../model/users.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { AuditLog } from '../common/audit-log.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
-import { type AskCommitted, CatchUp } from './catch-up.ts'
-import type { Step } from './grant.ts'
-import { Lifetimes } from './lifetimes.ts'
+import { type FetchCommitOffset, MetadataCatchUp } from './catch-up.ts'
+import type { SaslStep } from './grant.ts'
+import { GrantExpiry } from './lifetimes.ts'
 import { Passwords, type PasswordsOptions } from './passwords.ts'
-import { claimedSubjectOf } from './token-seal.ts'
+import { unverifiedSubject } from './token-seal.ts'
 import { type CheckJwt, Tokens } from './tokens.ts'
 
 export type LoginMode = 'off' | 'optional' | 'required'
@@ -31,7 +31,7 @@ export interface AuthenticatorOptions {
   readonly secret: Uint8Array
   readonly metadata: KnownMetadata
   readonly audit: AuditLog
-  readonly askCommitted: AskCommitted
+  readonly askCommitted: FetchCommitOffset
   readonly checkJwt: CheckJwt | null
 }
 
@@ -50,21 +50,21 @@ export class Authenticator {
   readonly mode: LoginMode
   readonly clock: Clock
   readonly tokens: Tokens
-  readonly lifetimes: Lifetimes
+  readonly expiry: GrantExpiry
   readonly #options: AuthenticatorOptions
   readonly #passwords: Passwords
-  readonly #catchUp: CatchUp
+  readonly #catchUp: MetadataCatchUp
 
   constructor(options: AuthenticatorOptions) {
     const { environment, metadata, askCommitted } = options
     this.mode = options.mode
     this.clock = environment.clock
     this.#options = options
-    this.#catchUp = new CatchUp(environment.clock, metadata, askCommitted)
+    this.#catchUp = new MetadataCatchUp(environment.clock, metadata, askCommitted)
     const shared = { ...options, catchUp: () => this.#catchUp.run() }
     this.#passwords = new Passwords(shared)
     this.tokens = new Tokens(shared)
-    this.lifetimes = new Lifetimes(environment.clock, metadata)
+    this.expiry = new GrantExpiry(environment.clock, metadata)
   }
 
   /** The mechanisms for a connection. PLAIN would show the password to the network. */
@@ -87,14 +87,14 @@ export class Authenticator {
   }
 
   /** Answers the first message of an exchange. @throws VltavaError as an `Exchange` */
-  async begin(attempt: Attempt, message: string): Promise<Step> {
+  async begin(attempt: Attempt, message: string): Promise<SaslStep> {
     const { mechanism, tls } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null
     const problem = this.mechanismProblem(mechanism, tls)
-    if (problem !== null && !(bearer !== null && this.tokens.isOfOperator(bearer.token)))
+    if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
       throw loginRefused(problem)
     if (bearer !== null) {
-      const claimed = claimedSubjectOf(bearer.token, this.#options.environment.cpu)
+      const claimed = unverifiedSubject(bearer.token, this.#options.environment.cpu)
       attempt.user = claimed === null ? null : userNameOf(claimed)
       const grant = await this.tokens.check(bearer.token)
       attempt.user = userNameOf(grant.login.principal)
@@ -116,7 +116,7 @@ export class Authenticator {
   /** Writes a failed attempt to the audit log. A retriable failure counts too: it may be a guess of a password. */
   noteFailure({ protocol, remoteAddress, user, mechanism }: Attempt, error: unknown): void {
     if (error instanceof VltavaError)
-      this.#options.audit.loginRefused({ protocol, remoteAddress, user, mechanism, reason: error.message })
+      this.#options.audit.loginFailed({ protocol, remoteAddress, user, mechanism, reason: error.message })
   }
 
   stop(): void {

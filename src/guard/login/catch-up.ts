@@ -6,24 +6,24 @@ import type { MetadataOffset } from '../../model/ids.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
 
 /** The refusals of this time share one question. Kafka delays a refusal as long (connection.failed.authentication.delay.ms). */
-const GATHER_MS = 100
+const BATCH_DELAY_MS = 100
 /** For the answer, and again for the metadata. Both fit into the time of a login. */
 const WAIT_MS = 1_500
 
 /** Asks the active controller for the end of the committed metadata. */
-export type AskCommitted = (timeoutMs: number) => Promise<MetadataOffset>
+export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>
 
 /** Clients give up after a refused login. So a node first makes sure that it has not missed a new user or password. */
-export class CatchUp {
+export class MetadataCatchUp {
   readonly #metadata: KnownMetadata
-  readonly #askCommitted: AskCommitted
+  readonly #fetchCommitOffset: FetchCommitOffset
   readonly #sleeper: Sleeper
   readonly #waiters: ThresholdWaiters
-  #gathering: Promise<boolean> | null = null
+  #nextCheck: Promise<boolean> | null = null
 
-  constructor(clock: Clock, metadata: KnownMetadata, askCommitted: AskCommitted) {
+  constructor(clock: Clock, metadata: KnownMetadata, askCommitted: FetchCommitOffset) {
     this.#metadata = metadata
-    this.#askCommitted = askCommitted
+    this.#fetchCommitOffset = askCommitted
     this.#sleeper = new Sleeper(clock)
     this.#waiters = new ThresholdWaiters(clock)
     metadata.onImage((image) => this.#waiters.reached(image.metadataOffset))
@@ -31,8 +31,8 @@ export class CatchUp {
 
   /** Resolves once the node knows all that was committed before this call. @throws VltavaError LOGIN_UNAVAILABLE */
   async run(): Promise<void> {
-    this.#gathering ??= this.#round()
-    if (await this.#gathering) return
+    this.#nextCheck ??= this.#check()
+    if (await this.#nextCheck) return
     throw new VltavaError(
       'LOGIN_UNAVAILABLE',
       'The login fits no user that this node knows, but the node has lost touch with the controller and may have missed a change.',
@@ -44,11 +44,11 @@ export class CatchUp {
     this.#waiters.close()
   }
 
-  async #round(): Promise<boolean> {
-    await this.#sleeper.sleep(GATHER_MS)
-    this.#gathering = null
+  async #check(): Promise<boolean> {
+    await this.#sleeper.sleep(BATCH_DELAY_MS)
+    this.#nextCheck = null
     try {
-      const committed = await this.#askCommitted(WAIT_MS)
+      const committed = await this.#fetchCommitOffset(WAIT_MS)
       if (!this.#sleeper.isStopped) await this.#waiters.when(committed, WAIT_MS)
       return (this.#metadata.image?.metadataOffset ?? -1) >= committed
     } catch (error) {

@@ -13,14 +13,17 @@ export interface Grant {
   /** Milliseconds since 1970; null: never. */
   readonly expiresAtMs: number | null
   /** The password of the client, or of the maker of its token. */
-  readonly restsOn: { readonly user: string; readonly credential: ScramCredential } | null
+  readonly password: { readonly user: string; readonly credential: ScramCredential } | null
 }
 
 /** The answer to a message of a client: the exchange is complete, or goes on. */
-export type Step = { readonly reply: string } & ({ readonly grant: Grant } | { readonly next: Exchange })
+export type SaslStep = { readonly reply: string } & (
+  | { readonly grant: Grant }
+  | { readonly next: SaslExchange }
+)
 
 /** @throws VltavaError SASL_AUTHENTICATION_FAILED; a retriable one if the node cannot judge now */
-export type Exchange = (message: string) => Promise<Step>
+export type SaslExchange = (message: string) => Promise<SaslStep>
 
 /** null also for a certificate that has expired since the handshake. */
 export function grantOfCertificate(tls: TlsInfo | null, nowMs: number): Grant | null {
@@ -28,7 +31,7 @@ export function grantOfCertificate(tls: TlsInfo | null, nowMs: number): Grant | 
   return {
     login: { principal: `User:${tls.subject}`, scopes: null },
     expiresAtMs: tls.expiresAtMs,
-    restsOn: null,
+    password: null,
   }
 }
 
@@ -40,7 +43,7 @@ export function certificateRefusal(tls: TlsInfo | null): string | null {
     : 'The certificate of the client has no subject, and no URI, DNS name, email or IP address as an alternative name. Issue it with one of these.'
 }
 
-export function isRevoked({ restsOn }: Grant, image: ClusterImage | null): boolean {
+export function isRevoked({ password: restsOn }: Grant, image: ClusterImage | null): boolean {
   if (restsOn === null) return false
   const stored = image?.users.get(restsOn.user)?.credentials ?? []
   // Both keys come from the metadata, so the time tells a client nothing.
@@ -48,11 +51,11 @@ export function isRevoked({ restsOn }: Grant, image: ClusterImage | null): boole
 }
 
 /** @throws VltavaError LOGIN_UNAVAILABLE */
-export function loadedImage({ image }: KnownMetadata): ClusterImage {
+export function requireImage({ image }: KnownMetadata): ClusterImage {
   if (image === null) throw new VltavaError('LOGIN_UNAVAILABLE', 'This node has not loaded the users yet.')
   return image
 }
 
-export function changedMeanwhile(): VltavaError {
+export function usersChangedError(): VltavaError {
   return new VltavaError('LOGIN_UNAVAILABLE', 'The users changed during the login; try again.')
 }

@@ -1,14 +1,14 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
-import { changedMeanwhile, type Grant, isRevoked } from './grant.ts'
+import { type Grant, isRevoked, usersChangedError } from './grant.ts'
 
 /** A timer does not follow a step of the wall clock, so it looks again after this time. */
 const EXPIRY_CHECK_MS = 60_000
 
 export interface Lifetime {
   /** The milliseconds that were left at the start, from 1; null: no end. */
-  readonly leftMs: number | null
+  readonly remainingMs: number | null
   cancel(): void
 }
 
@@ -19,7 +19,7 @@ interface Watched {
 }
 
 /** Tells when the login of an open connection expires, or its password goes (SEC-28). */
-export class Lifetimes {
+export class GrantExpiry {
   readonly #clock: Clock
   readonly #metadata: KnownMetadata
   readonly #watched = new Set<Watched>()
@@ -28,28 +28,28 @@ export class Lifetimes {
   constructor(clock: Clock, metadata: KnownMetadata) {
     this.#clock = clock
     this.#metadata = metadata
-    metadata.onImage((image) => this.#follow(image))
+    metadata.onImage((image) => this.#onImage(image))
   }
 
   /** @throws VltavaError LOGIN_UNAVAILABLE if the password went while the client proved it */
   watch(grant: Grant, onEnd: (reason: string) => void): Lifetime {
-    if (isRevoked(grant, this.#metadata.image)) throw changedMeanwhile()
+    if (isRevoked(grant, this.#metadata.image)) throw usersChangedError()
     const watched: Watched = { grant, onEnd, timer: null }
     this.#watched.add(watched)
-    const leftMs = grant.expiresAtMs === null ? null : this.#arm(watched, grant.expiresAtMs)
-    return { leftMs, cancel: () => this.#forget(watched) }
+    const remainingMs = grant.expiresAtMs === null ? null : this.#arm(watched, grant.expiresAtMs)
+    return { remainingMs, cancel: () => this.#unwatch(watched) }
   }
 
   #arm(watched: Watched, expiresAtMs: number): number {
-    const leftMs = Math.max(1, Math.ceil(expiresAtMs - this.#clock.wallMs()))
-    watched.timer = this.#clock.setTimer(Math.min(leftMs, EXPIRY_CHECK_MS), () => {
+    const remainingMs = Math.max(1, Math.ceil(expiresAtMs - this.#clock.wallMs()))
+    watched.timer = this.#clock.setTimer(Math.min(remainingMs, EXPIRY_CHECK_MS), () => {
       if (this.#clock.wallMs() < expiresAtMs) this.#arm(watched, expiresAtMs)
       else this.#end(watched, 'The token or certificate of the login has expired.')
     })
-    return leftMs
+    return remainingMs
   }
 
-  #follow(image: ClusterImage): void {
+  #onImage(image: ClusterImage): void {
     if (image.users === this.#users) return
     this.#users = image.users
     for (const watched of this.#watched) {
@@ -58,11 +58,11 @@ export class Lifetimes {
   }
 
   #end(watched: Watched, reason: string): void {
-    this.#forget(watched)
+    this.#unwatch(watched)
     watched.onEnd(reason)
   }
 
-  #forget(watched: Watched): void {
+  #unwatch(watched: Watched): void {
     watched.timer?.cancel()
     this.#watched.delete(watched)
   }

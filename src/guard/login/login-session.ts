@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { Attempt, Authenticator } from './authenticator.ts'
-import { certificateRefusal, type Exchange, type Grant, grantOfCertificate } from './grant.ts'
+import { certificateRefusal, type Grant, grantOfCertificate, type SaslExchange } from './grant.ts'
 import type { Lifetime } from './lifetimes.ts'
 
 export interface LoginSessionOptions {
@@ -37,7 +37,7 @@ export class LoginSession {
   readonly #options: LoginSessionOptions
   #grant: Grant | null = null
   #lifetime: Lifetime | null = null
-  #begun: { readonly attempt: Attempt; readonly next: Exchange } | null = null
+  #inProgress: { readonly attempt: Attempt; readonly next: SaslExchange } | null = null
   #isBusy = false
   #userChanges = 0
   #endReason: string | null = null
@@ -57,27 +57,29 @@ export class LoginSession {
   enterWithoutExchange(): void {
     const { connection, protocol } = this.#options
     const grant = grantOfCertificate(connection.tls, this.#authenticator.clock.wallMs())
-    const refusal = certificateRefusal(connection.tls)
-    if (grant !== null) this.#adopt(grant)
-    else if (refusal !== null) throw this.refuse('certificate', refusal)
+    const problem = certificateRefusal(connection.tls)
+    if (grant !== null) this.#applyGrant(grant)
+    else if (problem !== null) throw this.reject('certificate', problem)
     else if (this.#authenticator.mode === 'required')
-      throw this.refuse('none', `This cluster needs a login. ${REMEDIES[protocol]}`)
+      throw this.reject('none', `This cluster needs a login. ${REMEDIES[protocol]}`)
   }
 
   /** Takes the next message of a login or of its renewal. @throws VltavaError as an `Exchange` */
   async step(mechanism: string, message: string): Promise<Reply> {
-    const begun = this.#begun
-    const attempt = begun?.attempt ?? this.#attempt(mechanism)
+    const inProgress = this.#inProgress
+    const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
     if (this.#isBusy || attempt.mechanism !== mechanism)
-      throw this.refuse(mechanism, 'Another login is under way on this connection.')
+      throw this.reject(mechanism, 'Another login is under way on this connection.')
     // It stays busy after a failure: a connection has one guess.
     this.#isBusy = true
     try {
-      const step = await (begun === null ? this.#authenticator.begin(attempt, message) : begun.next(message))
+      const step = await (inProgress === null
+        ? this.#authenticator.begin(attempt, message)
+        : inProgress.next(message))
       if (!this.#options.connection.isOpen)
         throw new VltavaError('CONNECTION_LOST', 'The connection ended during the login.')
-      const lifetimeMs = 'grant' in step ? this.#adopt(step.grant) : null
-      this.#begun = 'next' in step ? { attempt, next: step.next } : null
+      const lifetimeMs = 'grant' in step ? this.#applyGrant(step.grant) : null
+      this.#inProgress = 'next' in step ? { attempt, next: step.next } : null
       this.#isBusy = false
       return { message: step.reply, isComplete: 'grant' in step, lifetimeMs }
     } catch (error) {
@@ -99,13 +101,13 @@ export class LoginSession {
   }
 
   /** Writes a refusal to the audit log. @returns the error for the client */
-  refuse(mechanism: string, detail: string): VltavaError {
+  reject(mechanism: string, detail: string): VltavaError {
     const error = loginRefused(detail)
-    this.#authenticator.noteFailure(this.#begun?.attempt ?? this.#attempt(mechanism), error)
+    this.#authenticator.noteFailure(this.#inProgress?.attempt ?? this.#newAttempt(mechanism), error)
     return error
   }
 
-  #ended(grant: Grant, reason: string): void {
+  #revoke(grant: Grant, reason: string): void {
     const { connection, end } = this.#options
     connection.login = { principal: grant.login.principal, scopes: [] }
     this.#grant = { ...grant, login: connection.login }
@@ -113,13 +115,13 @@ export class LoginSession {
     if (this.#userChanges === 0) end(reason)
   }
 
-  #attempt(mechanism: string): Attempt {
+  #newAttempt(mechanism: string): Attempt {
     const { protocol, remoteAddress, connection } = this.#options
     return { protocol, remoteAddress, tls: connection.tls, mechanism, user: null }
   }
 
   /** @returns the milliseconds that are left */
-  #adopt(grant: Grant): number | null {
+  #applyGrant(grant: Grant): number | null {
     const { connection } = this.#options
     if (this.#grant !== null && connection.login.principal !== grant.login.principal) {
       throw loginRefused(
@@ -128,12 +130,12 @@ export class LoginSession {
     }
     // A Kafka producer with acks=0 may have closed already, and its request is still served.
     const lifetime = connection.isOpen
-      ? this.#authenticator.lifetimes.watch(grant, (reason) => this.#ended(grant, reason))
+      ? this.#authenticator.expiry.watch(grant, (reason) => this.#revoke(grant, reason))
       : null
     this.#lifetime?.cancel()
     this.#lifetime = lifetime
     this.#grant = grant
     connection.login = grant.login
-    return lifetime?.leftMs ?? null
+    return lifetime?.remainingMs ?? null
   }
 }

@@ -73,17 +73,17 @@ export class NativeLogins implements Doorkeeper {
         'This node takes no tokens. Set login to optional or required, and keep OAUTHBEARER in sasl.enabled.mechanisms.'
       throw new VltavaError('INVALID_REQUEST', detail)
     }
-    const maker = this.#sessions.get(connection)?.grant
-    if (maker?.login.scopes === null) return this.#authenticator.tokens.create(maker, body)
+    const creator = this.#sessions.get(connection)?.grant
+    if (creator?.login.scopes === null) return this.#authenticator.tokens.create(creator, body)
     const { login } = connection
-    const refused = { api: createToken.name, operation: 'create', resource: 'token', resourceName: '' }
-    this.#audit.operationRefused({
+    const denied = { api: createToken.name, operation: 'create', resource: 'token', resourceName: '' }
+    this.#audit.operationDenied({
       protocol: 'native',
       remoteAddress: remoteIpOf(connection),
       principal: login.principal,
-      ...refused,
+      ...denied,
     })
-    const caller = maker ? 'The holder of a scoped token' : 'An anonymous client'
+    const caller = creator ? 'The holder of a scoped token' : 'An anonymous client'
     throw new VltavaError('CLUSTER_AUTHORIZATION_FAILED', `${caller} cannot make tokens. Log in as a user.`)
   }
 }

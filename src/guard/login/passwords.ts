@@ -20,7 +20,7 @@ import {
 } from '../../model/users.ts'
 import { keysOfPassword, NEW_CREDENTIAL, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
-import { changedMeanwhile, type Grant, loadedImage, type Step } from './grant.ts'
+import { type Grant, requireImage, type SaslStep, usersChangedError } from './grant.ts'
 
 export interface PasswordsOptions {
   readonly environment: { readonly cpu: Cpu; readonly mac: Mac; readonly hashing: Hashing }
@@ -33,20 +33,20 @@ export interface PasswordsOptions {
 export class Passwords {
   readonly #options: PasswordsOptions
   /** One at a time: the logs need the other threads of the pool. */
-  readonly #stretches = new SerialExecutor(STRETCHES_WAITING_MAX)
+  readonly #hashQueue = new SerialExecutor(STRETCHES_WAITING_MAX)
 
   constructor(options: PasswordsOptions) {
     this.#options = options
   }
 
   /** Answers the first message of SCRAM. The client does the stretching. */
-  challenge(mechanism: ScramMechanism, first: ClientFirst, ownNonce: string): Step {
+  challenge(mechanism: ScramMechanism, first: ClientFirst, ownNonce: string): SaslStep {
     const { cpu, mac, hashing } = this.#options.environment
     const hash = SCRAM_HASHES[mechanism]
-    const credential = this.#credentialOf(first.user, [mechanism])
+    const credential = this.#findCredential(first.user, [mechanism])
     const nonce = first.nonce + ownNonce
     const reply = serverFirstOf(nonce, credential)
-    const next = async (message: string): Promise<Step> => {
+    const next = async (message: string): Promise<SaslStep> => {
       const final = readClientFinal(message)
       // librdkafka before 2.6.1 puts its own part in front once more (its pull request 4895).
       const isOwnNonce = final.nonce === nonce || final.nonce === first.nonce + nonce
@@ -55,9 +55,9 @@ export class Passwords {
       const signed = `${first.bare},${reply},${final.withoutProof}`
       const clientKey = masked(final.proof, await hashing.hmac(hash, credential.storedKey, signed))
       if (!mac.equal(await hashing.digest(hash, clientKey), credential.storedKey))
-        throw await this.#refusal(first.user, [mechanism], credential)
+        throw await this.#failure(first.user, [mechanism], credential)
       const signature = await hashing.hmac(hash, credential.serverKey, signed)
-      return { reply: `v=${toBase64(signature)}`, grant: grantOf(first.user, credential) }
+      return { reply: `v=${toBase64(signature)}`, grant: passwordGrant(first.user, credential) }
     }
     return { reply, next }
   }
@@ -65,8 +65,8 @@ export class Passwords {
   /** Checks a password that came as it is. */
   async check(user: string, password: string): Promise<Grant> {
     const { mac, hashing } = this.#options.environment
-    const credential = this.#credentialOf(user, SCRAM_MECHANISMS)
-    const { storedKey } = await this.#stretches
+    const credential = this.#findCredential(user, SCRAM_MECHANISMS)
+    const { storedKey } = await this.#hashQueue
       .run(() => keysOfPassword(hashing, SCRAM_HASHES[credential.mechanism], { ...credential, password }))
       .catch((error: unknown) => {
         if (!(error instanceof ExecutorFullError)) throw error
@@ -76,40 +76,40 @@ export class Passwords {
         )
       })
     if (!mac.equal(storedKey, credential.storedKey))
-      throw await this.#refusal(user, SCRAM_MECHANISMS, credential)
-    return grantOf(user, credential)
+      throw await this.#failure(user, SCRAM_MECHANISMS, credential)
+    return passwordGrant(user, credential)
   }
 
   /** The credential for the first of the mechanisms that has one, or a decoy that no password fits. */
-  #credentialOf(user: string, mechanisms: readonly ScramMechanism[]): ScramCredential {
+  #findCredential(user: string, mechanisms: readonly ScramMechanism[]): ScramCredential {
     const { environment, metadata, secret } = this.#options
     const mechanism = mechanisms[0]!
     const label = environment.cpu.encodeUtf8(`vltava.v1 decoy ${mechanism} ${user}`)
     const salt = environment.mac.hmacSha256(secret, label).subarray(0, NEW_CREDENTIAL.saltBytes)
     const key = new Uint8Array(SCRAM_KEY_BYTES[mechanism])
-    const stored = loadedImage(metadata).users.get(user)?.credentials ?? []
+    const stored = requireImage(metadata).users.get(user)?.credentials ?? []
     const [found] = mechanisms.flatMap((wanted) => stored.filter((one) => one.mechanism === wanted))
     return found ?? { mechanism, iterations: NEW_CREDENTIAL.iterations, salt, storedKey: key, serverKey: key }
   }
 
-  async #refusal(
+  async #failure(
     user: string,
     mechanisms: readonly ScramMechanism[],
     tried: ScramCredential,
   ): Promise<VltavaError> {
     const { environment, catchUp } = this.#options
     await catchUp()
-    if (!environment.mac.equal(this.#credentialOf(user, mechanisms).storedKey, tried.storedKey))
-      return changedMeanwhile()
+    if (!environment.mac.equal(this.#findCredential(user, mechanisms).storedKey, tried.storedKey))
+      return usersChangedError()
     const other = mechanisms.length === 1 ? `, or the user has no password for ${mechanisms[0]}` : ''
     return loginRefused(`The user name or the password is wrong${other}.`)
   }
 }
 
-function grantOf(user: string, credential: ScramCredential): Grant {
+function passwordGrant(user: string, credential: ScramCredential): Grant {
   return {
     login: { principal: `User:${user}`, scopes: null },
     expiresAtMs: null,
-    restsOn: { user, credential },
+    password: { user, credential },
   }
 }

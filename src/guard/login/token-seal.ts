@@ -20,12 +20,12 @@ export interface Claims {
   readonly stamp?: string
 }
 
-export function isOfCluster(token: string): boolean {
+export function isClusterToken(token: string): boolean {
   return token.startsWith(`${HEADER}.`)
 }
 
 /** The `sub` of any JWT, unchecked. It serves only the audit log, like the name beside a wrong password. */
-export function claimedSubjectOf(token: string, cpu: Cpu): string | null {
+export function unverifiedSubject(token: string, cpu: Cpu): string | null {
   const [, body = ''] = token.split('.', 2)
   try {
     const { sub } = JSON.parse(cpu.decodeUtf8(fromBase64Url(body))) as { readonly sub?: unknown }
@@ -48,28 +48,28 @@ export class TokenSeal {
   }
 
   sign(claims: Claims): string {
-    return this.#sealed(toBase64Url(this.#cpu.encodeUtf8(JSON.stringify(claims))))
+    return this.#withSignature(toBase64Url(this.#cpu.encodeUtf8(JSON.stringify(claims))))
   }
 
   /** @returns null unless a holder of the secret signed exactly this text */
-  read(token: string): Claims | null {
+  verify(token: string): Claims | null {
     const cpu = this.#cpu
     const [, body = ''] = token.split('.', 2)
-    if (!this.#mac.equal(cpu.encodeUtf8(token), cpu.encodeUtf8(this.#sealed(body)))) return null
+    if (!this.#mac.equal(cpu.encodeUtf8(token), cpu.encodeUtf8(this.#withSignature(body)))) return null
     return JSON.parse(cpu.decodeUtf8(fromBase64Url(body))) as Claims
   }
 
   /** Keyed, so that the holder of a token cannot test guesses of the password against it. */
-  stampOf(storedKey: Uint8Array): string {
-    return this.#macOf(`stamp ${toBase64Url(storedKey)}`)
+  passwordStamp(storedKey: Uint8Array): string {
+    return this.#hmac(`stamp ${toBase64Url(storedKey)}`)
   }
 
-  #sealed(body: string): string {
+  #withSignature(body: string): string {
     const signed = `${HEADER}.${body}`
-    return `${signed}.${this.#macOf(signed)}`
+    return `${signed}.${this.#hmac(signed)}`
   }
 
-  #macOf(text: string): string {
+  #hmac(text: string): string {
     return toBase64Url(this.#mac.hmacSha256(this.#key, this.#cpu.encodeUtf8(text)))
   }
 }

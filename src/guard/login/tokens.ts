@@ -10,8 +10,8 @@ import { type ScramCredential, userNameProblem } from '../../model/users.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { createToken } from '../../protocol/security/login.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
-import { type Grant, loadedImage } from './grant.ts'
-import { isOfCluster, TokenSeal } from './token-seal.ts'
+import { type Grant, requireImage } from './grant.ts'
+import { isClusterToken, TokenSeal } from './token-seal.ts'
 
 /** Checks a JWT of the identity provider. @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
 export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
@@ -27,30 +27,32 @@ export interface TokensOptions {
 
 export class Tokens {
   readonly #options: TokensOptions
-  readonly #seal: TokenSeal
+  readonly #signer: TokenSeal
 
   constructor(options: TokensOptions) {
     this.#options = options
-    this.#seal = new TokenSeal(options.environment, options.secret)
+    this.#signer = new TokenSeal(options.environment, options.secret)
   }
 
   /** The token never outlives the login of its maker. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
   create(
-    maker: Grant,
+    creator: Grant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,
   ): ResponseOf<typeof createToken> {
     const { environment, metadata } = this.#options
     const problem = scopesProblem(scopes)
     if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
-    const { principal } = maker.login
+    const { principal } = creator.login
     const wanted = Math.ceil((environment.clock.wallMs() + lifetimeMs) / 1_000)
-    const exp = Math.min(wanted, Math.floor((maker.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1_000))
+    const exp = Math.min(wanted, Math.floor((creator.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1_000))
     const stamp =
-      maker.restsOn === null ? {} : { stamp: this.#seal.stampOf(maker.restsOn.credential.storedKey) }
-    const token = this.#seal.sign({
+      creator.password === null
+        ? {}
+        : { stamp: this.#signer.passwordStamp(creator.password.credential.storedKey) }
+    const token = this.#signer.sign({
       sub: principal,
       exp,
-      aud: loadedImage(metadata).clusterId ?? '',
+      aud: requireImage(metadata).clusterId ?? '',
       scopes,
       ...stamp,
     })
@@ -62,14 +64,14 @@ export class Tokens {
   }
 
   /** Whether a holder of the cluster secret signed it for himself. Such a token is the way in when all else fails. */
-  isOfOperator(token: string): boolean {
-    const claims = this.#seal.read(token)
+  isOperatorToken(token: string): boolean {
+    const claims = this.#signer.verify(token)
     return claims?.sub === OPERATOR_PRINCIPAL && claims.scopes === undefined
   }
 
   /** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
   async check(token: string): Promise<Grant> {
-    const grant = await (isOfCluster(token) ? this.#checkOwn(token) : this.#checkForeign(token))
+    const grant = await (isClusterToken(token) ? this.#checkOwn(token) : this.#checkExternal(token))
     const lateMs = this.#options.environment.clock.wallMs() - grant.expiresAtMs!
     if (lateMs < 0) return grant
     throw loginRefused(
@@ -79,8 +81,8 @@ export class Tokens {
 
   async #checkOwn(token: string): Promise<Grant> {
     const { metadata, catchUp } = this.#options
-    const claims = this.#seal.read(token)
-    if (claims === null || (claims.aud !== undefined && claims.aud !== loadedImage(metadata).clusterId)) {
+    const claims = this.#signer.verify(token)
+    if (claims === null || (claims.aud !== undefined && claims.aud !== requireImage(metadata).clusterId)) {
       throw loginRefused(
         'The token is damaged, or was made in another cluster or with another cluster secret.',
       )
@@ -89,18 +91,18 @@ export class Tokens {
       login: { principal: claims.sub, scopes: claims.scopes ?? null },
       expiresAtMs: claims.exp * 1_000,
     }
-    if (claims.stamp === undefined) return { ...grant, restsOn: null }
+    if (claims.stamp === undefined) return { ...grant, password: null }
     const user = userNameOf(claims.sub)
     const stamped = (): ScramCredential | undefined =>
-      loadedImage(metadata)
+      requireImage(metadata)
         .users.get(user)
-        ?.credentials.find((one) => this.#seal.stampOf(one.storedKey) === claims.stamp)
+        ?.credentials.find((one) => this.#signer.passwordStamp(one.storedKey) === claims.stamp)
     const credential = stamped() ?? (await catchUp().then(stamped))
-    if (credential !== undefined) return { ...grant, restsOn: { user, credential } }
+    if (credential !== undefined) return { ...grant, password: { user, credential } }
     throw loginRefused('The maker of the token was deleted or has a new password. Get a new token.')
   }
 
-  async #checkForeign(token: string): Promise<Grant> {
+  async #checkExternal(token: string): Promise<Grant> {
     const { checkJwt } = this.#options
     if (checkJwt === null) {
       throw loginRefused(
@@ -110,6 +112,6 @@ export class Tokens {
     const { user, expiresAtMs } = await checkJwt(token)
     const problem = userNameProblem(user)
     if (problem !== null) throw loginRefused(`The subject of the token cannot be a user. ${problem}`)
-    return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, restsOn: null }
+    return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, password: null }
   }
 }

@@ -11,7 +11,7 @@ import type { QuotaClass } from '../rules/actions.ts'
 /** Every request draws on `request_percentage`. A produce and a fetch draw on their bytes as well. */
 export type Usage = 'produce' | 'fetch' | 'request'
 
-export function usageOf(quota: QuotaClass): Usage {
+export function quotaUsage(quota: QuotaClass): Usage {
   if (quota === 'produce') return 'produce'
   return quota === 'fetch' || quota === 'read' ? 'fetch' : 'request'
 }
@@ -40,12 +40,12 @@ export interface AccountOptions {
 type Shares = Readonly<Record<Usage, QuotaShare | null>>
 
 /** The quotas of one user with one client id. It follows the metadata. */
-export class Account {
+export class QuotaAccount {
   readonly principal: string
   readonly clientId: string
   readonly #options: AccountOptions
   #quotas: ReadonlyMap<string, Quota> | null = null
-  #found: Shares = { produce: null, fetch: null, request: null }
+  #resolved: Shares = { produce: null, fetch: null, request: null }
 
   constructor(options: AccountOptions, principal: string, clientId: string) {
     this.#options = options
@@ -53,7 +53,7 @@ export class Account {
     this.clientId = clientId
   }
 
-  sharesOf(usage: Usage): readonly QuotaShare[] {
+  quotasFor(usage: Usage): readonly QuotaShare[] {
     const shares = this.#shares
     return [shares.request, usage === 'request' ? null : shares[usage]].filter((share) => share !== null)
   }
@@ -64,7 +64,7 @@ export class Account {
   }
 
   /** Milliseconds until the debts are paid; 0 without any. */
-  waitMs(usage: Usage): number {
+  throttleMs(usage: Usage): number {
     const shares = this.#shares
     return Math.max(this.debtMs(shares.request), this.debtMs(shares[usage]))
   }
@@ -120,18 +120,18 @@ export class Account {
 
   get #shares(): Shares {
     const quotas = this.#options.metadata.image?.quotas ?? null
-    if (quotas === null || quotas === this.#quotas) return this.#found
+    if (quotas === null || quotas === this.#quotas) return this.#resolved
     // Kafka's protocol allows ids of 32 KiB. No quota can name one of this length.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
     const names = this.#options.users.namesOf(client.user, quotas)
     const time = shareOf(quotas, 'request_percentage', client, names)
     this.#quotas = quotas
-    this.#found = {
+    this.#resolved = {
       produce: shareOf(quotas, 'producer_byte_rate', client, names),
       fetch: shareOf(quotas, 'consumer_byte_rate', client, names),
       request: time === null ? null : { ...time, value: time.value * PERCENT_MICROSECONDS },
     }
-    return this.#found
+    return this.#resolved
   }
 }

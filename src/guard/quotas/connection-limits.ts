@@ -46,11 +46,11 @@ export class ConnectionLimits {
   }
 
   /** Counts a new connection until it closes. A refused one uses up no rate. @returns the refusal */
-  enter(connection: Closable, ip: string): VltavaError | null {
+  add(connection: Closable, ip: string): VltavaError | null {
     const { clock, settings } = this.#options
     const open = this.#byAddress.get(ip) ?? 0
     if (open >= (settings.perAddressMax ?? Number.POSITIVE_INFINITY))
-      return this.#refuse(
+      return this.#reject(
         'max.connections.per.ip',
         ip,
         `This node has ${open} connections from ${ip} already`,
@@ -58,7 +58,7 @@ export class ConnectionLimits {
     const nowMs = clock.monotonicMs()
     const rates = this.#rates(ip, nowMs)
     for (const [limit, budget] of rates) {
-      if (budget.waitMs(nowMs) > 0) return this.#refuse(limit, ip, 'New connections come too fast')
+      if (budget.waitMs(nowMs) > 0) return this.#reject(limit, ip, 'New connections come too fast')
     }
     for (const [, budget] of rates) budget.charge(1, nowMs)
     countWhileOpen(this.#byAddress, ip, connection)
@@ -66,12 +66,12 @@ export class ConnectionLimits {
   }
 
   /** Counts a connection for its user. Clients without a login are not one user, and the operator always gets in. @returns the refusal */
-  enterAs(connection: Closable, ip: string, { principal, scopes }: Login): VltavaError | null {
+  addForUser(connection: Closable, ip: string, { principal, scopes }: Login): VltavaError | null {
     if (principal === ANONYMOUS_PRINCIPAL || (principal === OPERATOR_PRINCIPAL && scopes === null))
       return null
     const open = this.#byUser.get(principal) ?? 0
     if (open >= (this.#options.settings.perUserMax ?? Number.POSITIVE_INFINITY))
-      return this.#refuse(
+      return this.#reject(
         'max.connections.per.user',
         ip,
         `This node has ${open} connections of ${principal} already`,
@@ -83,13 +83,13 @@ export class ConnectionLimits {
   #rates(ip: string, nowMs: number): readonly (readonly [Limit, ThrottleBudget])[] {
     const { settings, metadata, budgets } = this.#options
     this.#creations.setRate(settings.perSecondMax, nowMs)
-    const ofNode = ['max.connection.creation.rate', this.#creations] as const
+    const nodeRate = ['max.connection.creation.rate', this.#creations] as const
     const client = { user: null, clientId: null, ip }
     const share = metadata.image && shareOf(metadata.image.quotas, 'connection_creation_rate', client)
-    return share === null ? [ofNode] : [['connection_creation_rate', budgets.of(share, nowMs)], ofNode]
+    return share === null ? [nodeRate] : [['connection_creation_rate', budgets.of(share, nowMs)], nodeRate]
   }
 
-  #refuse(limit: Limit, remoteAddress: string, cause: string): VltavaError {
+  #reject(limit: Limit, remoteAddress: string, cause: string): VltavaError {
     const reason = `${cause}. Share one client and keep it open, or raise ${limit}.`
     this.refusals[limit]++
     this.#warnings.warn('connection-refused', { remoteAddress, reason }, limit)

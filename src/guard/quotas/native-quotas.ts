@@ -6,21 +6,21 @@ import { hello } from '../../protocol/hello.ts'
 import { FRAME_KIND } from '../../protocol/wire/frame.ts'
 import { remoteIpOf } from '../common/remote-ip.ts'
 import { nativeQuotaClass } from '../rules/native-table.ts'
-import { NativePacer } from './native-throttler.ts'
+import { NativeThrottler } from './native-throttler.ts'
 import type { QuotaKeeper } from './quota-keeper.ts'
 
-interface Seat {
+interface ClientState {
   readonly principal: string
-  readonly pacer: NativePacer
+  readonly throttler: NativeThrottler
 }
 
 /** Applies the limits of connections and the quotas to native clients. */
 export class NativeQuotas implements Meter {
-  readonly #keeper: QuotaKeeper
-  readonly #seats = new WeakMap<Connection, Seat>()
+  readonly #quotas: QuotaKeeper
+  readonly #clients = new WeakMap<Connection, ClientState>()
 
-  constructor(keeper: QuotaKeeper) {
-    this.#keeper = keeper
+  constructor(quotas: QuotaKeeper) {
+    this.#quotas = quotas
   }
 
   pass(call: MeteredCall, serve: (body: unknown) => void): void {
@@ -29,44 +29,44 @@ export class NativeQuotas implements Meter {
       serve(call.body)
       return
     }
-    const seat = this.#seatOf(call)
-    if (seat === null) return
-    if (this.#keeper.isOn) seat.pacer.pass(call, serve)
+    const client = this.#clientState(call)
+    if (client === null) return
+    if (this.#quotas.isOn) client.throttler.submit(call, serve)
     else serve(call.body)
   }
 
   /** A connection is counted before the answer to its hello and to its login, so that a refusal takes their place. */
-  answered(call: MeteredCall, answer: Outgoing<unknown>): number {
-    const claimsToBePeer = call.api === hello && (answer.body as ResponseOf<typeof hello>).proof !== null
+  answered(call: MeteredCall, response: Outgoing<unknown>): number {
+    const claimsToBePeer = call.api === hello && (response.body as ResponseOf<typeof hello>).proof !== null
     if (claimsToBePeer) return 0
-    const seat = this.#seatOf(call)
-    return seat !== null && this.#keeper.isOn ? seat.pacer.answered(call, answer.payload) : 0
+    const client = this.#clientState(call)
+    return client !== null && this.#quotas.isOn ? client.throttler.recordResponse(call, response.payload) : 0
   }
 
   /** @returns null for a connection that is refused and closed. */
-  #seatOf(call: MeteredCall): Seat | null {
+  #clientState(call: MeteredCall): ClientState | null {
     const { connection } = call
     const { principal } = connection.login
-    const known = this.#seats.get(connection)
+    const known = this.#clients.get(connection)
     if (known?.principal === principal) return known
     if (!connection.isOpen) return null
-    const keeper = this.#keeper
+    const quotas = this.#quotas
     const ip = remoteIpOf(connection)
-    const refusal =
-      (known === undefined ? keeper.connections.enter(connection, ip) : null) ??
-      keeper.connections.enterAs(connection, ip, connection.login)
-    if (refusal !== null) return refuse(call, refusal)
-    const seat = {
+    const error =
+      (known === undefined ? quotas.connections.add(connection, ip) : null) ??
+      quotas.connections.addForUser(connection, ip, connection.login)
+    if (error !== null) return reject(call, error)
+    const client = {
       principal,
-      pacer: new NativePacer(keeper, keeper.accountOf(principal, connection.clientId)),
+      throttler: new NativeThrottler(quotas, quotas.newAccount(principal, connection.clientId)),
     }
-    this.#seats.set(connection, seat)
-    return seat
+    this.#clients.set(connection, client)
+    return client
   }
 }
 
-function refuse({ connection, frame }: MeteredCall, refusal: VltavaError): null {
-  if (frame.kind === FRAME_KIND.request) connection.respondError(frame, refusal)
-  connection.close('REFUSED', refusal.message)
+function reject({ connection, frame }: MeteredCall, error: VltavaError): null {
+  if (frame.kind === FRAME_KIND.request) connection.respondError(frame, error)
+  connection.close('REFUSED', error.message)
   return null
 }

@@ -1,14 +1,14 @@
 // Holds requests until their quota has room. So a quota binds a client that ignores its throttle time as well.
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { Account, Usage } from './account.ts'
+import type { QuotaAccount, Usage } from './account.ts'
 
 /** The room looks at its lines at this interval, and so notices new quotas and closed connections too. */
-const ROUND_MS = 10
+const POLL_MS = 10
 /** With very many lines the rounds become rarer, so that they take a small part of the event loop. */
-const LINES_PER_MS = 20
+const QUEUES_PER_MS = 20
 
-export interface Waiter {
-  readonly account: Account
+export interface DelayedRequest {
+  readonly account: QuotaAccount
   readonly usage: Usage
   /** The memory that it holds. */
   readonly bytes: number
@@ -19,12 +19,12 @@ export interface Waiter {
   /** Whether it must wait for another reason than its quota. */
   isBlocked?(): boolean
   /** Called once. */
-  leave(isOverdue: boolean, waitedMs: number): void
+  onRelease(expired: boolean, waitedMs: number): void
 }
 
 /** Requests of one connection that keep their order. Only the room changes a line. */
-export class Line {
-  readonly waiters: { readonly waiter: Waiter; readonly sinceMs: number }[] = []
+export class DelayQueue {
+  readonly requests: { readonly request: DelayedRequest; readonly sinceMs: number }[] = []
   bytes = 0
 }
 
@@ -33,7 +33,7 @@ interface Waits {
   totalMs: number
 }
 
-export class WaitingRoom {
+export class DelayedRequests {
   /** Ended waits since the start of the node. */
   readonly waits: Readonly<Record<Usage, Waits>> = {
     produce: { count: 0, totalMs: 0 },
@@ -42,9 +42,9 @@ export class WaitingRoom {
   }
   readonly #clock: Clock
   /** The line that was served longest ago comes first. */
-  readonly #lines = new Set<Line>()
+  readonly #queues = new Set<DelayQueue>()
   /** The budgets with a waiting request. A newcomer would otherwise take each gain between two rounds. */
-  readonly #awaited = new Set<string>()
+  readonly #contendedBudgets = new Set<string>()
   #bytes = 0
   #timer: Timer | null = null
   #isStopped = false
@@ -54,40 +54,42 @@ export class WaitingRoom {
   }
 
   get isEmpty(): boolean {
-    return this.#lines.size === 0
+    return this.#queues.size === 0
   }
 
   get bytes(): number {
     return this.#bytes
   }
 
-  mustWait(line: Line, account: Account, usage: Usage): boolean {
-    if (line.waiters.length > 0) return true
-    return account.sharesOf(usage).some((share) => this.#awaited.has(share.key) || account.debtMs(share) > 0)
+  mustWait(queue: DelayQueue, account: QuotaAccount, usage: Usage): boolean {
+    if (queue.requests.length > 0) return true
+    return account
+      .quotasFor(usage)
+      .some((share) => this.#contendedBudgets.has(share.key) || account.debtMs(share) > 0)
   }
 
-  add(line: Line, waiter: Waiter): void {
+  add(queue: DelayQueue, request: DelayedRequest): void {
     if (this.#isStopped) return
-    line.waiters.push({ waiter, sinceMs: this.#clock.monotonicMs() })
-    line.bytes += waiter.bytes
-    this.#bytes += waiter.bytes
-    this.#lines.add(line)
-    this.#awaitsBudget(waiter)
-    this.#planRound()
+    queue.requests.push({ request, sinceMs: this.#clock.monotonicMs() })
+    queue.bytes += request.bytes
+    this.#bytes += request.bytes
+    this.#queues.add(queue)
+    this.#isContended(request)
+    this.#schedulePoll()
   }
 
   /** Ends the wait of the first request of a line, whatever its quota says. */
-  release(line: Line, isOverdue: boolean): void {
-    const { waiter, sinceMs } = line.waiters.shift()!
-    line.bytes -= waiter.bytes
-    this.#bytes -= waiter.bytes
+  release(queue: DelayQueue, expired: boolean): void {
+    const { request, sinceMs } = queue.requests.shift()!
+    queue.bytes -= request.bytes
+    this.#bytes -= request.bytes
     // A line that got nothing keeps its place.
-    if (!isOverdue || line.waiters.length === 0) this.#lines.delete(line)
-    if (line.waiters.length > 0) this.#lines.add(line)
+    if (!expired || queue.requests.length === 0) this.#queues.delete(queue)
+    if (queue.requests.length > 0) this.#queues.add(queue)
     const waitedMs = this.#clock.monotonicMs() - sinceMs
-    this.waits[waiter.usage].count++
-    this.waits[waiter.usage].totalMs += waitedMs
-    waiter.leave(isOverdue, waitedMs)
+    this.waits[request.usage].count++
+    this.waits[request.usage].totalMs += waitedMs
+    request.onRelease(expired, waitedMs)
   }
 
   /** The node stops. Requests that wait end with their connections. */
@@ -96,40 +98,40 @@ export class WaitingRoom {
     this.#timer?.cancel()
   }
 
-  #planRound(): void {
+  #schedulePoll(): void {
     if (this.isEmpty) return
-    this.#timer ??= this.#clock.setTimer(Math.max(ROUND_MS, this.#lines.size / LINES_PER_MS), () =>
-      this.#round(),
+    this.#timer ??= this.#clock.setTimer(Math.max(POLL_MS, this.#queues.size / QUEUES_PER_MS), () =>
+      this.#poll(),
     )
   }
 
   /** A served line moves to the end of the set, where this loop meets it again. So lines take turns. */
-  #round(): void {
-    this.#awaited.clear()
-    for (const line of this.#lines) {
-      let first = line.waiters[0]
+  #poll(): void {
+    this.#contendedBudgets.clear()
+    for (const queue of this.#queues) {
+      let first = queue.requests[0]
       for (
         ;
-        first && isExpired(first.waiter, this.#clock.monotonicMs() - first.sinceMs);
-        first = line.waiters[0]
+        first && isExpired(first.request, this.#clock.monotonicMs() - first.sinceMs);
+        first = queue.requests[0]
       )
-        this.release(line, true)
-      if (first !== undefined && !this.#awaitsBudget(first.waiter) && first.waiter.isBlocked?.() !== true)
-        this.release(line, false)
+        this.release(queue, true)
+      if (first !== undefined && !this.#isContended(first.request) && first.request.isBlocked?.() !== true)
+        this.release(queue, false)
     }
-    if (this.isEmpty) this.#awaited.clear()
+    if (this.isEmpty) this.#contendedBudgets.clear()
     this.#timer = null
-    this.#planRound()
+    this.#schedulePoll()
   }
 
   /** Notes the budgets in debt that the request draws on. @returns whether it has one, or an earlier line awaits one. */
-  #awaitsBudget({ account, usage }: Waiter): boolean {
-    const shares = account.sharesOf(usage)
-    for (const share of shares) if (account.debtMs(share) > 0) this.#awaited.add(share.key)
-    return shares.some(({ key }) => this.#awaited.has(key))
+  #isContended({ account, usage }: DelayedRequest): boolean {
+    const shares = account.quotasFor(usage)
+    for (const share of shares) if (account.debtMs(share) > 0) this.#contendedBudgets.add(share.key)
+    return shares.some(({ key }) => this.#contendedBudgets.has(key))
   }
 }
 
-function isExpired({ isOneWay, maxDelayMs, connection }: Waiter, waitedMs: number): boolean {
+function isExpired({ isOneWay, maxDelayMs, connection }: DelayedRequest, waitedMs: number): boolean {
   return !isOneWay && (waitedMs >= maxDelayMs || !connection.isOpen)
 }

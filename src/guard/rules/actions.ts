@@ -3,7 +3,7 @@
 import type { Operation } from '../../access/operations.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
-import type { Rights } from './rights.ts'
+import type { Permissions } from './rights.ts'
 
 /**
  * How a request is throttled when its client is over quota.
@@ -16,11 +16,11 @@ export type QuotaClass = 'produce' | 'fetch' | 'read' | 'request' | 'priority' |
 export interface Action<Target = void> {
   readonly quota: QuotaClass
   /** @returns null if the caller may perform the action on the target; otherwise the audited error */
-  readonly check: (rights: Rights, target: Target) => WireError | null
+  readonly check: (permissions: Permissions, target: Target) => WireError | null
 }
 
 export interface TopicAction extends Action<string> {
-  readonly checkById: (rights: Rights, topicId: TopicId) => WireError | null
+  readonly checkById: (permissions: Permissions, topicId: TopicId) => WireError | null
 }
 
 export const ACTIONS = {
@@ -29,7 +29,7 @@ export const ACTIONS = {
   /** For APIs that concern only the caller, or whose response is filtered down to what the caller may describe. */
   anyone: unrestricted('request'),
 
-  initProducerId: custom((rights) => rights.refusalOfProducerId()),
+  initProducerId: custom((permissions) => permissions.checkInitProducerId()),
   produce: onTopic('write', 'produce'),
   fetch: onTopic('read', 'fetch'),
   pointRead: onTopic('read', 'read'),
@@ -40,8 +40,8 @@ export const ACTIONS = {
   deleteRecords: onTopic('delete'),
   deleteTopic: {
     quota: 'request',
-    check: (rights, name) => rights.topicDeletionRefusal(name),
-    checkById: (rights, topicId) => rights.topicDeletionRefusalById(topicId),
+    check: (permissions, name) => permissions.checkDeleteTopic(name),
+    checkById: (permissions, topicId) => permissions.checkDeleteTopicById(topicId),
   } satisfies TopicAction,
   describeConfigs: onTopicOrCluster('describe-configs'),
   alterConfigs: onTopicOrCluster('alter-configs'),
@@ -58,7 +58,8 @@ export const ACTIONS = {
   alterQuotas: onCluster('alter-configs', 'priority'),
   /** The metadata log names every topic, ACL and config. */
   readMetadataLog: custom(
-    (rights) => rights.refusal('describe', 'cluster') ?? rights.refusal('describe-configs', 'cluster'),
+    (permissions) =>
+      permissions.refusal('describe', 'cluster') ?? permissions.refusal('describe-configs', 'cluster'),
   ),
 } as const
 
@@ -73,22 +74,24 @@ function unrestricted(quota: QuotaClass): Action {
 function onTopic(operation: Operation, quota: QuotaClass = 'request'): TopicAction {
   return {
     quota,
-    check: (rights, name) => rights.refusal(operation, 'topic', name),
-    checkById: (rights, topicId) => rights.refusalById(operation, topicId),
+    check: (permissions, name) => permissions.refusal(operation, 'topic', name),
+    checkById: (permissions, topicId) => permissions.checkById(operation, topicId),
   }
 }
 
 function onGroup(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
-  return { quota, check: (rights, groupId) => rights.refusal(operation, 'group', groupId) }
+  return { quota, check: (permissions, groupId) => permissions.refusal(operation, 'group', groupId) }
 }
 
 function onCluster(operation: Operation, quota: QuotaClass = 'request'): Action {
-  return { quota, check: (rights) => rights.refusal(operation, 'cluster') }
+  return { quota, check: (permissions) => permissions.refusal(operation, 'cluster') }
 }
 
 /** The target is a topic name, or null for the cluster. */
 function onTopicOrCluster(operation: Operation): Action<string | null> {
-  const check: Action<string | null>['check'] = (rights, topic) =>
-    topic === null ? rights.refusal(operation, 'cluster') : rights.refusal(operation, 'topic', topic)
+  const check: Action<string | null>['check'] = (permissions, topic) =>
+    topic === null
+      ? permissions.refusal(operation, 'cluster')
+      : permissions.refusal(operation, 'topic', topic)
   return { quota: 'request', check }
 }

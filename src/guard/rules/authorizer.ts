@@ -9,7 +9,7 @@ import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { AuditLog } from '../common/audit-log.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
 import { remoteIpOf } from '../common/remote-ip.ts'
-import { Rights, type RuleSource } from './rights.ts'
+import { type AclSource, Permissions } from './rights.ts'
 
 /** A native connection has an address with a port, one of Kafka a host. */
 export type Caller = { readonly login: Login } & (
@@ -17,7 +17,7 @@ export type Caller = { readonly login: Login } & (
   | { readonly host: string }
 )
 
-export class Authorizer implements RuleSource {
+export class Authorizer implements AclSource {
   readonly isOn: boolean
   readonly superUsers: ReadonlySet<string>
   readonly audit: AuditLog
@@ -26,7 +26,7 @@ export class Authorizer implements RuleSource {
   /** Whether the subject of a certificate is a super user. It saves parsing the subject for each request. */
   readonly #superSubjects = new Map<string, boolean>()
   readonly #hosts = new WeakMap<Caller, string>()
-  #indexed: { readonly acls: ClusterImage['acls']; readonly index: RuleIndex } | null = null
+  #aclCache: { readonly acls: ClusterImage['acls']; readonly index: RuleIndex } | null = null
 
   constructor(options: RuleSettings & { readonly metadata: KnownMetadata; readonly audit: AuditLog }) {
     this.isOn = options.isOn
@@ -45,21 +45,21 @@ export class Authorizer implements RuleSource {
 
   /** Whether anything can be refused to this login. The scopes of a token hold also while the authorizer is off. */
   binds({ principal, scopes }: Login): boolean {
-    return scopes !== null || this.#isRuled(principal)
+    return scopes !== null || this.#isSubjectToAcls(principal)
   }
 
-  rulesFor(principal: string): RuleIndex | null {
-    if (!this.#isRuled(principal)) return null
+  aclsFor(principal: string): RuleIndex | null {
+    if (!this.#isSubjectToAcls(principal)) return null
     const { acls } = this.image
-    if (this.#indexed?.acls !== acls) this.#indexed = { acls, index: new RuleIndex(acls.values()) }
-    return this.#indexed.index
+    if (this.#aclCache?.acls !== acls) this.#aclCache = { acls, index: new RuleIndex(acls.values()) }
+    return this.#aclCache.index
   }
 
-  rightsOf(caller: Caller, protocol: 'native' | 'kafka' | 'http', api: string): Rights {
-    return new Rights(this, { caller, host: this.#hostOf(caller), protocol, api })
+  rightsOf(caller: Caller, protocol: 'native' | 'kafka' | 'http', api: string): Permissions {
+    return new Permissions(this, { caller, host: this.#cachedHost(caller), protocol, api })
   }
 
-  #isRuled(principal: string): boolean {
+  #isSubjectToAcls(principal: string): boolean {
     return this.isOn && principal !== OPERATOR_PRINCIPAL && !this.#isSuperUser(principal)
   }
 
@@ -74,7 +74,7 @@ export class Authorizer implements RuleSource {
     return isSuperUser
   }
 
-  #hostOf(caller: Caller): string {
+  #cachedHost(caller: Caller): string {
     let host = this.#hosts.get(caller)
     if (host === undefined) {
       host = remoteIpOf(caller)

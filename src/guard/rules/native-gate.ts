@@ -15,36 +15,36 @@ export function nativeGate(authorizer: Authorizer): Gate {
       return (call) => {
         const { connection } = call
         if (connection.session === 'peer' || !authorizer.binds(connection.login)) return handler(call)
-        const rights = authorizer.rightsOf(connection, 'native', api.name)
-        if (policy === undefined) throw errorOfWire(rights.refusalOfApi())
+        const permissions = authorizer.rightsOf(connection, 'native', api.name)
+        if (policy === undefined) throw errorOfWire(permissions.denyApi())
         return policy.authorize({
           body: call.body,
           payload: call.payload,
           action: policy.action,
-          rights,
+          permissions,
           serve: (body = call.body, payload = call.payload) =>
             handler({ ...call, body, payload }) as Outgoing<unknown> | Promise<Outgoing<unknown>>,
         })
       }
     },
-    refused: (connection, api) => void authorizer.rightsOf(connection, 'native', api.name).refusalOfApi(),
+    refused: (connection, api) => void authorizer.rightsOf(connection, 'native', api.name).denyApi(),
   }
 }
 
 export function permissionsHandler(authorizer: Authorizer): Handler<typeof describePermissions> {
   return ({ connection, body }) => {
-    const rights = authorizer.rightsOf(connection, 'native', describePermissions.name)
+    const permissions = authorizer.rightsOf(connection, 'native', describePermissions.name)
     return {
       body: {
         principal: connection.login.principal,
         isEnforced: authorizer.binds(connection.login),
         isAuthorizerOn: authorizer.isOn,
-        cluster: rights.operationsOn('cluster'),
-        mayCreateTopics: rights.may('create', 'cluster') || rights.maySome('create', 'topic'),
-        topics: body.topics.map((name) => rights.operationsOn('topic', name)),
-        groups: body.groups.map((name) => rights.operationsOn('group', name)),
+        cluster: permissions.allowedOperations('cluster'),
+        mayCreateTopics: permissions.may('create', 'cluster') || permissions.mayOnAny('create', 'topic'),
+        topics: body.topics.map((name) => permissions.allowedOperations('topic', name)),
+        groups: body.groups.map((name) => permissions.allowedOperations('group', name)),
         deletableThroughCluster: body.topics.filter(
-          (name) => rights.mayDeleteTopic(name) && !rights.may('delete', 'topic', name),
+          (name) => permissions.mayDeleteTopic(name) && !permissions.may('delete', 'topic', name),
         ),
       },
     }

@@ -4,15 +4,15 @@ import type { Outgoing } from '../../net/connection.ts'
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { errorOfWire, type WireError } from '../../protocol/error-schema.ts'
 import type { Action, TopicAction } from './actions.ts'
-import type { Rights } from './rights.ts'
+import type { Permissions } from './rights.ts'
 
 type Served<A extends AnyApi> = Outgoing<ResponseOf<A>> | Promise<Outgoing<ResponseOf<A>>>
 
-interface Checked<A extends AnyApi, Act> {
+interface PolicyCall<A extends AnyApi, Act> {
   readonly body: RequestOf<A>
   readonly payload: Uint8Array
   readonly action: Act
-  readonly rights: Rights
+  readonly permissions: Permissions
   /** Calls the handler, by default with the whole request. Call it before the first `await`, to keep requests in order. */
   readonly serve: (body?: RequestOf<A>, payload?: Uint8Array) => Served<A>
 }
@@ -20,20 +20,20 @@ interface Checked<A extends AnyApi, Act> {
 export interface Policy {
   readonly api: AnyApi
   readonly action: Action<never>
-  readonly authorize: (call: Checked<AnyApi, Action<never>>) => Served<AnyApi>
+  readonly authorize: (call: PolicyCall<AnyApi, Action<never>>) => Served<AnyApi>
 }
 
 /** Declares the action of an API. `authorize` applies it to the resources that the request names. */
 export function policy<A extends AnyApi, Act extends Action<never>>(
   api: A,
   action: Act,
-  authorize: (call: Checked<A, Act>) => Served<A>,
+  authorize: (call: PolicyCall<A, Act>) => Served<A>,
 ): Policy {
   return { api, action, authorize } as unknown as Policy
 }
 
-export function throwIf(refusal: WireError | null): void {
-  if (refusal !== null) throw errorOfWire(refusal)
+export function throwIf(denial: WireError | null): void {
+  if (denial !== null) throw errorOfWire(denial)
 }
 
 /** Allows or denies the request as a whole. */
@@ -42,8 +42,8 @@ export function authorizeRequest<A extends AnyApi, Target>(
   action: Action<Target>,
   target: (body: RequestOf<A>) => Target,
 ): Policy {
-  return policy(api, action, ({ body, rights, serve }) => {
-    throwIf(action.check(rights, target(body)))
+  return policy(api, action, ({ body, permissions, serve }) => {
+    throwIf(action.check(permissions, target(body)))
     return serve()
   })
 }
@@ -53,45 +53,45 @@ export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly 
   return apis.map((api) => authorizeRequest(api, action, () => undefined))
 }
 
-interface Parted<Entry> {
-  readonly refusals: readonly (WireError | null)[]
+interface Split<Entry> {
+  readonly denials: readonly (WireError | null)[]
   readonly allowed: readonly Entry[]
   /** Puts the refused entries back among the answers, in the order of the request. */
-  readonly merge: <Told>(served: readonly Told[], refused: (error: WireError) => Told) => Told[]
+  readonly merge: <Result>(served: readonly Result[], denied: (error: WireError) => Result) => Result[]
 }
 
 /** Asks once for each topic. */
-export function partedByTopic<Entry extends { readonly topicId: TopicId }>(
+export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
   action: TopicAction,
-  rights: Rights,
+  permissions: Permissions,
   entries: readonly Entry[],
-): Parted<Entry> {
+): Split<Entry> {
   const known = new Map<TopicId, WireError | null>()
-  const refusals = entries.map(({ topicId }) => {
-    if (!known.has(topicId)) known.set(topicId, action.checkById(rights, topicId))
+  const denials = entries.map(({ topicId }) => {
+    if (!known.has(topicId)) known.set(topicId, action.checkById(permissions, topicId))
     return known.get(topicId) ?? null
   })
   return {
-    refusals,
-    allowed: entries.filter((_, i) => refusals[i] === null),
-    merge(served, refused) {
+    denials,
+    allowed: entries.filter((_, i) => denials[i] === null),
+    merge(served, denied) {
       let next = 0
-      return refusals.map((error) => (error === null ? served[next++]! : refused(error)))
+      return denials.map((error) => (error === null ? served[next++]! : denied(error)))
     },
   }
 }
 
 /** Each partition is served or refused by itself. @param blank the answer for a partition beside its error */
-export function onPartitions<
+export function authorizePartitions<
   Request extends { readonly partitions: readonly { readonly topicId: TopicId }[] },
-  Told,
+  Result,
 >(
-  api: Api<Request, { readonly partitions: readonly Told[] }>,
+  api: Api<Request, { readonly partitions: readonly Result[] }>,
   action: TopicAction,
-  blank: Omit<NoInfer<Told>, 'error'>,
+  blank: Omit<NoInfer<Result>, 'error'>,
 ): Policy {
-  return policy(api as AnyApi, action, async ({ body, rights, serve }) => {
-    const { allowed, merge } = partedByTopic(action, rights, body.partitions)
+  return policy(api as AnyApi, action, async ({ body, permissions, serve }) => {
+    const { allowed, merge } = splitByTopic(action, permissions, body.partitions)
     const served = await serve({ ...body, partitions: allowed })
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   })

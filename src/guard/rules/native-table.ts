@@ -37,11 +37,11 @@ import { createPartitions, createTopic, deleteTopic } from '../../protocol/topic
 import { ACTIONS, type QuotaClass } from './actions.ts'
 import {
   authorizeAll,
+  authorizePartitions,
   authorizeRequest,
-  onPartitions,
   type Policy,
-  partedByTopic,
   policy,
+  splitByTopic,
   throwIf,
 } from './native-policy.ts'
 
@@ -56,72 +56,72 @@ export interface GuardedSurvey {
 }
 
 /** Clients need these settings to write, so `describe` shows them. */
-const PUBLIC_SETTINGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
+const PUBLIC_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
 
 const RECORDS: readonly Policy[] = [
-  policy(produce, ACTIONS.produce, async ({ body, payload, action, rights, serve }) => {
-    const { refusals, allowed, merge } = partedByTopic(action, rights, body.partitions)
-    if (allowed.length === refusals.length) return await serve()
+  policy(produce, ACTIONS.produce, async ({ body, payload, action, permissions, serve }) => {
+    const { denials, allowed, merge } = splitByTopic(action, permissions, body.partitions)
+    if (allowed.length === denials.length) return await serve()
     let end = 0
     const batches = body.partitions.flatMap(({ batchesBytes }, i) => {
       end += batchesBytes
-      return refusals[i] === null ? [payload.subarray(end - batchesBytes, end)] : []
+      return denials[i] === null ? [payload.subarray(end - batchesBytes, end)] : []
     })
     const served = await serve({ ...body, partitions: allowed }, concatBytes(batches))
     const blank = { baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted: false }
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
   ...authorizeAll(ACTIONS.initProducerId, [initProducerId]),
-  policy(fetch, ACTIONS.fetch, ({ body, action, rights, serve }) => {
-    const partitions = body.partitions.map((asked): typeof asked & GuardedPosition => ({
-      ...asked,
-      refusal: () => action.checkById(rights, asked.topicId),
+  policy(fetch, ACTIONS.fetch, ({ body, action, permissions, serve }) => {
+    const partitions = body.partitions.map((entry): typeof entry & GuardedPosition => ({
+      ...entry,
+      refusal: () => action.checkById(permissions, entry.topicId),
     }))
     return serve({ ...body, partitions })
   }),
-  policy(read, ACTIONS.pointRead, async ({ body, action, rights, serve }) => {
-    throwIf(action.checkById(rights, body.topicId))
+  policy(read, ACTIONS.pointRead, async ({ body, action, permissions, serve }) => {
+    throwIf(action.checkById(permissions, body.topicId))
     const served = await serve()
     // It may have waited for the records of a token.
-    throwIf(action.checkById(rights, body.topicId))
+    throwIf(action.checkById(permissions, body.topicId))
     return served
   }),
-  onPartitions(listOffsets, ACTIONS.describeTopic, {
+  authorizePartitions(listOffsets, ACTIONS.describeTopic, {
     offset: null,
     leaderEpoch: 0,
     logStartOffset: 0,
     highWatermark: 0,
     logEndOffset: 0,
   }),
-  onPartitions(describeReplicas, ACTIONS.describeTopic, { leaderEpoch: 0, replicas: [] }),
-  onPartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
-  policy(measureLag, ACTIONS.describeTopic, async ({ body, action, rights, serve }) => {
-    const { allowed, merge } = partedByTopic(action, rights, body.positions)
+  authorizePartitions(describeReplicas, ACTIONS.describeTopic, { leaderEpoch: 0, replicas: [] }),
+  authorizePartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
+  policy(measureLag, ACTIONS.describeTopic, async ({ body, action, permissions, serve }) => {
+    const { allowed, merge } = splitByTopic(action, permissions, body.positions)
     const served = await serve({ ...body, positions: allowed })
     return { body: { lags: merge(served.body.lags, () => null) } }
   }),
 ]
 
 const TOPICS: readonly Policy[] = [
-  policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, action, rights, serve }) => {
+  policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, action, permissions, serve }) => {
     const served = (await serve()).body
     const listed = served.topics.filter(
-      ({ name }) => body.topics !== null || rights.may('describe', 'topic', name),
+      ({ name }) => body.topics !== null || permissions.may('describe', 'topic', name),
     )
     const topics = listed.map((topic) => {
       const { name, configs } = topic
-      if (!rights.mayKnowLeaders(name))
+      if (!permissions.mayKnowLeaders(name))
         return {
-          error: action.check(rights, name),
+          error: action.check(permissions, name),
           name,
           topicId: null,
           configs: [],
           partitions: [],
         }
-      if (rights.may('describe-configs', 'topic', name)) return topic
-      return { ...topic, configs: configs.filter((config) => PUBLIC_SETTINGS.includes(config.name)) }
+      if (permissions.may('describe-configs', 'topic', name)) return topic
+      return { ...topic, configs: configs.filter((config) => PUBLIC_CONFIGS.includes(config.name)) }
     })
-    const hidesTopics = listed.length < served.topics.length && rights.may('describe', 'cluster')
+    const hidesTopics = listed.length < served.topics.length && permissions.may('describe', 'cluster')
     return { body: { ...served, topics, hidesTopics } }
   }),
   authorizeRequest(createTopic, ACTIONS.createTopic, ({ name }) => name),
@@ -137,42 +137,44 @@ const TOPICS: readonly Policy[] = [
 
 const GROUPS: readonly Policy[] = [
   authorizeRequest(findCoordinator, ACTIONS.findCoordinator, ({ groupId }) => groupId),
-  policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, action, rights, serve }) => {
-    throwIf(action.check(rights, body.groupId))
+  policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, action, permissions, serve }) => {
+    throwIf(action.check(permissions, body.groupId))
     // A member that cannot read would take partitions from those that can.
-    for (const topic of body.topics) throwIf(rights.refusal('read', 'topic', topic))
+    for (const topic of body.topics) throwIf(permissions.refusal('read', 'topic', topic))
     return serve()
   }),
   authorizeRequest(leaveGroup, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
   authorizeRequest(deleteGroup, ACTIONS.deleteGroup, ({ groupId }) => groupId),
-  policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, action, rights, serve }) => {
-    throwIf(action.check(rights, body.groupId))
-    const { allowed, merge } = partedByTopic(ACTIONS.readTopic, rights, body.positions)
+  policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, action, permissions, serve }) => {
+    throwIf(action.check(permissions, body.groupId))
+    const { allowed, merge } = splitByTopic(ACTIONS.readTopic, permissions, body.positions)
     const served = await serve({ ...body, positions: allowed })
     return { body: { positions: merge(served.body.positions, (error) => ({ error })) } }
   }),
-  policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, action, rights, serve }) => {
-    throwIf(action.check(rights, body.groupId))
+  policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, action, permissions, serve }) => {
+    throwIf(action.check(permissions, body.groupId))
     const { positions } = (await serve()).body
     // A member would take a hidden position for a missing one, and start anew.
     if (body.topics !== null)
-      for (const { topicId } of positions) throwIf(rights.refusalById('describe', topicId))
-    return { body: { positions: positions.filter(({ topic }) => rights.may('describe', 'topic', topic)) } }
+      for (const { topicId } of positions) throwIf(permissions.checkById('describe', topicId))
+    return {
+      body: { positions: positions.filter(({ topic }) => permissions.may('describe', 'topic', topic)) },
+    }
   }),
-  policy(listGroups, ACTIONS.anyone, async ({ rights, serve }) => ({
-    body: { groups: (await serve()).body.groups.filter(({ groupId }) => rights.mayListGroup(groupId)) },
+  policy(listGroups, ACTIONS.anyone, async ({ permissions, serve }) => ({
+    body: { groups: (await serve()).body.groups.filter(({ groupId }) => permissions.mayListGroup(groupId)) },
   })),
-  policy(describeGroup, ACTIONS.describeGroup, async ({ body, action, rights, serve }) => {
-    throwIf(action.check(rights, body.groupId))
+  policy(describeGroup, ACTIONS.describeGroup, async ({ body, action, permissions, serve }) => {
+    throwIf(action.check(permissions, body.groupId))
     const group = (await serve()).body
-    const isShown = (topic: string): boolean => rights.may('describe', 'topic', topic)
+    const isVisible = (topic: string): boolean => permissions.may('describe', 'topic', topic)
     const members = group.members.map((member) => ({
       ...member,
-      topics: member.topics.filter(isShown),
-      assignment: member.assignment.filter(({ topic }) => isShown(topic)),
+      topics: member.topics.filter(isVisible),
+      assignment: member.assignment.filter(({ topic }) => isVisible(topic)),
     }))
-    const positions = group.positions.filter(({ topic }) => isShown(topic))
-    const lagTrends = group.lagTrends.filter(({ topic }) => isShown(topic))
+    const positions = group.positions.filter(({ topic }) => isVisible(topic))
+    const lagTrends = group.lagTrends.filter(({ topic }) => isVisible(topic))
     return { body: { ...group, members, positions, lagTrends } }
   }),
 ]
@@ -191,27 +193,31 @@ const CLUSTER: readonly Policy[] = [
 ]
 
 const SURVEYS: readonly Policy[] = [
-  policy(surveyTopics, ACTIONS.anyone, async ({ rights, serve }) => {
+  policy(surveyTopics, ACTIONS.anyone, async ({ permissions, serve }) => {
     const { body } = await serve()
     return {
       body: {
         ...body,
-        topics: body.topics?.filter(({ name }) => rights.may('describe', 'topic', name)) ?? null,
+        topics: body.topics?.filter(({ name }) => permissions.may('describe', 'topic', name)) ?? null,
       },
     }
   }),
-  policy(surveyLogs, ACTIONS.anyone, async ({ rights, serve }) => ({
-    body: { logs: (await serve()).body.logs.filter(({ topic }) => rights.may('describe', 'topic', topic)) },
+  policy(surveyLogs, ACTIONS.anyone, async ({ permissions, serve }) => ({
+    body: {
+      logs: (await serve()).body.logs.filter(({ topic }) => permissions.may('describe', 'topic', topic)),
+    },
   })),
-  policy(surveyLags, ACTIONS.anyone, async ({ rights, serve }) => {
-    const survey: GuardedSurvey = { mayDescribe: (resource, name) => rights.may('describe', resource, name) }
+  policy(surveyLags, ACTIONS.anyone, async ({ permissions, serve }) => {
+    const survey: GuardedSurvey = {
+      mayDescribe: (resource, name) => permissions.may('describe', resource, name),
+    }
     const { body } = await serve(survey)
     // An ACL may have been removed during the measurement.
     const groups = body.groups
-      .filter(({ groupId }) => rights.may('describe', 'group', groupId))
+      .filter(({ groupId }) => permissions.may('describe', 'group', groupId))
       .map((group) => ({
         ...group,
-        topics: group.topics.filter(({ topic }) => rights.may('describe', 'topic', topic)),
+        topics: group.topics.filter(({ topic }) => permissions.may('describe', 'topic', topic)),
       }))
     return { body: { ...body, groups } }
   }),

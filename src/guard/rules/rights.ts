@@ -9,18 +9,18 @@ import { ANONYMOUS_PRINCIPAL, type Login } from '../../model/login.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
 import type { AuditLog } from '../common/audit-log.ts'
 
-const CODES = {
+const ERROR_BY_RESOURCE = {
   topic: 'TOPIC_AUTHORIZATION_FAILED',
   group: 'GROUP_AUTHORIZATION_FAILED',
   cluster: 'CLUSTER_AUTHORIZATION_FAILED',
   'transactional-id': 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
 } as const
 
-export interface RuleSource {
+export interface AclSource {
   readonly image: ClusterImage
   readonly audit: AuditLog
   /** null: no rule binds this principal. */
-  rulesFor(principal: string): RuleIndex | null
+  aclsFor(principal: string): RuleIndex | null
 }
 
 interface Request {
@@ -34,37 +34,37 @@ interface Request {
  * Decides for one request of either protocol. Each question reads the present rules and login, so a request that waited can ask
  * again (SEC-28). `may` is silent and filters lists. A refusal goes to the audit log, and is null for an allowed operation.
  */
-export class Rights {
-  readonly #source: RuleSource
+export class Permissions {
+  readonly #source: AclSource
   readonly #request: Request
 
-  constructor(source: RuleSource, request: Request) {
+  constructor(source: AclSource, request: Request) {
     this.#source = source
     this.#request = request
   }
 
   may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
     if (!this.#isInScope(operation, resource, name)) return false
-    const asker = { principal: this.#request.caller.login.principal, host: this.#request.host }
-    if (this.#source.rulesFor(asker.principal)?.allows(asker, operation, resource, name) ?? true) return true
-    return resource === 'topic' && operation === 'create' && this.#mayThroughCluster('create', name)
+    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    if (this.#source.aclsFor(client.principal)?.allows(client, operation, resource, name) ?? true) return true
+    return resource === 'topic' && operation === 'create' && this.#mayViaCluster('create', name)
   }
 
   /** Deleting the records of a topic needs `delete` on that topic. Only for the topic as a whole does the cluster count too. */
   mayDeleteTopic(name: string): boolean {
-    return this.may('delete', 'topic', name) || this.#mayThroughCluster('delete', name)
+    return this.may('delete', 'topic', name) || this.#mayViaCluster('delete', name)
   }
 
-  topicDeletionRefusal(name: string): WireError | null {
+  checkDeleteTopic(name: string): WireError | null {
     return this.mayDeleteTopic(name) ? null : this.refusal('delete', 'topic', name)
   }
 
-  topicDeletionRefusalById(topicId: TopicId): WireError | null {
+  checkDeleteTopicById(topicId: TopicId): WireError | null {
     const name = this.#source.image.topics.get(topicId)?.name
-    return name !== undefined && this.mayDeleteTopic(name) ? null : this.refusalById('delete', topicId)
+    return name !== undefined && this.mayDeleteTopic(name) ? null : this.checkById('delete', topicId)
   }
 
-  operationsOn(resource: AclResource, name?: string): readonly Operation[] {
+  allowedOperations(resource: AclResource, name?: string): readonly Operation[] {
     return OPERATIONS_OF[resource].filter((operation) => this.may(operation, resource, name))
   }
 
@@ -76,7 +76,7 @@ export class Rights {
   /** Native clients find and follow coordinators by the leaders of the internal topic. */
   mayKnowLeaders(topic: string): boolean {
     if (this.may('describe', 'topic', topic)) return true
-    return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.maySome('describe', 'group'))
+    return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.mayOnAny('describe', 'group'))
   }
 
   /** It never looks whether the resource exists (SEC-37). */
@@ -87,7 +87,7 @@ export class Rights {
   ): WireError | null {
     if (this.may(operation, resource, name)) return null
     const quoted = JSON.stringify(name.slice(0, TOPIC_NAME_MAX_CHARACTERS))
-    return this.#refuse(
+    return this.#deny(
       operation,
       resource,
       name,
@@ -96,39 +96,40 @@ export class Rights {
   }
 
   /** An unknown id is refused too, because the topic may appear before the request is served. */
-  refusalById(operation: Operation, topicId: TopicId): WireError | null {
+  checkById(operation: Operation, topicId: TopicId): WireError | null {
     const name = this.#source.image.topics.get(topicId)?.name
     if (name === undefined)
       return wireError('UNKNOWN_TOPIC_ID', `This node knows no topic with the id ${topicId}.`)
     if (this.may(operation, 'topic', name)) return null
     if (this.may('describe', 'topic', name)) return this.refusal(operation, 'topic', name)
-    return this.#refuse(operation, 'topic', name, `the topic with the id ${topicId}`)
+    return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
   }
 
   /** A writer of any topic gets a producer id (KIP-679). */
-  refusalOfProducerId(): WireError | null {
-    if (this.maySome('write', 'topic') || this.may('idempotent-write', 'cluster')) return null
-    return this.#refuse('write', 'topic', '', 'any topic')
+  checkInitProducerId(): WireError | null {
+    if (this.mayOnAny('write', 'topic') || this.may('idempotent-write', 'cluster')) return null
+    return this.#deny('write', 'topic', '', 'any topic')
   }
 
   /** For an API that no rule opens. */
-  refusalOfApi(): WireError {
+  denyApi(): WireError {
     this.#audit('cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
-    return wireError(CODES.cluster, `No rule can allow ${this.#request.api}.`)
+    return wireError(ERROR_BY_RESOURCE.cluster, `No rule can allow ${this.#request.api}.`)
   }
 
   /** Whether the operation is allowed on any name. Scopes and rules count apart, so it opens nothing that has a name. */
-  maySome(operation: Operation, resource: AclResource): boolean {
+  mayOnAny(operation: Operation, resource: AclResource): boolean {
     const { principal, scopes } = this.#request.caller.login
     if (scopes?.every(({ name }) => !this.#isInScope(operation, resource, name))) return false
-    const asker = { principal, host: this.#request.host }
-    return this.#source.rulesFor(principal)?.allowsSome(asker, operation, resource) ?? true
+    const client = { principal, host: this.#request.host }
+    return this.#source.aclsFor(principal)?.allowsSome(client, operation, resource) ?? true
   }
 
   /** As in Kafka, these two on the cluster count for every topic. Unlike there, an ACL that denies them on the topic still wins. */
-  #mayThroughCluster(operation: 'create' | 'delete', topic: string): boolean {
-    const asker = { principal: this.#request.caller.login.principal, host: this.#request.host }
-    const isDenied = this.#source.rulesFor(asker.principal)?.denies(asker, operation, 'topic', topic) ?? false
+  #mayViaCluster(operation: 'create' | 'delete', topic: string): boolean {
+    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    const isDenied =
+      this.#source.aclsFor(client.principal)?.denies(client, operation, 'topic', topic) ?? false
     return !isDenied && this.may(operation, 'cluster')
   }
 
@@ -137,20 +138,23 @@ export class Rights {
     return scopes === null || (allowedByScopes(scopes, resource, name) & BITS[operation]) !== 0
   }
 
-  #refuse(operation: Operation, resource: AclResource, name: string, shown: string): WireError {
+  #deny(operation: Operation, resource: AclResource, name: string, description: string): WireError {
     this.#audit(operation, resource, name)
     const { principal } = this.#request.caller.login
-    const byRules = `${principal === ANONYMOUS_PRINCIPAL ? 'Log in, or ask' : 'Ask'} an administrator for a rule (vltava acl add).`
+    const aclRemedy = `${principal === ANONYMOUS_PRINCIPAL ? 'Log in, or ask' : 'Ask'} an administrator for a rule (vltava acl add).`
     const remedy = this.#isInScope(operation, resource, name)
-      ? byRules
+      ? aclRemedy
       : 'Its token does not cover that; use one that does.'
-    return wireError(CODES[resource], `${principal} lacks the right "${operation}" on ${shown}. ${remedy}`)
+    return wireError(
+      ERROR_BY_RESOURCE[resource],
+      `${principal} lacks the right "${operation}" on ${description}. ${remedy}`,
+    )
   }
 
   #audit(operation: Operation, resource: AclResource, resourceName: string): void {
     const { caller, host: remoteAddress, protocol, api } = this.#request
     const { principal } = caller.login
-    this.#source.audit.operationRefused({
+    this.#source.audit.operationDenied({
       protocol,
       remoteAddress,
       principal,

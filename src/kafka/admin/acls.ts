@@ -20,8 +20,8 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
-import { controllerWithin } from './ask-controller.ts'
-import { groupBy, type Outcome, outcomeOf, SUCCESS, TOO_MANY } from './entries.ts'
+import { controllerForwarder } from './ask-controller.ts'
+import { groupBy, type Outcome, SUCCESS, TOO_MANY, toOutcome } from './entries.ts'
 import { describeAccess } from './loaded-access.ts'
 
 type Filter = RequestOf<typeof describeAclsApi>
@@ -32,40 +32,40 @@ const ANY = 1
 const FIRST_NAME = 2
 const PATTERNS = ['match', ...ACL_PATTERNS] as const
 
-export function answerDescribeAcls(broker: BrokerFlows, filter: Filter): ResponseOf<typeof describeAclsApi> {
+export function handleDescribeAcls(broker: BrokerFlows, filter: Filter): ResponseOf<typeof describeAclsApi> {
   return describeAccess(broker, ({ acls }) => {
-    const query = queryOf(filter)
+    const query = toAclQuery(filter)
     const found = query === null ? [] : [...acls.values()].filter(aclMatcher(query))
     const byResource = groupBy(found, ({ resource, pattern, name }) => `${resource} ${pattern} ${name}`)
     return {
       resources: [...byResource.values()].map((group) => ({
-        ...bindingOf(group[0]!),
-        acls: group.map(bindingOf),
+        ...toAclBinding(group[0]!),
+        acls: group.map(toAclBinding),
       })),
     }
   })
 }
 
-export async function answerCreateAcls(
+export async function handleCreateAcls(
   broker: BrokerFlows,
   { creations }: RequestOf<typeof createAclsApi>,
 ): Promise<ResponseOf<typeof createAclsApi>> {
-  const ask = controllerWithin(broker)
-  const results = await answerInBatches(creations, aclOf, async (acls) => {
-    await ask(createAcls, { acls })
+  const forward = controllerForwarder(broker)
+  const results = await processInBatches(creations, toAcl, async (acls) => {
+    await forward(createAcls, { acls })
     return acls.map(() => SUCCESS)
   })
   return { results }
 }
 
-export async function answerDeleteAcls(
+export async function handleDeleteAcls(
   broker: BrokerFlows,
   request: RequestOf<typeof deleteAclsApi>,
 ): Promise<ResponseOf<typeof deleteAclsApi>> {
-  const ask = controllerWithin(broker)
-  const filterResults = await answerInBatches(request.filters, queryOf, async (filters) => {
-    const { removed } = await ask(deleteAcls, { filters })
-    return removed.map((acls) => ({ matchingAcls: acls.map(bindingOf) }))
+  const forward = controllerForwarder(broker)
+  const filterResults = await processInBatches(request.filters, toAclQuery, async (filters) => {
+    const { removed } = await forward(deleteAcls, { filters })
+    return removed.map((acls) => ({ matchingAcls: acls.map(toAclBinding) }))
   })
   return { filterResults }
 }
@@ -74,41 +74,41 @@ export async function answerDeleteAcls(
  * Answers by position. A bad entry fails alone; the others go to the controller together, as each change costs a commit.
  * @param translate returns null for an entry with nothing to do, or throws its error
  */
-async function answerInBatches<Entry, Native, Result>(
+async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],
   translate: (entry: Entry) => Native | null,
-  act: (batch: readonly Native[]) => Promise<readonly Result[]>,
+  run: (batch: readonly Native[]) => Promise<readonly Result[]>,
 ): Promise<(Result | Outcome)[]> {
   const waiting: { readonly at: number; readonly native: Native }[] = []
-  const answers = entries.map((entry, at): Result | Outcome => {
+  const outcomes = entries.map((entry, at): Result | Outcome => {
     if (at >= KAFKA_ADMIN_ENTRIES_MAX) return TOO_MANY
     try {
       const native = translate(entry)
       if (native !== null) waiting.push({ at, native })
       return SUCCESS
     } catch (thrown) {
-      return outcomeOf(thrown)
+      return toOutcome(thrown)
     }
   })
   while (waiting.length > 0) {
     const batch = waiting.splice(0, KAFKA_ACLS_AT_ONCE_MAX)
-    const results = await act(batch.map(({ native }) => native)).catch((thrown: unknown) =>
-      batch.map(() => outcomeOf(thrown)),
+    const results = await run(batch.map(({ native }) => native)).catch((thrown: unknown) =>
+      batch.map(() => toOutcome(thrown)),
     )
-    for (const [i, { at }] of batch.entries()) answers[at] = results[i]!
+    for (const [i, { at }] of batch.entries()) outcomes[at] = results[i]!
   }
-  return answers
+  return outcomes
 }
 
-function aclOf({ principal, host, resourceName: name, ...codes }: Creation): Acl {
+function toAcl({ principal, host, resourceName: name, ...codes }: Creation): Acl {
   const acl: Acl = {
     principal,
     host,
     name,
-    operation: nameOf(ACL_OPERATIONS, codes.operation, 'operation'),
-    permission: nameOf(ACL_PERMISSIONS, codes.permissionType, 'permission'),
-    resource: nameOf(ACL_RESOURCES, codes.resourceType, 'resource type'),
-    pattern: nameOf(ACL_PATTERNS, codes.resourcePatternType, 'pattern type', FIRST_NAME + 1),
+    operation: enumName(ACL_OPERATIONS, codes.operation, 'operation'),
+    permission: enumName(ACL_PERMISSIONS, codes.permissionType, 'permission'),
+    resource: enumName(ACL_RESOURCES, codes.resourceType, 'resource type'),
+    pattern: enumName(ACL_PATTERNS, codes.resourcePatternType, 'pattern type', FIRST_NAME + 1),
   }
   const problem = aclProblem(acl)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
@@ -116,17 +116,17 @@ function aclOf({ principal, host, resourceName: name, ...codes }: Creation): Acl
 }
 
 /** null for a filter that no stored rule can meet, such as one for delegation tokens. */
-function queryOf(filter: Filter): AclQuery | null {
+function toAclQuery(filter: Filter): AclQuery | null {
   const { principalFilter: principal, hostFilter: host, resourceNameFilter: name } = filter
-  const isBeyond =
+  const isOutOfRange =
     filter.resourceTypeFilter >= FIRST_NAME + ACL_RESOURCES.length ||
     filter.operation >= FIRST_NAME + ACL_OPERATIONS.length ||
     (principal ?? '').length > PRINCIPAL_MAX_CHARACTERS ||
     (host ?? '').length > IP_ADDRESS_MAX_CHARACTERS ||
     (name ?? '').length > TOPIC_NAME_MAX_CHARACTERS
-  if (isBeyond) return null
+  if (isOutOfRange) return null
   const orAny = <Name extends string>(names: readonly Name[], code: number, field: string): Name | null =>
-    code === ANY ? null : nameOf(names, code, field)
+    code === ANY ? null : enumName(names, code, field)
   return {
     principal,
     host,
@@ -138,7 +138,7 @@ function queryOf(filter: Filter): AclQuery | null {
   }
 }
 
-function nameOf<Name extends string>(
+function enumName<Name extends string>(
   names: readonly Name[],
   code: number,
   field: string,
@@ -152,7 +152,7 @@ function nameOf<Name extends string>(
   )
 }
 
-function bindingOf(acl: Acl): Omit<Creation, 'resourcePatternType'> & { readonly patternType: number } {
+function toAclBinding(acl: Acl): Omit<Creation, 'resourcePatternType'> & { readonly patternType: number } {
   return {
     resourceType: FIRST_NAME + ACL_RESOURCES.indexOf(acl.resource),
     resourceName: acl.name,

@@ -29,42 +29,42 @@ import {
   describeUserScramCredentialsApi,
 } from '../../kafka-wire/apis/users.ts'
 import type { KafkaRouter } from '../serving/call.ts'
-import { answerCreateAcls, answerDeleteAcls, answerDescribeAcls } from './acls.ts'
-import { answerDescribeCluster, answerDescribeQuorum, answerDescribeTopicPartitions } from './cluster.ts'
-import { answerAlterConfigs, answerDescribeConfigs, answerIncrementalAlterConfigs } from './configs.ts'
-import { answerAlterLogDirs, answerDescribeLogDirs, answerDescribeProducers } from './logs.ts'
-import { answerAlterQuotas, answerDescribeQuotas } from './quotas.ts'
-import { answerAlterReassignments, answerElectLeaders, answerListReassignments } from './replicas.ts'
+import { handleCreateAcls, handleDeleteAcls, handleDescribeAcls } from './acls.ts'
+import { handleDescribeCluster, handleDescribeQuorum, handleDescribeTopicPartitions } from './cluster.ts'
+import { handleAlterConfigs, handleDescribeConfigs, handleIncrementalAlterConfigs } from './configs.ts'
+import { handleAlterLogDirs, handleDescribeLogDirs, handleDescribeProducers } from './logs.ts'
+import { handleAlterQuotas, handleDescribeQuotas } from './quotas.ts'
+import { handleAlterReassignments, handleElectLeaders, handleListReassignments } from './replicas.ts'
 import {
-  answerCreatePartitions,
-  answerCreateTopics,
-  answerDeleteRecords,
-  answerDeleteTopics,
+  handleCreatePartitions,
+  handleCreateTopics,
+  handleDeleteRecords,
+  handleDeleteTopics,
 } from './topics.ts'
-import { answerAlterUsers, answerDescribeUsers } from './users.ts'
+import { handleAlterUsers, handleDescribeUsers } from './users.ts'
 
 export function addAdminHandlers(router: KafkaRouter, broker: BrokerFlows): void {
-  router.handle(createTopicsApi, ({ request }) => answerCreateTopics(broker, request))
-  router.handle(deleteTopicsApi, ({ request }) => answerDeleteTopics(broker, request))
-  router.handle(createPartitionsApi, ({ request }) => answerCreatePartitions(broker, request))
-  router.handle(deleteRecordsApi, ({ request }) => answerDeleteRecords(broker, request))
-  router.handle(describeConfigsApi, ({ request }) => answerDescribeConfigs(broker, request))
-  router.handle(alterConfigsApi, ({ request }) => answerAlterConfigs(broker, request))
-  router.handle(incrementalAlterConfigsApi, ({ request }) => answerIncrementalAlterConfigs(broker, request))
-  router.handle(electLeadersApi, ({ request }) => answerElectLeaders(broker, request))
-  router.handle(alterPartitionReassignmentsApi, ({ request }) => answerAlterReassignments(broker, request))
-  router.handle(listPartitionReassignmentsApi, ({ request }) => answerListReassignments(broker, request))
-  router.handle(alterReplicaLogDirsApi, ({ request }) => answerAlterLogDirs(broker, request))
-  router.handle(describeLogDirsApi, ({ request }) => answerDescribeLogDirs(broker, request))
-  router.handle(describeProducersApi, ({ request }) => answerDescribeProducers(broker, request))
-  router.handle(describeClusterApi, (call) => answerDescribeCluster(broker, call))
-  router.handle(describeTopicPartitionsApi, ({ request }) => answerDescribeTopicPartitions(broker, request))
-  router.handle(describeQuorumApi, ({ request }) => answerDescribeQuorum(broker, request))
-  router.handle(describeAclsApi, ({ request }) => answerDescribeAcls(broker, request))
-  router.handle(createAclsApi, ({ request }) => answerCreateAcls(broker, request))
-  router.handle(deleteAclsApi, ({ request }) => answerDeleteAcls(broker, request))
-  router.handle(describeClientQuotasApi, ({ request }) => answerDescribeQuotas(broker, request))
-  router.handle(alterClientQuotasApi, ({ request }) => answerAlterQuotas(broker, request))
-  router.handle(describeUserScramCredentialsApi, ({ request }) => answerDescribeUsers(broker, request))
-  router.handle(alterUserScramCredentialsApi, ({ request }) => answerAlterUsers(broker, request))
+  router.handle(createTopicsApi, ({ request }) => handleCreateTopics(broker, request))
+  router.handle(deleteTopicsApi, ({ request }) => handleDeleteTopics(broker, request))
+  router.handle(createPartitionsApi, ({ request }) => handleCreatePartitions(broker, request))
+  router.handle(deleteRecordsApi, ({ request }) => handleDeleteRecords(broker, request))
+  router.handle(describeConfigsApi, ({ request }) => handleDescribeConfigs(broker, request))
+  router.handle(alterConfigsApi, ({ request }) => handleAlterConfigs(broker, request))
+  router.handle(incrementalAlterConfigsApi, ({ request }) => handleIncrementalAlterConfigs(broker, request))
+  router.handle(electLeadersApi, ({ request }) => handleElectLeaders(broker, request))
+  router.handle(alterPartitionReassignmentsApi, ({ request }) => handleAlterReassignments(broker, request))
+  router.handle(listPartitionReassignmentsApi, ({ request }) => handleListReassignments(broker, request))
+  router.handle(alterReplicaLogDirsApi, ({ request }) => handleAlterLogDirs(broker, request))
+  router.handle(describeLogDirsApi, ({ request }) => handleDescribeLogDirs(broker, request))
+  router.handle(describeProducersApi, ({ request }) => handleDescribeProducers(broker, request))
+  router.handle(describeClusterApi, (call) => handleDescribeCluster(broker, call))
+  router.handle(describeTopicPartitionsApi, ({ request }) => handleDescribeTopicPartitions(broker, request))
+  router.handle(describeQuorumApi, ({ request }) => handleDescribeQuorum(broker, request))
+  router.handle(describeAclsApi, ({ request }) => handleDescribeAcls(broker, request))
+  router.handle(createAclsApi, ({ request }) => handleCreateAcls(broker, request))
+  router.handle(deleteAclsApi, ({ request }) => handleDeleteAcls(broker, request))
+  router.handle(describeClientQuotasApi, ({ request }) => handleDescribeQuotas(broker, request))
+  router.handle(alterClientQuotasApi, ({ request }) => handleAlterQuotas(broker, request))
+  router.handle(describeUserScramCredentialsApi, ({ request }) => handleDescribeUsers(broker, request))
+  router.handle(alterUserScramCredentialsApi, ({ request }) => handleAlterUsers(broker, request))
 }

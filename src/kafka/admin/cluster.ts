@@ -9,15 +9,15 @@ import { describeQuorum } from '../../protocol/quorum-admin.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { ALL_OPERATIONS, partitionMetadataOf, topicNamed } from '../serving/topics.ts'
-import { controllerWithin } from './ask-controller.ts'
-import { outcomeOf } from './entries.ts'
+import { ALL_OPERATIONS, partitionMetadata, topicNamed } from '../serving/topics.ts'
+import { controllerForwarder } from './ask-controller.ts'
+import { toOutcome } from './entries.ts'
 
 const BROKER_ENDPOINTS = 1
 /** Kafka's name for the metadata log. */
 const METADATA_TOPIC = '__cluster_metadata'
 
-export function answerDescribeCluster(
+export function handleDescribeCluster(
   broker: BrokerFlows,
   { request, connection }: KafkaCall<typeof describeClusterApi>,
 ): ResponseOf<typeof describeClusterApi> {
@@ -42,7 +42,7 @@ export function answerDescribeCluster(
 type Page = ResponseOf<typeof describeTopicPartitionsApi>
 
 /** Pages through the topics in the order of their names. No topics in the request means all. */
-export function answerDescribeTopicPartitions(
+export function handleDescribeTopicPartitions(
   { newestImage: image }: BrokerFlows,
   { topics: named, responsePartitionLimit, cursor }: RequestOf<typeof describeTopicPartitionsApi>,
 ): Page {
@@ -60,7 +60,7 @@ export function answerDescribeTopicPartitions(
     const start = name === cursor?.topicName ? Math.max(0, cursor.partitionIndex) : 0
     const end = start + partitionsLeft
     const partitions = topic.partitions.slice(start, end).map((partition) => ({
-      ...partitionMetadataOf(image, partition),
+      ...partitionMetadata(image, partition),
       eligibleLeaderReplicas: partition.elr,
       lastKnownElr: partition.lastKnownElr,
     }))
@@ -78,7 +78,7 @@ export function answerDescribeTopicPartitions(
 }
 
 /** Learners are Kafka's observers. A metadata offset names the last entry, where Kafka's offsets name the next one. */
-export async function answerDescribeQuorum(
+export async function handleDescribeQuorum(
   broker: BrokerFlows,
   { topics }: RequestOf<typeof describeQuorumApi>,
 ): Promise<ResponseOf<typeof describeQuorumApi>> {
@@ -94,17 +94,17 @@ export async function answerDescribeQuorum(
     }
   }
   try {
-    const { leaderId, term, committedOffset, members } = await controllerWithin(broker)(describeQuorum, {})
+    const { leaderId, term, committedOffset, members } = await controllerForwarder(broker)(describeQuorum, {})
     const nowMs = broker.environment.clock.wallMs()
     const replicas = members.map(({ nodeId, directoryId, endOffset, silentMs, isCaughtUp, isVoter }) => {
-      const heardAtMs = silentMs === null ? -1 : nowMs - silentMs
+      const lastSeenMs = silentMs === null ? -1 : nowMs - silentMs
       return {
         isVoter,
         replicaId: nodeId,
         replicaDirectoryId: directoryId,
         logEndOffset: endOffset + 1,
-        lastFetchTimestamp: heardAtMs,
-        lastCaughtUpTimestamp: isCaughtUp ? heardAtMs : -1,
+        lastFetchTimestamp: lastSeenMs,
+        lastCaughtUpTimestamp: isCaughtUp ? lastSeenMs : -1,
       }
     })
     const currentVoters = replicas.filter(({ isVoter }) => isVoter)
@@ -120,6 +120,6 @@ export async function answerDescribeQuorum(
     const nodes = [...new Set(members.map(({ nodeId }) => nodeId))].map((nodeId) => ({ nodeId }))
     return { topics: [{ topicName: METADATA_TOPIC, partitions: [partition] }], nodes }
   } catch (thrown) {
-    return outcomeOf(thrown)
+    return toOutcome(thrown)
   }
 }

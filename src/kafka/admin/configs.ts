@@ -14,15 +14,15 @@ import { LIVE_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
-import { controllerWithin } from './ask-controller.ts'
-import { answerEach, groupBy } from './entries.ts'
+import { controllerForwarder } from './ask-controller.ts'
+import { groupBy, processEach } from './entries.ts'
 import {
   isList,
-  type KafkaSetting,
-  kafkaSettings,
+  type KafkaConfig,
   nativeChanges,
   type Resource,
   SOURCES,
+  toKafkaConfigs,
   withValue,
 } from './settings.ts'
 
@@ -34,19 +34,19 @@ export interface NamedResource {
   readonly resourceName: string
 }
 
-export async function answerDescribeConfigs(
+export async function handleDescribeConfigs(
   broker: BrokerFlows,
   { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof describeConfigsApi>,
 ): Promise<ResponseOf<typeof describeConfigsApi>> {
   // A resource that is named twice gets one answer with the settings of both entries.
   const merged = [...groupBy(resources, (entry) => `${entry.resourceType} ${entry.resourceName}`).values()]
-  const results = await answerEach(
+  const results = await processEach(
     merged,
-    ([entry]) => subjectOf(entry!),
+    ([entry]) => identify(entry!),
     (entries) => {
-      const isWanted = ({ name }: KafkaSetting): boolean =>
+      const isWanted = ({ name }: KafkaConfig): boolean =>
         entries.some(({ configurationKeys: keys }) => !keys?.length || keys.includes(name))
-      const configs = settingsOf(broker, entries[0]!)
+      const configs = currentConfigs(broker, entries[0]!)
         .filter(isWanted)
         .map((setting) => ({
           ...setting,
@@ -60,38 +60,38 @@ export async function answerDescribeConfigs(
 }
 
 /** Replaces all settings. The request to the controller names every setting, so it does not depend on what this broker knows. */
-export async function answerAlterConfigs(
+export async function handleAlterConfigs(
   broker: BrokerFlows,
   { resources, validateOnly }: RequestOf<typeof alterConfigsApi>,
 ): Promise<ResponseOf<typeof alterConfigsApi>> {
-  const ask = controllerWithin(broker)
-  const responses = await answerEach(resources, subjectOf, (entry) => {
-    const resource = resourceOf(entry)
+  const forward = controllerForwarder(broker)
+  const responses = await processEach(resources, identify, (entry) => {
+    const resource = resourceKind(entry)
     const changes = nativeChanges(resource, entry.configs)
     for (const name of resource === 'topic' ? Object.keys(TOPIC_SETTINGS) : LIVE_SETTING_NAMES) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
-    return ask(alterConfigs, { resource, name: entry.resourceName, changes, validateOnly })
+    return forward(alterConfigs, { resource, name: entry.resourceName, changes, validateOnly })
   })
   return { responses }
 }
 
-export async function answerIncrementalAlterConfigs(
+export async function handleIncrementalAlterConfigs(
   broker: BrokerFlows,
   { resources, validateOnly }: RequestOf<typeof incrementalAlterConfigsApi>,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
-  const ask = controllerWithin(broker)
-  const responses = await answerEach(resources, subjectOf, async (entry) => {
-    const resource = resourceOf(entry)
+  const forward = controllerForwarder(broker)
+  const responses = await processEach(resources, identify, async (entry) => {
+    const resource = resourceKind(entry)
     const { resourceName: name, configs } = entry
     if (new Set(configs.map((config) => config.name)).size < configs.length) {
       throw new VltavaError('INVALID_REQUEST', 'A setting is changed twice; change it once.')
     }
     const changes = nativeChanges(
       resource,
-      configs.map((config) => changeOf(broker, entry, config)),
+      configs.map((config) => toConfigChange(broker, entry, config)),
     )
-    if (changes.length > 0) await ask(alterConfigs, { resource, name, changes, validateOnly })
+    if (changes.length > 0) await forward(alterConfigs, { resource, name, changes, validateOnly })
     else if (resource === 'topic') topicNamed(broker.newestImage, name)
     return {}
   })
@@ -99,7 +99,7 @@ export async function answerIncrementalAlterConfigs(
 }
 
 /** A list is changed as this broker knows it, so of two changes at the same moment the later one wins. */
-function changeOf(
+function toConfigChange(
   broker: BrokerFlows,
   resource: NamedResource,
   config: ConfigChange & { readonly configOperation: number },
@@ -113,7 +113,7 @@ function changeOf(
       `The operation must be 0 (set), 1 (delete), 2 (append) or 3 (subtract), got ${operation}.`,
     )
   }
-  const setting = settingsOf(broker, resource).find((known) => known.name === name)
+  const setting = currentConfigs(broker, resource).find((known) => known.name === name)
   if (setting === undefined || !isList(setting))
     throw new VltavaError('INVALID_CONFIG', `${name} is no list; set its whole value.`)
   const entries = new Set(listEntries(setting.value ?? ''))
@@ -124,22 +124,22 @@ function changeOf(
   return { name, value: [...entries].join(',') }
 }
 
-function settingsOf(broker: BrokerFlows, entry: NamedResource): KafkaSetting[] {
-  const resource = resourceOf(entry)
+function currentConfigs(broker: BrokerFlows, entry: NamedResource): KafkaConfig[] {
+  const resource = resourceKind(entry)
   const { resourceName: name } = entry
   // Clients create a topic at one broker and describe it at another, which may still be making its logs.
   if (resource === 'topic')
-    return kafkaSettings(resource, shownTopicSettings(topicNamed(broker.newestImage, name).configs))
-  const settings = kafkaSettings(resource, broker.describeConfigs({ resource, name }).configs)
+    return toKafkaConfigs(resource, shownTopicSettings(topicNamed(broker.newestImage, name).configs))
+  const settings = toKafkaConfigs(resource, broker.describeConfigs({ resource, name }).configs)
   // For all brokers together, Kafka lists only the settings that have a value.
   return name === '' ? settings.filter(({ configSource }) => configSource !== SOURCES.default) : settings
 }
 
-function subjectOf({ resourceType, resourceName }: NamedResource): NamedResource {
+function identify({ resourceType, resourceName }: NamedResource): NamedResource {
   return { resourceType, resourceName }
 }
 
-function resourceOf({ resourceType }: NamedResource): Resource {
+function resourceKind({ resourceType }: NamedResource): Resource {
   if (resourceType === RESOURCE_TYPES.topic) return 'topic'
   if (resourceType === RESOURCE_TYPES.broker) return 'broker'
   throw new VltavaError(

@@ -31,7 +31,7 @@ export const TOO_MANY: Outcome = {
 }
 
 /** @param error a thrown value, the error in a native answer, or null for none */
-export function outcomeOf(error: unknown): Outcome {
+export function toOutcome(error: unknown): Outcome {
   return error === null ? SUCCESS : kafkaErrorOf(error, 'admin')
 }
 
@@ -40,27 +40,27 @@ export function outcomeOf(error: unknown): Outcome {
  * @param subjectOf the fields by which the answer names an entry
  * @param act returns the other fields of the answer, or throws its error
  */
-export async function answerEach<Entry, Subject extends object, Result extends object>(
+export async function processEach<Entry, Id extends object, Result extends object>(
   entries: readonly Entry[],
-  subjectOf: (entry: Entry) => Subject,
-  act: (entry: Entry) => Result | Promise<Result>,
-  atOnceMax = KAFKA_ADMIN_CHANGES_AT_ONCE_MAX,
-): Promise<(Subject & Outcome & Partial<Result>)[]> {
-  const groups = [...groupBy(entries, (entry) => JSON.stringify(subjectOf(entry))).values()]
-  const answers = groups.map(([entry]) => ({ ...subjectOf(entry!), ...TOO_MANY }))
+  identify: (entry: Entry) => Id,
+  run: (entry: Entry) => Result | Promise<Result>,
+  concurrency = KAFKA_ADMIN_CHANGES_AT_ONCE_MAX,
+): Promise<(Id & Outcome & Partial<Result>)[]> {
+  const groups = [...groupBy(entries, (entry) => JSON.stringify(identify(entry))).values()]
+  const outcomes = groups.map(([entry]) => ({ ...identify(entry!), ...TOO_MANY }))
   // The workers share one iterator.
   const waiting = groups.slice(0, KAFKA_ADMIN_ENTRIES_MAX).entries()
   const work = async (): Promise<void> => {
     for (const [i, group] of waiting) {
       try {
-        Object.assign(answers[i]!, SUCCESS, group.length > 1 ? NAMED_TWICE : await act(group[0]!))
+        Object.assign(outcomes[i]!, SUCCESS, group.length > 1 ? NAMED_TWICE : await run(group[0]!))
       } catch (thrown) {
-        Object.assign(answers[i]!, outcomeOf(thrown))
+        Object.assign(outcomes[i]!, toOutcome(thrown))
       }
     }
   }
-  await Promise.all(Array.from({ length: Math.min(atOnceMax, groups.length) }, work))
-  return answers as (Subject & Outcome & Partial<Result>)[]
+  await Promise.all(Array.from({ length: Math.min(concurrency, groups.length) }, work))
+  return outcomes as (Id & Outcome & Partial<Result>)[]
 }
 
 export interface NamedPartition {
@@ -69,25 +69,25 @@ export interface NamedPartition {
 }
 
 /** Like `answerEach`, for the partitions of topics. They all run at once, because each may wait for other replicas. */
-export async function answerPartitions<
+export async function processPartitions<
   Entry extends { readonly partitionIndex: number },
   Result extends object,
 >(
   topics: readonly { readonly name: string; readonly partitions: readonly Entry[] }[],
-  act: (entry: Entry & NamedPartition) => Result | Promise<Result>,
+  run: (entry: Entry & NamedPartition) => Result | Promise<Result>,
 ): Promise<(NamedPartition & Outcome & Partial<Result>)[]> {
   // A name stands once in the request and may have 32 KB, so the subjects hold its number.
   const named = [...groupBy(topics, ({ name }) => name)]
-  const entries = named.flatMap(([topic, lists], topicAt) =>
-    lists.flatMap(({ partitions }) => partitions.map((entry) => ({ ...entry, topic, topicAt }))),
+  const entries = named.flatMap(([topic, lists], topicIndex) =>
+    lists.flatMap(({ partitions }) => partitions.map((entry) => ({ ...entry, topic, topicIndex }))),
   )
-  const answers = await answerEach(
+  const outcomes = await processEach(
     entries,
-    ({ topicAt, partitionIndex }) => ({ topicAt, partitionIndex }),
-    act,
+    ({ topicIndex, partitionIndex }) => ({ topicIndex, partitionIndex }),
+    run,
     KAFKA_ADMIN_ENTRIES_MAX,
   )
-  return answers.map((answer) => ({ ...answer, topic: named[answer.topicAt]![0] }))
+  return outcomes.map((result) => ({ ...result, topic: named[result.topicIndex]![0] }))
 }
 
 /** The nesting of Kafka's answers. */
@@ -98,7 +98,7 @@ export function byTopic<Row extends { readonly topic: string }>(
 }
 
 /** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
-export function partitionNamed(
+export function requirePartition(
   image: ClusterImage,
   { topic: name, partitionIndex }: NamedPartition,
 ): PartitionImage & { readonly topicId: TopicId } {

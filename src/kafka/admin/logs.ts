@@ -10,9 +10,9 @@ import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { KAFKA_DESCRIBED_PRODUCERS_MAX } from '../../model/limits.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { answerEach, answerPartitions, byTopic, partitionFilter, partitionNamed } from './entries.ts'
+import { byTopic, partitionFilter, processEach, processPartitions, requirePartition } from './entries.ts'
 
-export async function answerDescribeLogDirs(
+export async function handleDescribeLogDirs(
   { nodeId, image, registry, directory }: BrokerFlows,
   { topics }: RequestOf<typeof describeLogDirsApi>,
 ): Promise<ResponseOf<typeof describeLogDirsApi>> {
@@ -21,7 +21,7 @@ export async function answerDescribeLogDirs(
     const topic = image.topics.get(topicId)?.name
     return topic !== undefined && isWanted(topic, partition) ? [{ topic, log }] : []
   })
-  const sizes = await answerEach(
+  const sizes = await processEach(
     logs,
     ({ topic, log }) => ({ topic, partitionIndex: log.partition }),
     async ({ log }) => ({ partitionSize: await log.retained.bytesFrom(0) }),
@@ -38,7 +38,7 @@ export async function answerDescribeLogDirs(
 }
 
 /** A broker has one directory, so nothing moves. The rollback plan of kafka-reassign-partitions names it all the same. */
-export async function answerAlterLogDirs(
+export async function handleAlterLogDirs(
   { image, registry, directory }: BrokerFlows,
   { dirs }: RequestOf<typeof alterReplicaLogDirsApi>,
 ): Promise<ResponseOf<typeof alterReplicaLogDirsApi>> {
@@ -48,30 +48,30 @@ export async function answerAlterLogDirs(
       partitions: partitions.map((partitionIndex) => ({ partitionIndex, path })),
     })),
   )
-  const answers = await answerPartitions(moves, (entry): { errorCode: number } => {
+  const outcomes = await processPartitions(moves, (entry): { errorCode: number } => {
     if (entry.path !== directory.path) return { errorCode: KAFKA_ERRORS.LOG_DIR_NOT_FOUND }
-    const { topicId, partition } = partitionNamed(image, entry)
+    const { topicId, partition } = requirePartition(image, entry)
     // The tool asks again until the reassignment has brought the replica here.
     const isHosted = registry.find(partitionKey(topicId, partition)) !== null
     return { errorCode: isHosted ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.REPLICA_NOT_AVAILABLE }
   })
-  return { results: byTopic(answers).map(({ name, partitions }) => ({ topicName: name, partitions })) }
+  return { results: byTopic(outcomes).map(({ name, partitions }) => ({ topicName: name, partitions })) }
 }
 
 /** Every replica answers, as in Kafka. */
-export async function answerDescribeProducers(
+export async function handleDescribeProducers(
   { image, registry, environment: { clock } }: BrokerFlows,
   { topics }: RequestOf<typeof describeProducersApi>,
 ): Promise<ResponseOf<typeof describeProducersApi>> {
   const wallOffsetMs = clock.wallMs() - clock.monotonicMs()
   let producersLeft = KAFKA_DESCRIBED_PRODUCERS_MAX
-  const answers = await answerPartitions(
+  const outcomes = await processPartitions(
     topics.map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex })),
     })),
     (entry) => {
-      const { topicId, partition } = partitionNamed(image, entry)
+      const { topicId, partition } = requirePartition(image, entry)
       const { entries } = registry.require(partitionKey(topicId, partition)).log.producers.state
       producersLeft -= entries.size
       if (producersLeft < 0) {
@@ -92,5 +92,5 @@ export async function answerDescribeProducers(
       return { activeProducers }
     },
   )
-  return { topics: byTopic(answers) }
+  return { topics: byTopic(outcomes) }
 }

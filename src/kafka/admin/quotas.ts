@@ -15,8 +15,8 @@ import {
   quotaMatcher,
 } from '../../model/quotas.ts'
 import { alterQuotas } from '../../protocol/security/access-admin.ts'
-import { controllerWithin } from './ask-controller.ts'
-import { answerEach, SUCCESS } from './entries.ts'
+import { controllerForwarder } from './ask-controller.ts'
+import { processEach, SUCCESS } from './entries.ts'
 import { describeAccess } from './loaded-access.ts'
 
 type Describe = typeof describeClientQuotasApi
@@ -25,12 +25,12 @@ type Alter = typeof alterClientQuotasApi
 const TYPES = { user: 'user', clientId: 'client-id', ip: 'ip' } as const
 const MATCH = { exact: 0, default: 1, any: 2 } as const
 
-export function answerDescribeQuotas(
+export function handleDescribeQuotas(
   broker: BrokerFlows,
   request: RequestOf<Describe>,
 ): ResponseOf<Describe> {
   return describeAccess(broker, ({ quotas }) => ({
-    entries: [...quotas.values()].filter(matcherOf(request)).map(({ entity, values }) => ({
+    entries: [...quotas.values()].filter(toQuotaFilter(request)).map(({ entity, values }) => ({
       entity: QUOTA_PARTS.filter((part) => entity[part] !== null).map((part) => ({
         entityType: TYPES[part],
         entityName: entity[part] === QUOTA_DEFAULT ? null : entity[part],
@@ -40,25 +40,25 @@ export function answerDescribeQuotas(
   }))
 }
 
-export async function answerAlterQuotas(
+export async function handleAlterQuotas(
   broker: BrokerFlows,
   request: RequestOf<Alter>,
 ): Promise<ResponseOf<Alter>> {
-  const ask = controllerWithin(broker)
-  const entries = await answerEach(
+  const forward = controllerForwarder(broker)
+  const entries = await processEach(
     request.entries,
     ({ entity }) => ({ entity }),
     async ({ entity, ops }) => {
       const change = {
-        entity: entityOf(entity, ({ entityName }) => entityName ?? QUOTA_DEFAULT),
+        entity: toEntity(entity, ({ entityName }) => entityName ?? QUOTA_DEFAULT),
         values: ops
           .filter(({ remove }) => !remove)
-          .map(({ key, value }) => ({ name: quotaNamed(key), value })),
-        removed: ops.filter(({ remove }) => remove).map(({ key }) => quotaNamed(key)),
+          .map(({ key, value }) => ({ name: parseQuotaName(key), value })),
+        removed: ops.filter(({ remove }) => remove).map(({ key }) => parseQuotaName(key)),
       }
       const problem = quotaChangeProblem(change)
       if (problem !== null) throw invalid(problem)
-      await ask(alterQuotas, { ...change, validateOnly: request.validateOnly })
+      await forward(alterQuotas, { ...change, validateOnly: request.validateOnly })
       return SUCCESS
     },
   )
@@ -66,9 +66,9 @@ export async function answerAlterQuotas(
 }
 
 /** An entity must have each part that the filter names, and with `strict` no other. `any` finds the default too, as in Kafka. */
-function matcherOf({ components, strict }: RequestOf<Describe>): (quota: Quota) => boolean {
+function toQuotaFilter({ components, strict }: RequestOf<Describe>): (quota: Quota) => boolean {
   const hasNames = quotaMatcher(
-    entityOf(components, ({ matchType, match }) => {
+    toEntity(components, ({ matchType, match }) => {
       if (matchType === MATCH.exact && match !== null) return match
       if (matchType === MATCH.default && match === null) return QUOTA_DEFAULT
       if (matchType === MATCH.any && match === null) return null
@@ -85,21 +85,21 @@ function matcherOf({ components, strict }: RequestOf<Describe>): (quota: Quota) 
     )
 }
 
-function entityOf<Part extends { readonly entityType: string }>(
+function toEntity<Part extends { readonly entityType: string }>(
   parts: readonly Part[],
-  nameOf: (part: Part) => string | null,
+  getName: (part: Part) => string | null,
 ): QuotaEntity {
   const known = QUOTA_PARTS.map((part) => parts.find(({ entityType }) => entityType === TYPES[part]))
-  const stray = parts.find((part) => !known.includes(part))
-  if (stray !== undefined)
+  const invalidPart = parts.find((part) => !known.includes(part))
+  if (invalidPart !== undefined)
     throw invalid(
-      `An entity has each of ${Object.values(TYPES).join(', ')} at most once, got ${shown(stray.entityType)}.`,
+      `An entity has each of ${Object.values(TYPES).join(', ')} at most once, got ${shown(invalidPart.entityType)}.`,
     )
-  const [user = null, clientId = null, ip = null] = known.map((part) => part && nameOf(part))
+  const [user = null, clientId = null, ip = null] = known.map((part) => part && getName(part))
   return { user, clientId, ip }
 }
 
-function quotaNamed(key: string): QuotaName {
+function parseQuotaName(key: string): QuotaName {
   const known = QUOTA_NAMES.find((name) => name === key)
   if (known !== undefined) return known
   throw invalid(`There is no quota ${shown(key)}; there are ${QUOTA_NAMES.join(', ')}.`)

@@ -12,21 +12,21 @@ import { REPLICAS_MAX } from '../../model/limits.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { controllerWithin } from './ask-controller.ts'
+import { controllerForwarder } from './ask-controller.ts'
 import {
-  answerEach,
-  answerPartitions,
   byTopic,
   type Outcome,
-  outcomeOf,
   partitionFilter,
-  partitionNamed,
+  processEach,
+  processPartitions,
+  requirePartition,
+  toOutcome,
 } from './entries.ts'
 
 /** By Kafka's election type. */
 const ELECTIONS = ['preferred', 'unclean'] as const
 
-export async function answerElectLeaders(
+export async function handleElectLeaders(
   broker: BrokerFlows,
   { electionType, topicPartitions, timeoutMs }: RequestOf<typeof electLeadersApi>,
 ): Promise<ResponseOf<typeof electLeadersApi>> {
@@ -42,53 +42,53 @@ export async function answerElectLeaders(
       topic: name,
       partitions: partitions.filter(isNeeded).map(({ partition }) => partition),
     }))
-  const answers = await answerPartitions(
+  const outcomes = await processPartitions(
     wanted.map(({ topic, partitions }) => ({
       name: topic,
       partitions: partitions.map((partitionIndex) => ({ partitionIndex })),
     })),
     (entry) => {
-      const partition = partitionNamed(image, entry)
+      const partition = requirePartition(image, entry)
       if (isNeeded(partition)) return {}
       throw new VltavaError('ELECTION_NOT_NEEDED', `Broker ${partition.leader} leads already.`)
     },
   )
-  const ask = controllerWithin(broker, timeoutMs)
-  await answerEach(
-    byTopic(answers.filter(isAccepted)),
+  const forward = controllerForwarder(broker, timeoutMs)
+  await processEach(
+    byTopic(outcomes.filter(isAccepted)),
     ({ name }) => ({ name }),
     async ({ name, partitions: rows }) => {
       const partitions = rows.map(({ partitionIndex }) => partitionIndex)
-      await takeOutcomes(rows, ask(electLeaders, { topic: name, partitions, election, replica: null }))
+      await applyOutcomes(rows, forward(electLeaders, { topic: name, partitions, election, replica: null }))
       return {}
     },
   )
   return {
-    replicaElectionResults: byTopic(answers).map(({ name, partitions }) => ({
+    replicaElectionResults: byTopic(outcomes).map(({ name, partitions }) => ({
       topic: name,
       partitionResult: partitions.map((row) => ({ ...row, partitionId: row.partitionIndex })),
     })),
   }
 }
 
-export async function answerAlterReassignments(
+export async function handleAlterReassignments(
   broker: BrokerFlows,
   { topics, allowReplicationFactorChange, timeoutMs }: RequestOf<typeof alterPartitionReassignmentsApi>,
 ): Promise<ResponseOf<typeof alterPartitionReassignmentsApi>> {
-  const answers = await answerPartitions(topics, (entry) => {
-    const partition = partitionNamed(broker.newestImage, entry)
+  const outcomes = await processPartitions(topics, (entry) => {
+    const partition = requirePartition(broker.newestImage, entry)
     if (entry.replicas !== null) checkTarget(partition, entry.replicas, allowReplicationFactorChange)
     return { move: { topic: entry.topic, partition: partition.partition, replicas: entry.replicas } }
   })
-  const accepted = answers.filter(isAccepted)
+  const accepted = outcomes.filter(isAccepted)
   if (accepted.length > 0) {
-    const ask = controllerWithin(broker, timeoutMs)
-    await takeOutcomes(
+    const forward = controllerForwarder(broker, timeoutMs)
+    await applyOutcomes(
       accepted,
-      ask(alterPartitionReassignments, { partitions: accepted.map(({ move }) => move!) }),
+      forward(alterPartitionReassignments, { partitions: accepted.map(({ move }) => move!) }),
     )
   }
-  return { allowReplicationFactorChange, responses: byTopic(answers) }
+  return { allowReplicationFactorChange, responses: byTopic(outcomes) }
 }
 
 /** Checks what the native request cannot carry. The controller checks the rest. */
@@ -107,7 +107,7 @@ function checkTarget(partition: PartitionImage, target: readonly number[], mayCh
   )
 }
 
-export async function answerListReassignments(
+export async function handleListReassignments(
   broker: BrokerFlows,
   { topics, timeoutMs }: RequestOf<typeof listPartitionReassignmentsApi>,
 ): Promise<ResponseOf<typeof listPartitionReassignmentsApi>> {
@@ -115,7 +115,7 @@ export async function answerListReassignments(
     topics?.map(({ name, partitionIndexes }) => ({ topic: name, partitions: partitionIndexes })) ?? null,
   )
   try {
-    const { partitions } = await controllerWithin(broker, timeoutMs)(listPartitionReassignments, {})
+    const { partitions } = await controllerForwarder(broker, timeoutMs)(listPartitionReassignments, {})
     const rows = partitions
       .filter(({ topic, partition }) => isWanted(topic, partition))
       .map(({ topic, partition, original, target }) => {
@@ -127,7 +127,7 @@ export async function answerListReassignments(
       })
     return { topics: byTopic(rows) }
   } catch (thrown) {
-    return outcomeOf(thrown)
+    return toOutcome(thrown)
   }
 }
 
@@ -136,13 +136,13 @@ function isAccepted({ errorCode }: Outcome): boolean {
 }
 
 /** Writes the controller's answer into the rows, which are in the order of its request. */
-async function takeOutcomes(
+async function applyOutcomes(
   rows: readonly Outcome[],
-  answer: Promise<{ readonly partitions: readonly { readonly error: unknown }[] }>,
+  result: Promise<{ readonly partitions: readonly { readonly error: unknown }[] }>,
 ): Promise<void> {
-  const errors = await answer.then(
+  const errors = await result.then(
     ({ partitions }) => partitions.map(({ error }) => error),
     (thrown: unknown) => rows.map(() => thrown),
   )
-  for (const [i, row] of rows.entries()) Object.assign(row, outcomeOf(errors[i]))
+  for (const [i, row] of rows.entries()) Object.assign(row, toOutcome(errors[i]))
 }

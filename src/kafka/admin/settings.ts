@@ -7,9 +7,9 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeConfigs } from '../../protocol/configs.ts'
 
 export type Resource = 'topic' | 'broker'
-type NativeSetting = ResponseOf<typeof describeConfigs>['configs'][number]
+type NativeConfig = ResponseOf<typeof describeConfigs>['configs'][number]
 
-export interface KafkaSetting {
+export interface KafkaConfig {
   readonly name: string
   readonly value: string | null
   readonly readOnly: boolean
@@ -33,28 +33,28 @@ const KAFKA_NO_LIMIT = '9223372036854775807'
 const NO_LIMIT = String(Number.MAX_SAFE_INTEGER)
 
 /** A setting of Kafka that clients send and Vltava lacks. It is shown with one value and never stored. */
-interface FixedSetting {
+interface FixedConfig {
   readonly type: keyof typeof TYPES
   readonly value: string
   /** Further values that are taken. */
-  readonly alsoTakes?: RegExp
+  readonly alsoAccepts?: RegExp
   readonly doc: string
 }
 
-const ANY_TIMESTAMP: FixedSetting = {
+const ANY_TIMESTAMP: FixedConfig = {
   type: 'long',
   value: KAFKA_NO_LIMIT,
   doc: 'Brokers do not compare timestamps with their clock.',
 }
 /** kafka-reassign-partitions sets these lists together with the rates, and removes them afterwards. */
-const THROTTLED_REPLICAS: FixedSetting = {
+const THROTTLED_REPLICAS: FixedConfig = {
   type: 'list',
   value: '',
-  alsoTakes: /^(\*|[\d:, ]*)$/,
+  alsoAccepts: /^(\*|[\d:, ]*)$/,
   doc: 'The throttle always applies to the replicas that a reassignment adds.',
 }
 
-const FIXED_SETTINGS: Readonly<Record<Resource, Readonly<Record<string, FixedSetting>>>> = {
+const FIXED_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, FixedConfig>>>> = {
   topic: {
     'compression.type': {
       type: 'string',
@@ -68,7 +68,7 @@ const FIXED_SETTINGS: Readonly<Record<Resource, Readonly<Record<string, FixedSet
     },
     'message.timestamp.before.max.ms': ANY_TIMESTAMP,
     // Kafka 4.0 lowered the default to an hour.
-    'message.timestamp.after.max.ms': { ...ANY_TIMESTAMP, alsoTakes: /^3600000$/ },
+    'message.timestamp.after.max.ms': { ...ANY_TIMESTAMP, alsoAccepts: /^3600000$/ },
     'segment.index.bytes': { type: 'int', value: '10485760', doc: 'An index grows with its segment.' },
     'segment.jitter.ms': { type: 'long', value: '0', doc: 'Segments roll without a random delay.' },
     preallocate: { type: 'boolean', value: 'false', doc: 'A segment file grows with its records.' },
@@ -85,19 +85,19 @@ const FIXED_SETTINGS: Readonly<Record<Resource, Readonly<Record<string, FixedSet
   },
 }
 
-const NATIVE_SETTINGS: Readonly<Record<Resource, Readonly<Record<string, TopicSetting | NodeSetting>>>> = {
+const NATIVE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, TopicSetting | NodeSetting>>>> = {
   topic: TOPIC_SETTINGS,
   broker: NODE_SETTINGS,
 }
 
 /** The native settings of a resource as Kafka shows them, and the fixed ones. */
-export function kafkaSettings(resource: Resource, native: readonly NativeSetting[]): KafkaSetting[] {
-  const fixed = Object.entries(FIXED_SETTINGS[resource]).map(
+export function toKafkaConfigs(resource: Resource, native: readonly NativeConfig[]): KafkaConfig[] {
+  const fixed = Object.entries(FIXED_CONFIGS[resource]).map(
     ([name, { value, doc }]) =>
       ({ name, value, defaultValue: value, doc, source: 'default', dynamic: false }) as const,
   )
   return [...native, ...fixed].map(({ name, value, defaultValue, doc, source, dynamic }) => {
-    const type = typeOf(resource, name)
+    const type = configTypeName(resource, name)
     const isSensitive = type === 'password'
     const shown = (text: string): string | null =>
       isSensitive ? null : text === NO_LIMIT ? KAFKA_NO_LIMIT : text
@@ -116,13 +116,13 @@ export function kafkaSettings(resource: Resource, native: readonly NativeSetting
   })
 }
 
-export function isList({ configType }: KafkaSetting): boolean {
+export function isList({ configType }: KafkaConfig): boolean {
   return configType === TYPES.list
 }
 
-function typeOf(resource: Resource, name: string): keyof typeof TYPES {
-  const row = NATIVE_SETTINGS[resource][name]
-  if (row === undefined) return FIXED_SETTINGS[resource][name]!.type
+function configTypeName(resource: Resource, name: string): keyof typeof TYPES {
+  const row = NATIVE_CONFIGS[resource][name]
+  if (row === undefined) return FIXED_CONFIGS[resource][name]!.type
   switch (row.type) {
     case 'integer':
       return row.max < 2 ** 31 ? 'int' : 'long'
@@ -148,13 +148,13 @@ export function nativeChanges<Change extends ConfigChange>(
   return changes.flatMap((change) => {
     const { name } = change
     const value = change.value?.trim()
-    if (!Object.hasOwn(FIXED_SETTINGS[resource], name))
-      return [isHuge(value) ? { ...change, value: NO_LIMIT } : change]
-    const fixed = FIXED_SETTINGS[resource][name]!
+    if (!Object.hasOwn(FIXED_CONFIGS[resource], name))
+      return [exceedsSafeInteger(value) ? { ...change, value: NO_LIMIT } : change]
+    const fixed = FIXED_CONFIGS[resource][name]!
     if (
       value === undefined ||
       value.toLowerCase() === fixed.value.toLowerCase() ||
-      fixed.alsoTakes?.test(value)
+      fixed.alsoAccepts?.test(value)
     )
       return []
     throw new VltavaError(
@@ -165,7 +165,7 @@ export function nativeChanges<Change extends ConfigChange>(
 }
 
 /** Whether the text is an int64 beyond the safe integers. No log reaches such a limit. */
-function isHuge(value = ''): boolean {
+function exceedsSafeInteger(value = ''): boolean {
   return /^\d{16,19}$/.test(value) && !Number.isSafeInteger(Number(value))
 }
 

@@ -14,31 +14,31 @@ import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
-import { controllerWithin, timeoutOf } from './ask-controller.ts'
-import { answerEach, answerPartitions, byTopic, partitionNamed } from './entries.ts'
-import { kafkaSettings, nativeChanges, withValue } from './settings.ts'
+import { controllerForwarder, effectiveTimeout } from './ask-controller.ts'
+import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
+import { nativeChanges, toKafkaConfigs, withValue } from './settings.ts'
 
 /** For a number of partitions or replicas: the default. For an offset: the high watermark. */
 const UNSET = -1
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
 
-export async function answerCreateTopics(
+export async function handleCreateTopics(
   broker: BrokerFlows,
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createTopicsApi>,
 ): Promise<ResponseOf<typeof createTopicsApi>> {
-  const ask = controllerWithin(broker, timeoutMs)
-  const answers = await answerEach(
+  const forward = controllerForwarder(broker, timeoutMs)
+  const outcomes = await processEach(
     topics,
     ({ name }) => ({ name }),
     async (topic) => {
       const { name, numPartitions } = topic
-      const assignments = assignmentsOf(topic)
+      const assignments = toAssignments(topic)
       const partitions =
         assignments?.length ?? (numPartitions === UNSET ? broker.settings.defaultPartitions : numPartitions)
       const replicationFactor = topic.replicationFactor === UNSET ? null : topic.replicationFactor
       const configs = nativeChanges('topic', topic.configs.map(withValue))
-      const { created } = await ask(changeTopic, {
+      const { created } = await forward(changeTopic, {
         change: { type: 'create', name, partitions, replicationFactor, configs, assignments },
         validateOnly,
       })
@@ -46,14 +46,14 @@ export async function answerCreateTopics(
         topicId: validateOnly ? NO_UUID : created?.topicId,
         numPartitions: partitions,
         replicationFactor: created?.replicationFactor,
-        configs: kafkaSettings('topic', shownTopicSettings(checkTopicConfigs(configs))),
+        configs: toKafkaConfigs('topic', shownTopicSettings(checkTopicConfigs(configs))),
       }
     },
   )
-  return { topics: answers }
+  return { topics: outcomes }
 }
 
-function assignmentsOf({ assignments, numPartitions, replicationFactor }: NewTopic): Assignments | null {
+function toAssignments({ assignments, numPartitions, replicationFactor }: NewTopic): Assignments | null {
   if (assignments.length === 0) return null
   if (numPartitions !== UNSET || replicationFactor !== UNSET) {
     throw new VltavaError(
@@ -72,39 +72,39 @@ function assignmentsOf({ assignments, numPartitions, replicationFactor }: NewTop
     })
 }
 
-export async function answerDeleteTopics(
+export async function handleDeleteTopics(
   broker: BrokerFlows,
   { topics, topicNames, timeoutMs }: RequestOf<typeof deleteTopicsApi>,
 ): Promise<ResponseOf<typeof deleteTopicsApi>> {
-  const ask = controllerWithin(broker, timeoutMs)
+  const forward = controllerForwarder(broker, timeoutMs)
   const entries = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))]
-  const responses = await answerEach(
+  const responses = await processEach(
     entries,
     (entry) => entry,
     async ({ name, topicId }) => {
       if ((name === null) === (topicId === NO_UUID)) {
         throw new VltavaError('INVALID_REQUEST', 'Give either the name of the topic or its id.')
       }
-      if (name !== null) return { name, topicId: (await ask(deleteTopic, { name })).topicId }
+      if (name !== null) return { name, topicId: (await forward(deleteTopic, { name })).topicId }
       const known = broker.image.topics.get(topicId)
-      await ask(changeTopic, { change: { type: 'delete', topicId }, validateOnly: false })
+      await forward(changeTopic, { change: { type: 'delete', topicId }, validateOnly: false })
       return { name: known?.name ?? null, topicId }
     },
   )
   return { responses }
 }
 
-export async function answerCreatePartitions(
+export async function handleCreatePartitions(
   broker: BrokerFlows,
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createPartitionsApi>,
 ): Promise<ResponseOf<typeof createPartitionsApi>> {
-  const ask = controllerWithin(broker, timeoutMs)
-  const results = await answerEach(
+  const forward = controllerForwarder(broker, timeoutMs)
+  const results = await processEach(
     topics,
     ({ name }) => ({ name }),
     ({ name, count, assignments: given }) => {
       const assignments = given?.length ? given.map(({ brokerIds }) => brokerIds) : null
-      return ask(changeTopic, {
+      return forward(changeTopic, {
         change: { type: 'grow', topic: name, partitions: count, assignments },
         validateOnly,
       })
@@ -113,21 +113,21 @@ export async function answerCreatePartitions(
   return { results }
 }
 
-export async function answerDeleteRecords(
+export async function handleDeleteRecords(
   broker: BrokerFlows,
   { topics, timeoutMs }: RequestOf<typeof deleteRecordsApi>,
 ): Promise<ResponseOf<typeof deleteRecordsApi>> {
-  const answers = await answerPartitions(topics, async (entry) => {
-    const { topicId, partition } = partitionNamed(broker.image, entry)
+  const outcomes = await processPartitions(topics, async (entry) => {
+    const { topicId, partition } = requirePartition(broker.image, entry)
     if (entry.offset < UNSET) throw new VltavaError('OFFSET_OUT_OF_RANGE')
     const beforeOffset = entry.offset === UNSET ? null : entry.offset
     const { partitions } = await broker.deleteRecords.handle({
       partitions: [{ topicId, partition, currentLeaderEpoch: -1, beforeOffset }],
-      timeoutMs: timeoutOf(timeoutMs),
+      timeoutMs: effectiveTimeout(timeoutMs),
     })
     const { error, logStartOffset } = partitions[0]!
     if (error !== null) throw errorOfWire(error)
     return { lowWatermark: logStartOffset }
   })
-  return { topics: byTopic(answers.map((answer) => ({ lowWatermark: -1, ...answer }))) }
+  return { topics: byTopic(outcomes.map((result) => ({ lowWatermark: -1, ...result }))) }
 }

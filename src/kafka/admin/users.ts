@@ -18,8 +18,8 @@ import {
 import { keysOfSalted, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { controllerWithin } from './ask-controller.ts'
-import { answerEach, groupBy, type Outcome, SUCCESS } from './entries.ts'
+import { controllerForwarder } from './ask-controller.ts'
+import { groupBy, type Outcome, processEach, SUCCESS } from './entries.ts'
 import { describeAccess } from './loaded-access.ts'
 
 type Describe = typeof describeUserScramCredentialsApi
@@ -39,12 +39,12 @@ const NO_MECHANISM: Outcome = {
 }
 
 /** Kafka numbers them from 1. */
-const mechanismOf = (code: number): ScramMechanism | undefined => SCRAM_MECHANISMS[code - 1]
+const toMechanism = (code: number): ScramMechanism | undefined => SCRAM_MECHANISMS[code - 1]
 
-export function answerDescribeUsers(broker: BrokerFlows, request: RequestOf<Describe>): ResponseOf<Describe> {
+export function handleDescribeUsers(broker: BrokerFlows, request: RequestOf<Describe>): ResponseOf<Describe> {
   return describeAccess(broker, ({ users }) => {
-    const asked = request.users?.map(({ name }) => name) ?? []
-    const names = asked.length === 0 ? [...users.keys()].sort() : asked
+    const requested = request.users?.map(({ name }) => name) ?? []
+    const names = requested.length === 0 ? [...users.keys()].sort() : requested
     const results = [...groupBy(names, (name) => name)].map(([user, { length }]) => {
       const credentialInfos = users.get(user)?.credentials.map(({ mechanism, iterations }) => ({
         mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1,
@@ -58,53 +58,53 @@ export function answerDescribeUsers(broker: BrokerFlows, request: RequestOf<Desc
 }
 
 /** The changes of one user succeed or fail together. Unlike Kafka, they may name both mechanisms: a password changes at once. */
-export async function answerAlterUsers(
+export async function handleAlterUsers(
   broker: BrokerFlows,
   request: RequestOf<Alter>,
 ): Promise<ResponseOf<Alter>> {
-  const ask = controllerWithin(broker)
+  const forward = controllerForwarder(broker)
   const deletions = groupBy(request.deletions, ({ name }) => name)
   const upsertions = groupBy(request.upsertions, ({ name }) => name)
   const alter = async (name: string): Promise<Outcome> => {
     const [deleted, upserted] = [deletions.get(name) ?? [], upsertions.get(name) ?? []]
-    const named = [...deleted, ...upserted].map(({ mechanism }) => mechanismOf(mechanism))
+    const named = [...deleted, ...upserted].map(({ mechanism }) => toMechanism(mechanism))
     if (named.includes(undefined)) return NO_MECHANISM
     if (new Set(named).size < named.length) return NAMED_TWICE
-    refuseIf(userNameProblem(name))
+    rejectIf(userNameProblem(name))
     const credentials = await Promise.all(
-      upserted.map((each) => credentialOf(broker.environment.hashing, each)),
+      upserted.map((each) => toCredential(broker.environment.hashing, each)),
     )
-    await ask(alterUser, {
+    await forward(alterUser, {
       name,
       mode: 'merge',
       credentials,
-      removed: deleted.map(({ mechanism }) => mechanismOf(mechanism)!),
+      removed: deleted.map(({ mechanism }) => toMechanism(mechanism)!),
     })
     return SUCCESS
   }
   const names = [...new Set([...deletions.keys(), ...upsertions.keys()])]
-  return { results: await answerEach(names, (user) => ({ user }), alter) }
+  return { results: await processEach(names, (user) => ({ user }), alter) }
 }
 
 /** The salted password is enough to log in, so it goes no further than this broker. */
-async function credentialOf(
+async function toCredential(
   hashing: Hashing,
   upsertion: RequestOf<Alter>['upsertions'][number],
 ): Promise<ScramCredential> {
   const { iterations, salt, saltedPassword } = upsertion
-  const mechanism = mechanismOf(upsertion.mechanism)!
+  const mechanism = toMechanism(upsertion.mechanism)!
   const keyBytes = SCRAM_KEY_BYTES[mechanism]
-  refuseIf(
+  rejectIf(
     saltedPassword.length === keyBytes
       ? null
       : `A salted password of ${mechanism} has ${keyBytes} bytes, got ${saltedPassword.length}.`,
   )
   const { storedKey, serverKey } = await keysOfSalted(hashing, SCRAM_HASHES[mechanism], saltedPassword)
   const credential = { mechanism, iterations, salt, storedKey, serverKey }
-  refuseIf(credentialProblem(credential))
+  rejectIf(credentialProblem(credential))
   return credential
 }
 
-function refuseIf(problem: string | null): void {
+function rejectIf(problem: string | null): void {
   if (problem !== null) throw new VltavaError('UNACCEPTABLE_CREDENTIAL', problem)
 }

@@ -13,33 +13,35 @@ import { checkPartitionsCount } from './request-bounds.ts'
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
 
 /** Negative timestamps name places. -4 is the start of the local log; -5, the end of tiered storage, does not exist here. */
-const PLACES: ReadonlyMap<number, { readonly fromVersion: number; readonly spec: OffsetSpec | null }> =
-  new Map([
-    [-1, { fromVersion: 0, spec: { type: 'latest' } }],
-    [-2, { fromVersion: 0, spec: { type: 'earliest' } }],
-    [-3, { fromVersion: 7, spec: { type: 'max-timestamp' } }],
-    [-4, { fromVersion: 8, spec: { type: 'earliest' } }],
-    [-5, { fromVersion: 9, spec: null }],
-  ])
+const SPECIAL_TIMESTAMPS: ReadonlyMap<
+  number,
+  { readonly fromVersion: number; readonly spec: OffsetSpec | null }
+> = new Map([
+  [-1, { fromVersion: 0, spec: { type: 'latest' } }],
+  [-2, { fromVersion: 0, spec: { type: 'earliest' } }],
+  [-3, { fromVersion: 7, spec: { type: 'max-timestamp' } }],
+  [-4, { fromVersion: 8, spec: { type: 'earliest' } }],
+  [-5, { fromVersion: 9, spec: null }],
+])
 
-export async function answerListOffsets(
+export async function handleListOffsets(
   broker: BrokerFlows,
   { request, version }: KafkaCall<typeof listOffsetsApi>,
 ): Promise<ResponseOf<typeof listOffsetsApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
-  const mentions = new Map<string, number>()
+  const counts = new Map<string, number>()
   for (const { name, partitions } of request.topics) {
     const topicId = broker.newestImage.topicIds.get(name) ?? ''
     for (const key of partitions.map(({ partitionIndex }) => partitionKey(topicId, partitionIndex)))
-      mentions.set(key, (mentions.get(key) ?? 0) + 1)
+      counts.set(key, (counts.get(key) ?? 0) + 1)
   }
   const topics = request.topics.map(async ({ name, partitions }) => {
-    const answers = partitions.map(async ({ partitionIndex, currentLeaderEpoch, timestamp }) => {
+    const results = partitions.map(async ({ partitionIndex, currentLeaderEpoch, timestamp }) => {
       try {
-        const target = { ...partitionNamed(broker, name, partitionIndex), currentLeaderEpoch }
-        if (mentions.get(partitionKey(target.topicId, partitionIndex)) !== 1)
+        const target = { ...requirePartition(broker, name, partitionIndex), currentLeaderEpoch }
+        if (counts.get(partitionKey(target.topicId, partitionIndex)) !== 1)
           throw new VltavaError('INVALID_REQUEST')
-        const spec = specOf(timestamp, version)
+        const spec = toOffsetSpec(timestamp, version)
         const found = spec === null ? null : await broker.listOffsets.locate(target, spec)
         if (found === null) return { partitionIndex }
         return {
@@ -55,12 +57,12 @@ export async function answerListOffsets(
         return { partitionIndex, errorCode: isTooNew ? KAFKA_ERRORS.LEADER_NOT_AVAILABLE : errorCode }
       }
     })
-    return { name, partitions: await Promise.all(answers) }
+    return { name, partitions: await Promise.all(results) }
   })
   return { topics: await Promise.all(topics) }
 }
 
-export function answerOffsetForLeaderEpoch(
+export function handleOffsetForLeaderEpoch(
   broker: BrokerFlows,
   { request }: KafkaCall<typeof offsetForLeaderEpochApi>,
 ): ResponseOf<typeof offsetForLeaderEpochApi> {
@@ -69,7 +71,7 @@ export function answerOffsetForLeaderEpoch(
     topic,
     partitions: partitions.map(({ partition, currentLeaderEpoch, leaderEpoch }) => {
       try {
-        const target = { ...partitionNamed(broker, topic, partition), currentLeaderEpoch }
+        const target = { ...requirePartition(broker, topic, partition), currentLeaderEpoch }
         const end = broker.listOffsets.endOfEpoch(target, leaderEpoch)
         return { partition, leaderEpoch: end?.epoch ?? -1, endOffset: end?.endOffset ?? -1 }
       } catch (thrown) {
@@ -80,14 +82,14 @@ export function answerOffsetForLeaderEpoch(
   return { topics }
 }
 
-function specOf(timestampMs: number, version: number): OffsetSpec | null {
+function toOffsetSpec(timestampMs: number, version: number): OffsetSpec | null {
   if (timestampMs >= 0) return { type: 'timestamp', timestampMs }
-  const place = PLACES.get(timestampMs)
-  if (place === undefined || version < place.fromVersion) throw new VltavaError('UNSUPPORTED_VERSION')
-  return place.spec
+  const special = SPECIAL_TIMESTAMPS.get(timestampMs)
+  if (special === undefined || version < special.fromVersion) throw new VltavaError('UNSUPPORTED_VERSION')
+  return special.spec
 }
 
-function partitionNamed(broker: BrokerFlows, name: string, partition: number): TopicPartition {
+function requirePartition(broker: BrokerFlows, name: string, partition: number): TopicPartition {
   const topic = topicNamed(broker.newestImage, name)
   if (topic?.partitions[partition] === undefined) throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION')
   return { topicId: topic.topicId, partition }

@@ -9,8 +9,8 @@ import { topicNameProblem } from '../../model/topic-name.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { ALL_OPERATIONS, partitionMetadataOf, topicNamed } from '../serving/topics.ts'
-import { TopicMaker } from './topic-maker.ts'
+import { ALL_OPERATIONS, partitionMetadata, topicNamed } from '../serving/topics.ts'
+import { AutoTopicCreator } from './topic-maker.ts'
 
 const LISTENER_NOT_FOUND_FROM_VERSION = 6
 const TOPIC_IDS_FROM_VERSION = 12
@@ -20,31 +20,31 @@ type Response = ResponseOf<typeof metadataApi>
 type TopicMetadata = NonNullable<Response['topics']>[number]
 
 export function addMetadataHandler(router: KafkaRouter, broker: BrokerFlows): void {
-  const maker = new TopicMaker(broker)
+  const creator = new AutoTopicCreator(broker)
   router.handle(metadataApi, async (call) => {
-    const mayMake = broker.settings.autoCreatesTopics && call.request.allowAutoTopicCreation
+    const mayCreate = broker.settings.autoCreatesTopics && call.request.allowAutoTopicCreation
     // Each topic counts once, or a small request could ask for a huge answer.
     const errorsByName = new Map<string, number>()
     const ids = new Set<string>()
-    const making: Promise<unknown>[] = []
-    for (const asked of call.request.topics ?? []) {
-      const name = nameAskedFor(asked)
-      if (name === null) ids.add(asked.topicId)
+    const creating: Promise<unknown>[] = []
+    for (const requested of call.request.topics ?? []) {
+      const name = requestedName(requested)
+      if (name === null) ids.add(requested.topicId)
       else if (!errorsByName.has(name)) {
-        const code = errorIfMissing(broker, name, mayMake) ?? maker.make(name)
+        const code = errorIfMissing(broker, name, mayCreate) ?? creator.create(name)
         errorsByName.set(name, typeof code === 'number' ? code : KAFKA_ERRORS.LEADER_NOT_AVAILABLE)
-        if (typeof code !== 'number') making.push(code.then((made) => errorsByName.set(name, made)))
+        if (typeof code !== 'number') creating.push(code.then((result) => errorsByName.set(name, result)))
       }
     }
-    await Promise.all(making)
-    const answer = (): Response => describe(broker, call, { errorsByName, ids })
-    await broker.leaderDoubts.whenSettled((nodeId) => namesLeader(answer(), nodeId))
-    return answer()
+    await Promise.all(creating)
+    const response = (): Response => describe(broker, call, { errorsByName, ids })
+    await broker.leaderDoubts.whenSettled((nodeId) => hasLeader(response(), nodeId))
+    return response()
   })
 }
 
 /** null: the entry asks by id. Java sends an empty name beside it. */
-export function nameAskedFor({
+export function requestedName({
   name,
   topicId,
 }: NonNullable<Call['request']['topics']>[number]): string | null {
@@ -55,52 +55,52 @@ export function wantsAllTopics({ request, version }: Pick<Call, 'request' | 'ver
   return request.topics === null || (version === 0 && request.topics.length === 0)
 }
 
-function namesLeader({ topics = [] }: Response, nodeId: number): boolean {
+function hasLeader({ topics = [] }: Response, nodeId: number): boolean {
   return topics.some(({ partitions = [] }) => partitions.some(({ leaderId }) => leaderId === nodeId))
 }
 
 /** The error for a topic that the image lacks; null: it is to be made. */
-export function errorIfMissing(broker: BrokerFlows, name: string, mayMake: boolean): number | null {
+export function errorIfMissing(broker: BrokerFlows, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   // Tools look for Kafka's internal topics, whose names are valid there.
-  if (name === OFFSETS_TOPIC || (!mayMake && name.startsWith('__')))
+  if (name === OFFSETS_TOPIC || (!mayCreate && name.startsWith('__')))
     return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
   if (topicNameProblem(name) !== null) return KAFKA_ERRORS.INVALID_TOPIC
-  return mayMake ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
+  return mayCreate ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
 }
 
 function describe(
   broker: BrokerFlows,
   { request, version, connection }: Call,
-  asked: { readonly errorsByName: ReadonlyMap<string, number>; readonly ids: ReadonlySet<string> },
+  requested: { readonly errorsByName: ReadonlyMap<string, number>; readonly ids: ReadonlySet<string> },
 ): Response {
   const { image } = broker
   const brokers = kafkaBrokers(broker, connection)
   const reachable = new Set(brokers.map(({ nodeId }) => nodeId))
   const noListener =
     KAFKA_ERRORS[version < LISTENER_NOT_FOUND_FROM_VERSION ? 'LEADER_NOT_AVAILABLE' : 'LISTENER_NOT_FOUND']
-  const metadataOf = ({ name, topicId, partitions }: TopicImage): TopicMetadata => ({
+  const topicMetadata = ({ name, topicId, partitions }: TopicImage): TopicMetadata => ({
     name,
     topicId,
     isInternal: name === OFFSETS_TOPIC,
     partitions: partitions.map((partition) => {
-      const told = partitionMetadataOf(image, partition)
-      if (partition.leader === null || reachable.has(partition.leader)) return told
-      return { ...told, errorCode: noListener, leaderId: -1 }
+      const metadata = partitionMetadata(image, partition)
+      if (partition.leader === null || reachable.has(partition.leader)) return metadata
+      return { ...metadata, errorCode: noListener, leaderId: -1 }
     }),
     ...(request.includeTopicAuthorizedOperations && { topicAuthorizedOperations: ALL_OPERATIONS.topic }),
   })
-  const topics = wantsAllTopics({ request, version }) ? [...image.topics.values()].map(metadataOf) : []
-  for (const [name, errorCode] of asked.errorsByName) {
+  const topics = wantsAllTopics({ request, version }) ? [...image.topics.values()].map(topicMetadata) : []
+  for (const [name, errorCode] of requested.errorsByName) {
     const topic = topicNamed(image, name)
-    topics.push(topic === null ? { name, errorCode } : metadataOf(topic))
+    topics.push(topic === null ? { name, errorCode } : topicMetadata(topic))
   }
-  for (const topicId of asked.ids) {
+  for (const topicId of requested.ids) {
     const topic = image.topics.get(topicId)
     if (version < TOPIC_IDS_FROM_VERSION) topics.push({ topicId, errorCode: KAFKA_ERRORS.INVALID_REQUEST })
     else if (topic === undefined)
       topics.push({ name: null, topicId, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_ID })
-    else topics.push(metadataOf(topic))
+    else topics.push(topicMetadata(topic))
   }
   return {
     brokers,

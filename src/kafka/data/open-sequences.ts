@@ -5,14 +5,15 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { BatchSequence } from '../../record/batch-sequence.ts'
 
 /** For each partition the earliest batch of one connection that is not known to be stored. */
-export class OpenSequences {
+export class PendingSequences {
   readonly #earliest = new Map<string, BatchSequence>()
 
   /** Notes a batch. @returns whether an earlier one of its producer is open. */
-  arrived(partition: string, batch: BatchSequence): boolean {
-    const open = this.#earliest.get(partition)
-    const isSameProducer = open?.producerId === batch.producerId && open.producerEpoch === batch.producerEpoch
-    if (isSameProducer && open.baseSequence < batch.baseSequence) return true
+  track(partition: string, batch: BatchSequence): boolean {
+    const pending = this.#earliest.get(partition)
+    const isSameProducer =
+      pending?.producerId === batch.producerId && pending.producerEpoch === batch.producerEpoch
+    if (isSameProducer && pending.baseSequence < batch.baseSequence) return true
     this.#earliest.set(partition, batch)
     if (this.#earliest.size > PARTITIONS_PER_REQUEST_MAX)
       this.#earliest.delete(this.#earliest.keys().next().value!)
@@ -20,7 +21,7 @@ export class OpenSequences {
   }
 
   /** The log knows the producer now, and checks the sequences itself. */
-  stored(partition: string): void {
+  confirm(partition: string): void {
     this.#earliest.delete(partition)
   }
 }

@@ -20,7 +20,7 @@ import type { KafkaCall, KafkaCaller, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, kafkaErrorOf } from '../serving/kafka-errors.ts'
 import { topicNamed } from '../serving/topics.ts'
 import { LeaderHints } from './leader-hints.ts'
-import { OpenSequences } from './open-sequences.ts'
+import { PendingSequences } from './open-sequences.ts'
 import { checkPartitionsCount, within } from './request-bounds.ts'
 
 const ZSTD_FROM_VERSION = 7
@@ -28,22 +28,22 @@ const ZSTD_FROM_VERSION = 7
 type Call = KafkaCall<typeof produceApi>
 type Response = ResponseOf<typeof produceApi>
 
-interface Producing {
+interface ProduceContext {
   readonly broker: BrokerFlows
   readonly call: Call
-  readonly sequences: OpenSequences
+  readonly sequences: PendingSequences
 }
 
 interface Append extends PartitionAppend {
   /** The key of the partition in `OpenSequences`. */
-  readonly label: string
+  readonly sequenceKey: string
 }
 
 export function addProduceHandlers(router: KafkaRouter, broker: BrokerFlows): void {
-  const sequencesOf = new WeakMap<KafkaCaller, OpenSequences>()
+  const byConnection = new WeakMap<KafkaCaller, PendingSequences>()
   router.handle(produceApi, (call) => {
-    if (!sequencesOf.has(call.connection)) sequencesOf.set(call.connection, new OpenSequences())
-    return produce({ broker, call, sequences: sequencesOf.get(call.connection)! })
+    if (!byConnection.has(call.connection)) byConnection.set(call.connection, new PendingSequences())
+    return produce({ broker, call, sequences: byConnection.get(call.connection)! })
   })
   router.handle(initProducerIdApi, async ({ request }) => {
     // Every client gives up at once on this code, and its text points at the transactional id.
@@ -60,14 +60,14 @@ export function addProduceHandlers(router: KafkaRouter, broker: BrokerFlows): vo
 }
 
 /** The batches reach the flow before the first `await`, so pipelined requests keep their order. */
-async function produce(producing: Producing): Promise<Response | null> {
-  const { broker, call, sequences } = producing
+async function produce(context: ProduceContext): Promise<Response | null> {
+  const { broker, call, sequences } = context
   const { topicData, acks, timeoutMs } = call.request
   checkPartitionsCount(topicData.map(({ partitionData }) => partitionData))
   const appends: Append[] = []
   const plans = topicData.map(({ name, partitionData }) =>
     partitionData.map((data) => {
-      const plan = planOf(producing, name, data)
+      const plan = planAppend(context, name, data)
       if (!('errorCode' in plan)) appends.push(plan)
       return plan
     }),
@@ -85,13 +85,13 @@ async function produce(producing: Producing): Promise<Response | null> {
       if ('errorCode' in plan) return { index, ...failed(plan, acks) }
       const { error, baseOffset, logStartOffset, producerEvicted } = results.partitions[next++]!
       if (error === null) {
-        sequences.stored(plan.label)
+        sequences.confirm(plan.sequenceKey)
         return { index, baseOffset, logStartOffset }
       }
       // After any error about sequences or producer ids, Kafka's clients renumber the batch and send it again, or give up for good.
-      if (producerEvicted) return { index, ...failed(refusal('UNKNOWN_SERVER_ERROR', error.detail), acks) }
-      const told = failed(kafkaErrorOf(error, 'produce'), acks)
-      return { index, ...told, ...hints.beside(told.errorCode, plan) }
+      if (producerEvicted) return { index, ...failed(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
+      const failure = failed(kafkaErrorOf(error, 'produce'), acks)
+      return { index, ...failure, ...hints.beside(failure.errorCode, plan) }
     }),
   }))
   return acks === 0 ? null : { responses, nodeEndpoints: hints.nodeEndpoints }
@@ -103,29 +103,30 @@ function failed(error: KafkaError, acks: number): KafkaError & { readonly baseOf
   throw new VltavaError('INVALID_REQUEST', `A produce with acks=0 failed: ${error.errorMessage}`)
 }
 
-function planOf(
-  { broker, call, sequences }: Producing,
+function planAppend(
+  { broker, call, sequences }: ProduceContext,
   name: string,
   { index, records }: Call['request']['topicData'][number]['partitionData'][number],
 ): Append | KafkaError {
   const { acks } = call.request
   if (Math.abs(acks) > 1)
-    return refusal('INVALID_REQUIRED_ACKS', `acks is ${acks}; -1 (all), 0 and 1 are allowed.`)
+    return kafkaError('INVALID_REQUIRED_ACKS', `acks is ${acks}; -1 (all), 0 and 1 are allowed.`)
   if (records === null || records.length === 0)
-    return refusal('INVALID_RECORD', 'There is no record batch for the partition.')
-  if (name.length > TOPIC_NAME_MAX_CHARACTERS) return refusal('INVALID_TOPIC', 'The topic name is too long.')
+    return kafkaError('INVALID_RECORD', 'There is no record batch for the partition.')
+  if (name.length > TOPIC_NAME_MAX_CHARACTERS)
+    return kafkaError('INVALID_TOPIC', 'The topic name is too long.')
   try {
-    const refused = refusalOfBatch(records, call.version)
-    if (refused !== null) return refused
+    const invalid = checkBatch(records, call.version)
+    if (invalid !== null) return invalid
     // By name, and before the lookup: this broker may learn of the topic between two batches.
-    const label = `${name}/${index}`
+    const sequenceKey = `${name}/${index}`
     const sequence = sequenceOf(records, 0)
-    const pipelined = sequence !== null && sequences.arrived(label, sequence)
+    const pipelined = sequence !== null && sequences.track(sequenceKey, sequence)
     const topic = topicNamed(broker.newestImage, name)
     if (topic?.partitions[index] === undefined)
-      return refusal('UNKNOWN_TOPIC_OR_PARTITION', `The partition ${label} does not exist.`)
+      return kafkaError('UNKNOWN_TOPIC_OR_PARTITION', `The partition ${sequenceKey} does not exist.`)
     return {
-      label,
+      sequenceKey,
       topicId: topic.topicId,
       partition: index,
       currentLeaderEpoch: -1,
@@ -140,29 +141,29 @@ function planOf(
 }
 
 /** The rules that only Kafka's protocol has, or for which it has other codes. The leader checks all else. */
-function refusalOfBatch(records: Uint8Array, version: number): KafkaError | null {
+function checkBatch(records: Uint8Array, version: number): KafkaError | null {
   if (records.length > MAGIC_POSITION && magicOf(records, 0) !== MAGIC) {
     const detail = `The records have message format ${magicOf(records, 0)}; only ${MAGIC} is stored. Set the client to Kafka 0.11 or newer.`
-    return refusal('INVALID_RECORD', detail)
+    return kafkaError('INVALID_RECORD', detail)
   }
   const sizeBytes = records.length < HEADER_BYTES ? 0 : batchSizeOf(records, 0)
   if (sizeBytes >= HEADER_BYTES && sizeBytes + HEADER_BYTES <= records.length)
-    return refusal('INVALID_RECORD', 'A request may hold only one record batch for each partition.')
+    return kafkaError('INVALID_RECORD', 'A request may hold only one record batch for each partition.')
   if (sizeBytes !== records.length)
-    return refusal(
+    return kafkaError(
       'CORRUPT_MESSAGE',
       `The ${records.length} bytes of the partition are no whole record batch.`,
     )
   if (version < ZSTD_FROM_VERSION && compressionOf(records, 0) === 'zstd')
-    return refusal(
+    return kafkaError(
       'UNSUPPORTED_COMPRESSION_TYPE',
       `zstd needs Produce version ${ZSTD_FROM_VERSION} or newer.`,
     )
   if (isLogAppendTime(records, 0) || baseTimestampOf(records, 0) < 0)
-    return refusal('INVALID_TIMESTAMP', 'Every record needs a time of creation, 0 or more.')
+    return kafkaError('INVALID_TIMESTAMP', 'Every record needs a time of creation, 0 or more.')
   return null
 }
 
-function refusal(name: keyof typeof KAFKA_ERRORS, errorMessage: string): KafkaError {
+function kafkaError(name: keyof typeof KAFKA_ERRORS, errorMessage: string): KafkaError {
   return { errorCode: KAFKA_ERRORS[name], errorMessage }
 }

@@ -10,11 +10,11 @@ import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
 const CREATE_TIMEOUT_MS = 2_000
 
 /** Makes the topics that clients ask for (auto.create.topics.enable). */
-export class TopicMaker {
+export class AutoTopicCreator {
   readonly #broker: BrokerFlows
   readonly #warnings: LimitedLog
   /** The requests to the controller, which all waiting clients share. */
-  readonly #making = new Map<string, Promise<number>>()
+  readonly #creating = new Map<string, Promise<number>>()
 
   constructor(broker: BrokerFlows) {
     this.#broker = broker
@@ -22,13 +22,13 @@ export class TopicMaker {
   }
 
   /** @returns the error code for the case that this broker still lacks the topic afterwards. */
-  make(name: string): number | Promise<number> {
-    if (!this.#making.has(name) && this.#making.size < KAFKA_TOPICS_IN_THE_MAKING_MAX)
-      this.#making.set(
+  create(name: string): number | Promise<number> {
+    if (!this.#creating.has(name) && this.#creating.size < KAFKA_TOPICS_IN_THE_MAKING_MAX)
+      this.#creating.set(
         name,
-        this.#create(name).finally(() => this.#making.delete(name)),
+        this.#create(name).finally(() => this.#creating.delete(name)),
       )
-    return this.#making.get(name) ?? KAFKA_ERRORS.LEADER_NOT_AVAILABLE
+    return this.#creating.get(name) ?? KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   }
 
   async #create(name: string): Promise<number> {

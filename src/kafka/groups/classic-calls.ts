@@ -2,7 +2,7 @@
 
 import { LimitedLog } from '../../base/limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import type { GenerationClaim, Join } from '../../groups/classic-requests.ts'
+import type { JoinRequest, MemberGeneration } from '../../groups/classic-requests.ts'
 import type {
   heartbeatApi,
   joinGroupApi,
@@ -15,8 +15,8 @@ import { VltavaError } from '../../model/errors.ts'
 import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/limits.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { groupErrorOf } from './group-errors.ts'
-import { checkName, labelOf, newMemberId } from './member-names.ts'
+import { toGroupError } from './group-errors.ts'
+import { checkName, newMemberId, sanitize } from './member-names.ts'
 
 /** These need a person, and the answers have no field for a text. So the log tells the cause. */
 const LOGGED: readonly ErrorName[] = [
@@ -27,7 +27,7 @@ const LOGGED: readonly ErrorName[] = [
   'FENCED_INSTANCE_ID',
 ]
 
-export class ClassicCalls {
+export class ClassicGroupHandlers {
   readonly #broker: BrokerFlows
   readonly #warnings: LimitedLog
 
@@ -44,7 +44,7 @@ export class ClassicCalls {
     try {
       // NOT_COORDINATOR takes precedence over an invalid request.
       groups.requireCoordinator(groupId)
-      const joined = await groups.join(groupId, joinOf(call, memberId), connection)
+      const joined = await groups.join(groupId, toJoinRequest(call, memberId), connection)
       return {
         generationId: joined.generation,
         protocolType,
@@ -60,7 +60,7 @@ export class ClassicCalls {
       }
     } catch (error) {
       this.#log(error, call)
-      const { errorCode } = groupErrorOf(error)
+      const { errorCode } = toGroupError(error)
       return {
         errorCode,
         memberId: errorCode === KAFKA_ERRORS.MEMBER_ID_REQUIRED ? memberId : request.memberId,
@@ -73,7 +73,7 @@ export class ClassicCalls {
     try {
       checkCount('assignments', assignments, MEMBERS_PER_GROUP_MAX)
       const { protocol, ...synced } = await this.#broker.groups.sync(groupId, {
-        ...claimOf(call.request),
+        ...toGeneration(call.request),
         protocolType,
         protocol: protocolName,
         assignments: new Map(
@@ -83,7 +83,7 @@ export class ClassicCalls {
       return { ...synced, protocolName: protocol }
     } catch (error) {
       this.#log(error, call)
-      return groupErrorOf(error, { COORDINATOR_LOAD_IN_PROGRESS: 'REBALANCE_IN_PROGRESS' })
+      return toGroupError(error, { COORDINATOR_LOAD_IN_PROGRESS: 'REBALANCE_IN_PROGRESS' })
     }
   }
 
@@ -93,10 +93,10 @@ export class ClassicCalls {
   }: KafkaCall<typeof heartbeatApi>): Promise<ResponseOf<typeof heartbeatApi>> {
     const { groupId } = request
     try {
-      const mustJoin = await this.#broker.groups.classicHeartbeat(groupId, claimOf(request), connection)
+      const mustJoin = await this.#broker.groups.classicHeartbeat(groupId, toGeneration(request), connection)
       return { errorCode: mustJoin ? KAFKA_ERRORS.REBALANCE_IN_PROGRESS : KAFKA_ERRORS.NONE }
     } catch (error) {
-      return groupErrorOf(error, { COORDINATOR_LOAD_IN_PROGRESS: 'NONE' })
+      return toGroupError(error, { COORDINATOR_LOAD_IN_PROGRESS: 'NONE' })
     }
   }
 
@@ -113,12 +113,12 @@ export class ClassicCalls {
         instanceId: groupInstanceId,
       }))
       const outcomes = await this.#broker.groups.removeMembers(groupId, names)
-      const errors = outcomes.map((error) => (error === null ? {} : groupErrorOf(error)))
+      const errors = outcomes.map((error) => (error === null ? {} : toGroupError(error)))
       return version >= 3
         ? { members: leaving.map((member, i) => ({ ...member, ...errors[i] })) }
         : errors[0]!
     } catch (error) {
-      return groupErrorOf(error)
+      return toGroupError(error)
     }
   }
 
@@ -127,22 +127,22 @@ export class ClassicCalls {
     { request, clientId, connection }: KafkaCall<typeof joinGroupApi | typeof syncGroupApi>,
   ): void {
     if (!(error instanceof VltavaError) || !LOGGED.includes(error.code)) return
-    const member = { groupId: labelOf(request.groupId), clientId: labelOf(clientId), host: connection.host }
+    const member = { groupId: sanitize(request.groupId), clientId: sanitize(clientId), host: connection.host }
     this.#warnings.warn('group-member-refused', { ...member, reason: error.message }, error.code)
   }
 }
 
-function joinOf(
+function toJoinRequest(
   { request, version, clientId, connection }: KafkaCall<typeof joinGroupApi>,
   memberId: string,
-): Join {
+): JoinRequest {
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocolType, protocols } = request
   checkCount('protocols', protocols, PROTOCOLS_PER_MEMBER_MAX)
   return {
-    profile: {
+    info: {
       memberId,
       instanceId: checkName('group.instance.id', request.groupInstanceId),
-      clientId: labelOf(clientId),
+      clientId: sanitize(clientId),
       host: connection.host,
       // Version 0 has none, and brod sends -1 (kafka4beam/brod#465).
       rebalanceTimeoutMs: rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs,
@@ -159,11 +159,11 @@ function joinOf(
   }
 }
 
-function claimOf({
+function toGeneration({
   memberId,
   groupInstanceId,
   generationId,
-}: RequestOf<typeof heartbeatApi>): GenerationClaim {
+}: RequestOf<typeof heartbeatApi>): MemberGeneration {
   return { memberId, instanceId: groupInstanceId, generation: generationId }
 }
 

@@ -1,16 +1,16 @@
 // ConsumerGroupHeartbeat (KIP-848). Both of its messages leave out what has not changed, and the coordinator deals in whole ones.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { AWAY_EPOCH, type Profile } from '../../groups/group-records.ts'
-import type { HeartbeatAnswer, MemberState } from '../../groups/membership.ts'
-import { byTopic, keysOf } from '../../groups/partition-sets.ts'
-import { heldKeys } from '../../groups/reconcile.ts'
+import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../groups/group-records.ts'
+import type { HeartbeatResult, MemberState } from '../../groups/membership.ts'
+import { byTopic, toKeys } from '../../groups/partition-sets.ts'
+import { ownedKeys } from '../../groups/reconcile.ts'
 import type { consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, type AssignorName } from '../../model/group-names.ts'
 import type { KafkaCall } from '../serving/call.ts'
-import { groupErrorOf } from './group-errors.ts'
-import { checkName, labelOf, newMemberId } from './member-names.ts'
+import { toGroupError } from './group-errors.ts'
+import { checkName, newMemberId, sanitize } from './member-names.ts'
 import { TopicPatterns } from './topic-patterns.ts'
 
 type Api = typeof consumerGroupHeartbeatApi
@@ -37,77 +37,86 @@ export class ConsumerHeartbeats {
         ? newMemberId(clientId, environment.random)
         : checkName('The member id', request.memberId)
       if (memberEpoch < 0) {
-        await groups.leave(groupId, { memberId, willReturn: memberEpoch === AWAY_EPOCH })
+        await groups.leave(groupId, { memberId, willReturn: memberEpoch === STATIC_LEAVE_EPOCH })
         return { memberId, memberEpoch }
       }
-      if (request.subscribedTopicRegex || this.#known(request)?.profile.pattern) await this.#patterns.load()
-      return await this.#beat(call, memberId)
+      if (request.subscribedTopicRegex || this.#knownMember(request)?.metadata.pattern)
+        await this.#patterns.load()
+      return await this.#heartbeat(call, memberId)
     } catch (error) {
-      return groupErrorOf(error, {
+      return toGroupError(error, {
         INCONSISTENT_GROUP_PROTOCOL: 'GROUP_ID_NOT_FOUND',
         INVALID_TOPIC: 'INVALID_REQUEST',
       })
     }
   }
 
-  async #beat(call: KafkaCall<Api>, memberId: string): Promise<ResponseOf<Api>> {
+  async #heartbeat(call: KafkaCall<Api>, memberId: string): Promise<ResponseOf<Api>> {
     const { groups } = this.#broker
     const { request, connection } = call
     const { groupId, memberEpoch } = request
     groups.requireCoordinator(groupId)
-    const { profile: told, holding } = this.#known(request) ?? {}
-    const held = holding === undefined ? [] : heldKeys(holding)
+    const { metadata: known, current } = this.#knownMember(request) ?? {}
+    const held = current === undefined ? [] : ownedKeys(current)
     const owned = request.topicPartitions ?? byTopic(held)
-    const answer = await groups.heartbeat(
+    const result = await groups.heartbeat(
       groupId,
-      { memberId, memberEpoch, owned, profile: this.#profileOf(call, told) },
+      { memberId, memberEpoch, owned, metadata: this.#mergeMetadata(call, known) },
       connection,
     )
-    const assigned = keysOf(answer.assignment)
-    const isKnown =
-      isRoutine(request, answer) && held.length === assigned.size && held.every((key) => assigned.has(key))
+    const assigned = toKeys(result.assignment)
+    const isUnchanged =
+      isIncremental(request, result) &&
+      held.length === assigned.size &&
+      held.every((key) => assigned.has(key))
     const { nextHeartbeatMs } = groups
-    const isSettled = groups.isReconciled(groupId, memberId)
+    const isReconciled = groups.isReconciled(groupId, memberId)
     return {
       memberId,
-      memberEpoch: answer.memberEpoch,
-      heartbeatIntervalMs: isSettled ? nextHeartbeatMs : Math.min(nextHeartbeatMs, WAITING_INTERVAL_MS),
-      assignment: isKnown ? null : { topicPartitions: answer.assignment },
+      memberEpoch: result.memberEpoch,
+      heartbeatIntervalMs: isReconciled ? nextHeartbeatMs : Math.min(nextHeartbeatMs, WAITING_INTERVAL_MS),
+      assignment: isUnchanged ? null : { topicPartitions: result.assignment },
     }
   }
 
   /** A member that joins inherits nothing. */
-  #known({ groupId, memberId, memberEpoch }: RequestOf<Api>): MemberState | undefined {
+  #knownMember({ groupId, memberId, memberEpoch }: RequestOf<Api>): MemberState | undefined {
     return memberEpoch === 0 ? undefined : this.#broker.groups.findMember(groupId, memberId)
   }
 
-  #profileOf({ request, clientId, connection, rights }: KafkaCall<Api>, told: Profile | undefined): Profile {
-    const { pattern: toldPattern = '', topics = [], rebalanceTimeoutMs = 0 } = told ?? {}
-    const pattern = request.subscribedTopicRegex ?? toldPattern
-    const names = request.subscribedTopicNames ?? this.#patterns.others(toldPattern, topics)
+  #mergeMetadata(
+    { request, clientId, connection, permissions }: KafkaCall<Api>,
+    known: MemberMetadata | undefined,
+  ): MemberMetadata {
+    const { pattern: knownPattern = '', topics = [], rebalanceTimeoutMs = 0 } = known ?? {}
+    const pattern = request.subscribedTopicRegex ?? knownPattern
+    const names = request.subscribedTopicNames ?? this.#patterns.notMatching(knownPattern, topics)
     const matches = [...this.#patterns.matching(pattern, this.#broker.image.topicIds)]
     return {
-      instanceId: checkName('group.instance.id', request.instanceId) ?? told?.instanceId ?? null,
-      rack: checkName('client.rack', request.rackId || null) ?? told?.rack ?? null,
-      clientId: labelOf(clientId),
+      instanceId: checkName('group.instance.id', request.instanceId) ?? known?.instanceId ?? null,
+      rack: checkName('client.rack', request.rackId || null) ?? known?.rack ?? null,
+      clientId: sanitize(clientId),
       host: connection.host,
-      topics: [...names, ...matches.filter((name) => rights?.may('describe', 'topic', name) ?? true)],
+      topics: [...names, ...matches.filter((name) => permissions?.may('describe', 'topic', name) ?? true)],
       pattern,
       rebalanceTimeoutMs: request.rebalanceTimeoutMs < 0 ? rebalanceTimeoutMs : request.rebalanceTimeoutMs,
-      assignor: assignorNamed(request.serverAssignor) ?? told?.assignor ?? null,
+      assignor: parseAssignor(request.serverAssignor) ?? known?.assignor ?? null,
     }
   }
 }
 
 /** A client that lost an answer sends all fields again, also its rebalance timeout. */
-function isRoutine(request: RequestOf<Api>, answer: HeartbeatAnswer): boolean {
-  return request.rebalanceTimeoutMs < 0 && request.memberEpoch === answer.memberEpoch
+function isIncremental(request: RequestOf<Api>, result: HeartbeatResult): boolean {
+  return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }
 
 function checkRequest(request: RequestOf<Api>): void {
   const { memberEpoch, rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex } = request
-  if (memberEpoch < AWAY_EPOCH)
-    throw new VltavaError('INVALID_REQUEST', `A member epoch is ${AWAY_EPOCH} or more, got ${memberEpoch}.`)
+  if (memberEpoch < STATIC_LEAVE_EPOCH)
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `A member epoch is ${STATIC_LEAVE_EPOCH} or more, got ${memberEpoch}.`,
+    )
   if (
     memberEpoch === 0 &&
     (rebalanceTimeoutMs < 0 || (subscribedTopicNames ?? subscribedTopicRegex) === null)
@@ -118,11 +127,11 @@ function checkRequest(request: RequestOf<Api>): void {
     )
 }
 
-function assignorNamed(name: string | null): AssignorName | null {
+function parseAssignor(name: string | null): AssignorName | null {
   const found = name === null ? null : ASSIGNORS.find((known) => known === name)
   if (found !== undefined) return found
   throw new VltavaError(
     'UNSUPPORTED_ASSIGNOR',
-    `group.remote.assignor must be ${ASSIGNORS.join(' or ')}, got "${labelOf(name!)}".`,
+    `group.remote.assignor must be ${ASSIGNORS.join(' or ')}, got "${sanitize(name!)}".`,
   )
 }

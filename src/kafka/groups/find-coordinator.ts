@@ -4,7 +4,7 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
-import { groupErrorOf } from './group-errors.ts'
+import { toGroupError } from './group-errors.ts'
 
 type Api = typeof findCoordinatorApi
 
@@ -35,7 +35,7 @@ export async function findCoordinator(
       return {
         nodeId: -1,
         port: -1,
-        ...groupErrorOf(error, { INVALID_REPLICATION_FACTOR: 'COORDINATOR_NOT_AVAILABLE' }),
+        ...toGroupError(error, { INVALID_REPLICATION_FACTOR: 'COORDINATOR_NOT_AVAILABLE' }),
       }
     }
   }

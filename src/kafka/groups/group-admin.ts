@@ -5,7 +5,7 @@ import { CONSUMER_PROTOCOL_TYPE } from '../../groups/classic-members.ts'
 import type { Group } from '../../groups/group.ts'
 import type { AssignedTopic } from '../../groups/group-view.ts'
 import { byNamedTopic } from '../../groups/partition-sets.ts'
-import type { Catalog } from '../../groups/turn.ts'
+import type { TopicCatalog } from '../../groups/turn.ts'
 import type { consumerGroupDescribeApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../kafka-wire/apis/consumer-protocol.ts'
 import type { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
@@ -13,7 +13,7 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { ALL_OPERATIONS } from '../serving/topics.ts'
-import { groupErrorOf } from './group-errors.ts'
+import { toGroupError } from './group-errors.ts'
 
 type Describe = typeof describeGroupsApi
 type DescribeConsumers = typeof consumerGroupDescribeApi
@@ -33,30 +33,30 @@ export async function listGroups(
   { groups }: BrokerFlows,
   { request }: KafkaCall<typeof listGroupsApi>,
 ): Promise<ResponseOf<typeof listGroupsApi>> {
-  const hasState = filterOf(request.statesFilter)
-  const hasType = filterOf(request.typesFilter)
+  const hasState = nameFilter(request.statesFilter)
+  const hasType = nameFilter(request.typesFilter)
   try {
-    const listed = await groups.inspectAll(summaryOf)
+    const listed = await groups.inspectAll(summarize)
     return {
       groups: listed.filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType)),
     }
   } catch (error) {
-    return groupErrorOf(error, { NOT_COORDINATOR: 'COORDINATOR_NOT_AVAILABLE' })
+    return toGroupError(error, { NOT_COORDINATOR: 'COORDINATOR_NOT_AVAILABLE' })
   }
 }
 
 export async function describeGroups(
   { groups }: BrokerFlows,
-  { request, version, rights }: KafkaCall<Describe>,
+  { request, version, permissions }: KafkaCall<Describe>,
 ): Promise<ResponseOf<Describe>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
-  const isShown = (topic: string): boolean => rights?.may('describe', 'topic', topic) ?? true
-  const describe = (group: Group, catalog: Catalog): Description => {
+  const isVisible = (topic: string): boolean => permissions?.may('describe', 'topic', topic) ?? true
+  const describe = (group: Group, catalog: TopicCatalog): Description => {
     if (!group.exists && version < 6) return { groupState: 'Dead', authorizedOperations }
     const { classic } = group.requireExists()
     return {
-      ...summaryOf(group),
-      ...(classic === null ? asClassic(group, catalog, isShown) : classicDescription(classic)),
+      ...summarize(group),
+      ...(classic === null ? asClassic(group, catalog, isVisible) : classicDescription(classic)),
       authorizedOperations,
     }
   }
@@ -68,7 +68,7 @@ export async function describeConsumerGroups(
   { request }: KafkaCall<DescribeConsumers>,
 ): Promise<ResponseOf<DescribeConsumers>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
-  const describe = (group: Group, catalog: Catalog): ConsumerDescription => ({
+  const describe = (group: Group, catalog: TopicCatalog): ConsumerDescription => ({
     ...consumerDescription(group.requireExists(), catalog),
     authorizedOperations,
   })
@@ -87,27 +87,27 @@ export async function deleteGroups(
 /** Answers each name once, so that a small request cannot ask for a huge answer. */
 function forEachGroup<T extends object>(
   groupIds: readonly string[],
-  answer: (groupId: string) => Promise<T>,
+  result: (groupId: string) => Promise<T>,
 ): Promise<(T | { readonly groupId: string })[]> {
   return Promise.all(
     Array.from(new Set(groupIds), async (groupId) => {
       try {
-        return { groupId, ...(await answer(groupId)) }
+        return { groupId, ...(await result(groupId)) }
       } catch (error) {
-        return { groupId, ...groupErrorOf(error) }
+        return { groupId, ...toGroupError(error) }
       }
     }),
   )
 }
 
 /** Java asks for `Classic` and expects `classic`. */
-function filterOf(names: readonly string[]): (name: string) => boolean {
+function nameFilter(names: readonly string[]): (name: string) => boolean {
   const wanted = new Set(names.map((name) => name.toLowerCase()))
   return (name) => wanted.size === 0 || wanted.has(name.toLowerCase())
 }
 
 /** In Kafka a group that only stores positions is classic, without a protocol type. */
-function summaryOf({
+function summarize({
   groupId,
   classic,
   members,
@@ -118,7 +118,7 @@ function summaryOf({
   return { groupId, groupState, groupType: 'classic', protocolType: classic?.protocolType ?? '' }
 }
 
-function classicDescription({ phase, assignor, roster }: ClassicGroup): Description {
+function classicDescription({ phase, assignor, storedMembers: roster }: ClassicGroup): Description {
   return {
     protocolData: phase === 'stable' ? assignor : '',
     members: roster.map(({ memberId, instanceId, clientId, host, subscription, assignment }) => ({
@@ -132,7 +132,11 @@ function classicDescription({ phase, assignor, roster }: ClassicGroup): Descript
 }
 
 /** Kafka calls such a group dead here. Then kafkajs and most exporters of lag, which know only this API, would miss its members. */
-function asClassic({ members }: Group, catalog: Catalog, isShown: (topic: string) => boolean): Description {
+function asClassic(
+  { members }: Group,
+  catalog: TopicCatalog,
+  isVisible: (topic: string) => boolean,
+): Description {
   const { state, assignor } = members
   return {
     groupState: STATES[state === 'reconciling' ? 'syncing' : state],
@@ -142,13 +146,13 @@ function asClassic({ members }: Group, catalog: Catalog, isShown: (topic: string
       groupInstanceId: instanceId,
       clientId,
       clientHost: `/${host}`,
-      memberMetadata: encodeSubscription({ topics: topics.filter(isShown) }),
-      memberAssignment: encodeAssignment({ partitions: assignment.filter(({ topic }) => isShown(topic)) }),
+      memberMetadata: encodeSubscription({ topics: topics.filter(isVisible) }),
+      memberAssignment: encodeAssignment({ partitions: assignment.filter(({ topic }) => isVisible(topic)) }),
     })),
   }
 }
 
-function consumerDescription({ groupId, members }: Group, catalog: Catalog): ConsumerDescription {
+function consumerDescription({ groupId, members }: Group, catalog: TopicCatalog): ConsumerDescription {
   // After this code, clients ask DescribeGroups.
   if (members.epoch === 0) throw new VltavaError('GROUP_ID_NOT_FOUND', `Group ${groupId} is a classic group.`)
   const named = (assigned: AssignedTopic): AssignedTopic & { readonly topicName: string } => ({
@@ -161,18 +165,18 @@ function consumerDescription({ groupId, members }: Group, catalog: Catalog): Con
     assignmentEpoch: members.epoch,
     assignorName: members.assignor,
     members: members.views(catalog).map(({ memberId, assignment }) => {
-      const { profile, holding, wanted } = members.find(memberId)!
+      const { metadata, current, target } = members.find(memberId)!
       return {
         memberId,
-        instanceId: profile.instanceId,
-        rackId: profile.rack,
-        memberEpoch: holding.epoch,
-        clientId: profile.clientId,
-        clientHost: `/${profile.host}`,
-        subscribedTopicNames: profile.topics,
-        subscribedTopicRegex: profile.pattern || null,
+        instanceId: metadata.instanceId,
+        rackId: metadata.rack,
+        memberEpoch: current.epoch,
+        clientId: metadata.clientId,
+        clientHost: `/${metadata.host}`,
+        subscribedTopicNames: metadata.topics,
+        subscribedTopicRegex: metadata.pattern || null,
         assignment: { topicPartitions: assignment.map(named) },
-        targetAssignment: { topicPartitions: byNamedTopic(wanted, catalog).map(named) },
+        targetAssignment: { topicPartitions: byNamedTopic(target, catalog).map(named) },
         memberType: CONSUMER_MEMBER_TYPE,
       }
     }),

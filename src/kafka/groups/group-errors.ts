@@ -5,7 +5,7 @@ import { KAFKA_ERRORS, type KafkaError, kafkaErrorOf } from '../serving/kafka-er
 type Substitutes = Readonly<Partial<Record<ErrorName, keyof typeof KAFKA_ERRORS>>>
 
 /** @param substitutes Java's clients fail on a code that Kafka never sends for that API. */
-export function groupErrorOf(thrown: unknown, substitutes: Substitutes = {}): KafkaError {
+export function toGroupError(thrown: unknown, substitutes: Substitutes = {}): KafkaError {
   const error = kafkaErrorOf(thrown, 'group')
   const name = thrown instanceof VltavaError ? substitutes[thrown.code] : undefined
   return name === undefined ? error : { ...error, errorCode: KAFKA_ERRORS[name] }

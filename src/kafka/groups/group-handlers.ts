@@ -12,7 +12,7 @@ import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka
 import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
 import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
 import type { KafkaRouter } from '../serving/call.ts'
-import { ClassicCalls } from './classic-calls.ts'
+import { ClassicGroupHandlers } from './classic-calls.ts'
 import { ConsumerHeartbeats } from './consumer-heartbeats.ts'
 import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from './group-admin.ts'
@@ -23,28 +23,28 @@ const LOAD_WAIT_MS = 1_000
 const LOAD_POLL_MS = 20
 
 export function addGroupHandlers(router: KafkaRouter, broker: BrokerFlows): void {
-  const classic = new ClassicCalls(broker)
+  const classic = new ClassicGroupHandlers(broker)
   const heartbeats = new ConsumerHeartbeats(broker)
   const sleeper = new Sleeper(broker.environment.clock)
-  const afterLoad = async <T>(
+  const whenLoaded = async <T>(
     { groupId }: { readonly groupId: string },
-    answer: () => Promise<T>,
+    result: () => Promise<T>,
   ): Promise<T> => {
     for (
       let waitedMs = 0;
-      waitedMs < LOAD_WAIT_MS && broker.groups.isPreparing(groupId);
+      waitedMs < LOAD_WAIT_MS && broker.groups.isLoading(groupId);
       waitedMs += LOAD_POLL_MS
     )
       await sleeper.sleep(LOAD_POLL_MS)
-    return answer()
+    return result()
   }
   router.handle(findCoordinatorApi, (call) => findCoordinator(broker, call))
-  router.handle(joinGroupApi, (call) => afterLoad(call.request, () => classic.join(call)))
-  router.handle(syncGroupApi, (call) => afterLoad(call.request, () => classic.sync(call)))
+  router.handle(joinGroupApi, (call) => whenLoaded(call.request, () => classic.join(call)))
+  router.handle(syncGroupApi, (call) => whenLoaded(call.request, () => classic.sync(call)))
   router.handle(heartbeatApi, (call) => classic.heartbeat(call))
-  router.handle(leaveGroupApi, (call) => afterLoad(call.request, () => classic.leave(call)))
-  router.handle(consumerGroupHeartbeatApi, (call) => afterLoad(call.request, () => heartbeats.handle(call)))
-  router.handle(offsetCommitApi, (call) => afterLoad(call.request, () => commitOffsets(broker, call)))
+  router.handle(leaveGroupApi, (call) => whenLoaded(call.request, () => classic.leave(call)))
+  router.handle(consumerGroupHeartbeatApi, (call) => whenLoaded(call.request, () => heartbeats.handle(call)))
+  router.handle(offsetCommitApi, (call) => whenLoaded(call.request, () => commitOffsets(broker, call)))
   router.handle(offsetFetchApi, (call) => fetchOffsets(broker, call))
   router.handle(offsetDeleteApi, (call) => deleteOffsets(broker, call))
   router.handle(listGroupsApi, (call) => listGroups(broker, call))

@@ -14,17 +14,17 @@ export function checkName<Name extends string | null>(subject: string, name: Nam
     return name
   throw new VltavaError(
     'INVALID_REQUEST',
-    `${subject} must have ${GROUP_NAME_PATTERN.meaning}, got "${labelOf(name)}".`,
+    `${subject} must have ${GROUP_NAME_PATTERN.meaning}, got "${sanitize(name)}".`,
   )
 }
 
 /** A client id identifies nothing, so an odd one is mended and not refused. */
-export function labelOf(text: string): string {
+export function sanitize(text: string): string {
   return text.slice(0, LABEL_MAX_CHARACTERS).replace(/[\p{Cc}\p{Cs}]/gu, '?')
 }
 
 export function newMemberId(prefix: string, random: Random): string {
   const bytes = new Uint8Array(16)
   random.fill(bytes)
-  return `${labelOf(prefix)}-${toBase64Url(bytes)}`
+  return `${sanitize(prefix)}-${toBase64Url(bytes)}`
 }

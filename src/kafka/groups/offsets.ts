@@ -1,7 +1,7 @@
 // OffsetCommit, OffsetFetch and OffsetDelete.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import type { CommittedPosition } from '../../groups/group.ts'
-import type { Positions } from '../../groups/positions.ts'
+import type { OffsetToCommit } from '../../groups/group.ts'
+import type { CommittedOffsets } from '../../groups/positions.ts'
 import type { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -9,41 +9,41 @@ import { PARTITIONS_PER_REQUEST_MAX, POSITION_METADATA_MAX_CHARACTERS } from '..
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { topicNamed } from '../serving/topics.ts'
-import { groupErrorOf } from './group-errors.ts'
+import { toGroupError } from './group-errors.ts'
 
 type Commit = typeof offsetCommitApi
 type Fetch = typeof offsetFetchApi
 type Delete = typeof offsetDeleteApi
-type Wanted = RequestOf<Fetch>['topics']
+type Requested = RequestOf<Fetch>['topics']
 
 export async function commitOffsets(
   broker: BrokerFlows,
   call: KafkaCall<Commit>,
 ): Promise<ResponseOf<Commit>> {
-  const positions: CommittedPosition[] = []
+  const positions: OffsetToCommit[] = []
   const accepted: { errorCode: number }[] = []
   const topics = call.request.topics.map(({ name, partitions }) => ({
     name,
     partitions: partitions.map(({ partitionIndex: partition, committedOffset: offset, ...rest }) => {
       const topic = topicNamed(broker.image, name)
       const metadata = rest.committedMetadata ?? ''
-      const answer: { partitionIndex: number; errorCode: number } = {
+      const result: { partitionIndex: number; errorCode: number } = {
         partitionIndex: partition,
         errorCode: KAFKA_ERRORS.NONE,
       }
       if (topic?.partitions[partition] === undefined)
-        answer.errorCode = KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
+        result.errorCode = KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
       else if (metadata.length > POSITION_METADATA_MAX_CHARACTERS)
-        answer.errorCode = KAFKA_ERRORS.OFFSET_METADATA_TOO_LARGE
-      else if (!Number.isSafeInteger(offset)) answer.errorCode = KAFKA_ERRORS.OFFSET_OUT_OF_RANGE
+        result.errorCode = KAFKA_ERRORS.OFFSET_METADATA_TOO_LARGE
+      else if (!Number.isSafeInteger(offset)) result.errorCode = KAFKA_ERRORS.OFFSET_OUT_OF_RANGE
       else if (positions.length >= PARTITIONS_PER_REQUEST_MAX)
-        answer.errorCode = KAFKA_ERRORS.INVALID_COMMIT_OFFSET_SIZE
+        result.errorCode = KAFKA_ERRORS.INVALID_COMMIT_OFFSET_SIZE
       else {
         const leaderEpoch = Math.max(-1, rest.committedLeaderEpoch)
         positions.push({ topicId: topic.topicId, partition, offset, leaderEpoch, metadata, rewind: true })
-        accepted.push(answer)
+        accepted.push(result)
       }
-      return answer
+      return result
     }),
   }))
   for (const [i, errorCode] of (await store(broker, call, positions)).entries())
@@ -55,12 +55,12 @@ export async function commitOffsets(
 async function store(
   { groups }: BrokerFlows,
   { request, version }: KafkaCall<Commit>,
-  positions: readonly CommittedPosition[],
+  positions: readonly OffsetToCommit[],
 ): Promise<readonly number[]> {
   const { groupId, memberId, groupInstanceId: instanceId, generationIdOrMemberEpoch: memberEpoch } = request
   const stale = version >= 9 ? 'STALE_MEMBER_EPOCH' : 'ILLEGAL_GENERATION'
-  const codeOf = (error: unknown): number =>
-    groupErrorOf(error, {
+  const errorCodeFor = (error: unknown): number =>
+    toGroupError(error, {
       NON_EMPTY_GROUP: 'UNKNOWN_MEMBER_ID',
       UNKNOWN_TOPIC_ID: 'UNKNOWN_TOPIC_OR_PARTITION',
       FENCED_MEMBER_EPOCH: stale,
@@ -70,12 +70,12 @@ async function store(
   const member = memberEpoch < 0 ? null : { memberId, memberEpoch, instanceId }
   try {
     // Kafka takes a position beyond the log end, and tools that copy groups between clusters rely on it.
-    const refusals = await groups.commitUnchecked(groupId, { member, initial: false, positions })
-    return refusals.map((refusal) =>
-      refusal === null ? KAFKA_ERRORS.NONE : codeOf(new VltavaError(refusal.code)),
+    const errors = await groups.commitUnchecked(groupId, { member, initial: false, positions })
+    return errors.map((error) =>
+      error === null ? KAFKA_ERRORS.NONE : errorCodeFor(new VltavaError(error.code)),
     )
   } catch (error) {
-    return positions.map(() => codeOf(error))
+    return positions.map(() => errorCodeFor(error))
   }
 }
 
@@ -83,37 +83,37 @@ export async function fetchOffsets(
   { groups }: BrokerFlows,
   { request, version }: KafkaCall<Fetch>,
 ): Promise<ResponseOf<Fetch>> {
-  const fetchOf = async ({
+  const fetchGroup = async ({
     groupId,
     memberId,
     memberEpoch,
     topics,
   }: RequestOf<Fetch>['groups'][number]): Promise<ResponseOf<Fetch>> => {
     try {
-      return await groups.inspect(groupId, ({ members, positions }) => {
+      return await groups.inspect(groupId, ({ members, offsets }) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
-          members.committer(memberId, memberEpoch)
-        return { topics: offsetsOf(positions.byTopic, topics, KAFKA_ERRORS.NONE) }
+          members.validateMember(memberId, memberEpoch)
+        return { topics: toOffsets(offsets.byTopic, topics, KAFKA_ERRORS.NONE) }
       })
     } catch (error) {
-      const { errorCode } = groupErrorOf(error, { FENCED_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH' })
+      const { errorCode } = toGroupError(error, { FENCED_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH' })
       // Version 1 has errors only for partitions.
-      return { errorCode, topics: version < 2 ? offsetsOf(new Map(), topics, errorCode) : [] }
+      return { errorCode, topics: version < 2 ? toOffsets(new Map(), topics, errorCode) : [] }
     }
   }
-  if (version < 8) return fetchOf({ ...request, memberId: null, memberEpoch: -1 })
-  const asked = [...new Map(request.groups.map((group) => [group.groupId, group]))]
+  if (version < 8) return fetchGroup({ ...request, memberId: null, memberEpoch: -1 })
+  const requested = [...new Map(request.groups.map((group) => [group.groupId, group]))]
   return {
     groups: await Promise.all(
-      asked.map(async ([groupId, group]) => ({ groupId, ...(await fetchOf(group)) })),
+      requested.map(async ([groupId, group]) => ({ groupId, ...(await fetchGroup(group)) })),
     ),
   }
 }
 
 /** Tells each partition once, so that a small request cannot ask for a huge answer. */
-function offsetsOf(
-  stored: Positions['byTopic'],
-  wanted: Wanted,
+function toOffsets(
+  stored: CommittedOffsets['byTopic'],
+  wanted: Requested,
   errorCode: number,
 ): ResponseOf<Fetch>['topics'] {
   const named = new Map<string, Set<number>>()
@@ -141,12 +141,12 @@ export async function deleteOffsets(
   broker: BrokerFlows,
   { request: { groupId, topics } }: KafkaCall<Delete>,
 ): Promise<ResponseOf<Delete>> {
-  const places = topics.flatMap(({ name, partitions }) =>
+  const targets = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex }) => ({ topic: name, partition: partitionIndex })),
   )
   try {
-    const kept = await broker.groups.deleteOffsets(groupId, places)
-    const codeOf = (name: string, index: number): number => {
+    const kept = await broker.groups.deleteOffsets(groupId, targets)
+    const errorCodeFor = (name: string, index: number): number => {
       if (topicNamed(broker.image, name)?.partitions[index] === undefined)
         return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
       return kept.has(name) ? KAFKA_ERRORS.GROUP_SUBSCRIBED_TO_TOPIC : KAFKA_ERRORS.NONE
@@ -156,11 +156,11 @@ export async function deleteOffsets(
         name,
         partitions: partitions.map(({ partitionIndex }) => ({
           partitionIndex,
-          errorCode: codeOf(name, partitionIndex),
+          errorCode: errorCodeFor(name, partitionIndex),
         })),
       })),
     }
   } catch (error) {
-    return groupErrorOf(error)
+    return toGroupError(error)
   }
 }

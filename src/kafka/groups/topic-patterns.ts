@@ -18,7 +18,7 @@ interface Pattern {
 /** The empty pattern matches nothing. Any other needs `load`, and may throw the VltavaError INVALID_REGULAR_EXPRESSION. */
 export class TopicPatterns {
   /** The one used last comes last. */
-  readonly #known = new Map<string, Pattern>()
+  readonly #knownMember = new Map<string, Pattern>()
   #engine: typeof RE2JS | null = null
 
   /** Most brokers never see a pattern, and start without the library. */
@@ -41,21 +41,22 @@ export class TopicPatterns {
   }
 
   /** The names that the pattern does not explain. */
-  others(text: string, names: readonly TopicName[]): readonly TopicName[] {
+  notMatching(text: string, names: readonly TopicName[]): readonly TopicName[] {
     if (text === '') return names
     const { program, matches } = this.#find(text)
     return names.filter((name) => !matches.has(name) && !isMatch(program, name))
   }
 
   #find(text: string): Pattern {
-    const pattern: Pattern = this.#known.get(text) ?? {
+    const pattern: Pattern = this.#knownMember.get(text) ?? {
       program: compile(this.#engine!, text),
       tested: new Map(),
       matches: new Set(),
     }
-    this.#known.delete(text)
-    if (this.#known.size >= TOPIC_PATTERNS_CACHED_MAX) this.#known.delete(this.#known.keys().next().value!)
-    this.#known.set(text, pattern)
+    this.#knownMember.delete(text)
+    if (this.#knownMember.size >= TOPIC_PATTERNS_CACHED_MAX)
+      this.#knownMember.delete(this.#knownMember.keys().next().value!)
+    this.#knownMember.set(text, pattern)
     return pattern
   }
 }

@@ -3,24 +3,24 @@ import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { addAdminHandlers } from '../admin/admin-handlers.ts'
 import { answerFetch } from '../data/fetch.ts'
-import { answerListOffsets, answerOffsetForLeaderEpoch } from '../data/log-offsets.ts'
+import { handleListOffsets, handleOffsetForLeaderEpoch } from '../data/log-offsets.ts'
 import { addMetadataHandler } from '../data/metadata.ts'
 import { addProduceHandlers } from '../data/produce.ts'
 import { addGroupHandlers } from '../groups/group-handlers.ts'
-import { kafkaGate } from '../policies/kafka-authorization.ts'
+import { kafkaAuthorization } from '../policies/kafka-authorization.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
-import { Dispatch } from './dispatch.ts'
+import { Dispatcher } from './dispatch.ts'
 
 /** All APIs that the listener serves. */
-export function allHandlers(broker: BrokerFlows): Dispatch {
-  const router = new Dispatch(kafkaGate(broker))
+export function allHandlers(broker: BrokerFlows): Dispatcher {
+  const router = new Dispatcher(kafkaAuthorization(broker))
   addApiVersionsHandler(router, broker)
   addMetadataHandler(router, broker)
   addAdminHandlers(router, broker)
   addProduceHandlers(router, broker)
   router.handle(fetchApi, (call) => answerFetch(broker, call))
-  router.handle(listOffsetsApi, (call) => answerListOffsets(broker, call))
-  router.handle(offsetForLeaderEpochApi, (call) => answerOffsetForLeaderEpoch(broker, call))
+  router.handle(listOffsetsApi, (call) => handleListOffsets(broker, call))
+  router.handle(offsetForLeaderEpochApi, (call) => handleOffsetForLeaderEpoch(broker, call))
   addGroupHandlers(router, broker)
   return router
 }

@@ -1,7 +1,7 @@
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { type Dispatch, rangeOf } from './dispatch.ts'
+import { type Dispatcher, versionRange } from './dispatch.ts'
 import { SASL_APIS } from './sasl-gate.ts'
 
 const SOFTWARE_FROM_VERSION = 3
@@ -10,20 +10,21 @@ const SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
 /** Advertises exactly the APIs that have a handler. */
 export function addApiVersionsHandler(
-  dispatch: Dispatch,
+  dispatch: Dispatcher,
   broker: Pick<BrokerFlows, 'nodeId' | 'image' | 'guard'>,
 ): void {
-  const ofGate = broker.guard.authenticator.mode === 'off' ? [] : SASL_APIS
+  const saslApis = broker.guard.authenticator.mode === 'off' ? [] : SASL_APIS
   dispatch.handle(apiVersionsApi, ({ request, version }) => {
     const { clientSoftwareName, clientSoftwareVersion, clusterId, nodeId } = request
-    const isWellNamed =
+    const isValidSoftware =
       SOFTWARE_PATTERN.test(clientSoftwareName) && SOFTWARE_PATTERN.test(clientSoftwareVersion)
-    if (version >= SOFTWARE_FROM_VERSION && !isWellNamed) return { errorCode: KAFKA_ERRORS.INVALID_REQUEST }
-    const meansAnother =
+    if (version >= SOFTWARE_FROM_VERSION && !isValidSoftware)
+      return { errorCode: KAFKA_ERRORS.INVALID_REQUEST }
+    const isWrongBroker =
       (clusterId !== null && clusterId !== broker.image.clusterId) ||
       (nodeId >= 0 && nodeId !== broker.nodeId)
-    return meansAnother
+    return isWrongBroker
       ? { errorCode: KAFKA_ERRORS.REBOOTSTRAP_REQUIRED }
-      : { apiKeys: [...dispatch.apis, ...ofGate].sort((a, b) => a.key - b.key).map(rangeOf) }
+      : { apiKeys: [...dispatch.apis, ...saslApis].sort((a, b) => a.key - b.key).map(versionRange) }
   })
 }

@@ -3,24 +3,24 @@ import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../kafka-wire/codec/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { KafkaGate } from '../policies/kafka-authorization.ts'
+import type { KafkaAuthorization } from '../policies/kafka-authorization.ts'
 import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import type { KafkaPacer } from './kafka-throttler.ts'
+import type { KafkaThrottler } from './kafka-throttler.ts'
 
 /** Turns the frame of a request into the frame of its answer. Every request of the listener passes here. */
-export class Dispatch implements KafkaRouter {
+export class Dispatcher implements KafkaRouter {
   readonly #routes = new Map<number, { readonly api: KafkaApi; readonly handler: KafkaHandler<KafkaApi> }>()
-  readonly #gate: KafkaGate
+  readonly #authorization: KafkaAuthorization
 
-  constructor(gate: KafkaGate = (_api, handler) => handler) {
-    this.#gate = gate
+  constructor(authorization: KafkaAuthorization = (_api, handler) => handler) {
+    this.#authorization = authorization
   }
 
-  #pacer: KafkaPacer | null = null
+  #throttler: KafkaThrottler | null = null
 
-  paceBy(pacer: KafkaPacer): void {
-    this.#pacer = pacer
+  setThrottler(throttler: KafkaThrottler): void {
+    this.#throttler = throttler
   }
 
   get apis(): readonly KafkaApi[] {
@@ -29,7 +29,10 @@ export class Dispatch implements KafkaRouter {
 
   handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void {
     assert(!this.#routes.has(api.key), `Kafka's API ${api.name} has a handler already`)
-    this.#routes.set(api.key, { api, handler: this.#gate(api, handler as unknown as KafkaHandler<KafkaApi>) })
+    this.#routes.set(api.key, {
+      api,
+      handler: this.#authorization(api, handler as unknown as KafkaHandler<KafkaApi>),
+    })
   }
 
   /**
@@ -50,21 +53,21 @@ export class Dispatch implements KafkaRouter {
       const detail = `${api.name} version ${version} is not served; ${api.minVersion} to ${api.maxVersion} are.`
       if (apiKey !== apiVersionsApi.key) throw new VltavaError('UNSUPPORTED_VERSION', detail)
       // A newer client reads the layout of version 0, and asks again.
-      const refusal = { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, apiKeys: [rangeOf(api)] }
-      return Promise.resolve(encodeResponse(apiVersionsApi, 0, correlationId, refusal))
+      const unsupported = { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, apiKeys: [versionRange(api)] }
+      return Promise.resolve(encodeResponse(apiVersionsApi, 0, correlationId, unsupported))
     }
     const request = decodeRequest(api, header, frame)
     const call = { request, version, clientId: header.clientId, connection }
-    const answer =
-      this.#pacer === null
+    const result =
+      this.#throttler === null
         ? handler(call)
-        : this.#pacer.serve({ api, call, handler, sizeBytes: frame.length })
-    return Promise.resolve(answer).then((response) =>
+        : this.#throttler.serve({ api, call, handler, sizeBytes: frame.length })
+    return Promise.resolve(result).then((response) =>
       response === null ? [] : encodeResponse(api, version, correlationId, response),
     )
   }
 }
 
-export function rangeOf(api: KafkaApi): Record<'apiKey' | 'minVersion' | 'maxVersion', number> {
+export function versionRange(api: KafkaApi): Record<'apiKey' | 'minVersion' | 'maxVersion', number> {
   return { apiKey: api.key, minVersion: api.advertisedMinVersion, maxVersion: api.maxVersion }
 }

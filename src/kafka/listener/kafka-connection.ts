@@ -16,24 +16,24 @@ import type { FrameStream } from '../../net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { KafkaCaller } from '../serving/call.ts'
-import type { Dispatch } from './dispatch.ts'
-import { type Refusal, refusalOfSize, refusalOfThrown, refusalOfTruncated } from './refusals.ts'
+import type { Dispatcher } from './dispatch.ts'
+import { badSizeReason, type CloseReason, errorReason, truncatedReason } from './refusals.ts'
 
 /** Smaller requests without records do not count against the memory of the process, so that consumers never wait for it. */
 const COUNTED_FROM_BYTES = 4 * 1024
 
 export interface KafkaConnectionOptions {
   readonly clock: Clock
-  readonly dispatch: Pick<Dispatch, 'serve'>
+  readonly dispatch: Pick<Dispatcher, 'serve'>
   readonly brokerAddress: KafkaAddress
-  readonly onRefusal: (refusal: Refusal) => void
+  readonly onReject: (reason: CloseReason) => void
 }
 
-interface Begun {
+interface InFlight {
   readonly frame: Uint8Array
   readonly response: PendingResponse
   /** null while the handler works. */
-  outcome: readonly Uint8Array[] | Refusal | null
+  outcome: readonly Uint8Array[] | CloseReason | null
 }
 
 export class KafkaConnection implements KafkaCaller {
@@ -44,17 +44,17 @@ export class KafkaConnection implements KafkaCaller {
   readonly #stream: FrameStream
   readonly #output: ResponseOutput
   readonly #options: KafkaConnectionOptions
-  readonly #begun: Begun[] = []
-  readonly #waiting: Uint8Array[] = []
+  readonly #inFlight: InFlight[] = []
+  readonly #queued: Uint8Array[] = []
   readonly #closeCallbacks = new Set<() => void>()
-  #unansweredBytes = 0
+  #pendingBytes = 0
   /** Their part that counts against the memory of all clients, unless the connection is muted. */
   #countedBytes = 0
   /** Closes the connection once the requests before it are answered. */
-  #lastRefusal: Refusal | null = null
+  #closeReason: CloseReason | null = null
   /** No request begins behind one that failed. */
   #hasFailed = false
-  #isConfined = false
+  #isUnauthenticated = false
   #isMuted = false
   #isOpen = true
   #activeAtMs: number
@@ -83,29 +83,29 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   get heldBytes(): number {
-    return this.#unansweredBytes + (this.#stream.unfinishedBytes ?? 0)
+    return this.#pendingBytes + (this.#stream.unfinishedBytes ?? 0)
   }
 
   get currentResponse(): PendingResponse | undefined {
-    return this.#begun[0]?.response
+    return this.#inFlight[0]?.response
   }
 
   start(): void {
     this.#stream.start({
       onFrame: (frame) => {
-        this.#unansweredBytes += frame.length
-        this.#countedBytes += countedBytesOf(frame)
-        if (!this.#isMuted) this.#stream.requestBytes.hold(countedBytesOf(frame))
-        this.#waiting.push(frame)
+        this.#pendingBytes += frame.length
+        this.#countedBytes += countedBytes(frame)
+        if (!this.#isMuted) this.#stream.requestBytes.hold(countedBytes(frame))
+        this.#queued.push(frame)
         this.#advance()
       },
       onBadSize: (bytes, maxBytes) => {
-        this.#lastRefusal = refusalOfSize(bytes, this.#isConfined, maxBytes)
+        this.#closeReason = badSizeReason(bytes, this.#isUnauthenticated, maxBytes)
         this.#advance()
       },
       onDrain: () => this.#advance(),
       onClose: (unfinishedBytes) => {
-        this.#close(unfinishedBytes > 0 ? refusalOfTruncated(unfinishedBytes) : null)
+        this.#close(unfinishedBytes > 0 ? truncatedReason(unfinishedBytes) : null)
         this.#advance()
       },
     })
@@ -118,29 +118,29 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   /** Closes now. Requests that have not begun never do. */
-  end(refusal: Refusal): void {
+  end(reason: CloseReason): void {
     this.#hasFailed = true
-    this.#close(refusal)
+    this.#close(reason)
   }
 
   /** For a handler: its answer is the last one. */
-  endAfterAnswer(refusal: Refusal): void {
+  endAfterResponse(reason: CloseReason): void {
     this.#hasFailed = true
-    this.#lastRefusal = refusal
+    this.#closeReason = reason
   }
 
   /** A client that still has to log in may send only little. */
-  confine(): void {
-    this.#isConfined = true
+  restrictUntilLogin(): void {
+    this.#isUnauthenticated = true
     this.#stream.limitFrames?.(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
   }
 
   /** The client has logged in. @throws VltavaError SERVER_BUSY when this node has no place for it */
   admit(): void {
-    if (!this.#isConfined) return
+    if (!this.#isUnauthenticated) return
     if (this.#stream.admit?.() === false)
       throw new VltavaError('SERVER_BUSY', 'This node has as many connections of clients as it can serve.')
-    this.#isConfined = false
+    this.#isUnauthenticated = false
     this.#stream.limitFrames?.(KAFKA_FRAME_MAX_BYTES)
   }
 
@@ -157,52 +157,52 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   #advance(): void {
-    this.#answerFinished()
-    while (this.#waiting.length > 0 && this.#mayBegin(this.#waiting[0]!)) {
-      const frame = this.#waiting.shift()!
+    this.#sendCompleted()
+    while (this.#queued.length > 0 && this.#canStart(this.#queued[0]!)) {
+      const frame = this.#queued.shift()!
       // A producer with acks=0 may close right behind its last request.
       if (this.#hasFailed || !(this.#isOpen || isProduce(frame))) this.#release(frame)
-      else this.#begin(frame)
-      this.#answerFinished()
+      else this.#startRequest(frame)
+      this.#sendCompleted()
     }
-    const unanswered = this.#begun.length + this.#waiting.length
-    if (unanswered === 0 && this.#lastRefusal !== null) this.#close(this.#lastRefusal)
-    const maxBytes = this.#isConfined ? MESSAGE_UNAUTHENTICATED_MAX_BYTES : KAFKA_UNANSWERED_MAX_BYTES
-    const isFull = unanswered >= REQUESTS_IN_FLIGHT_MAX || this.#unansweredBytes >= maxBytes
+    const pending = this.#inFlight.length + this.#queued.length
+    if (pending === 0 && this.#closeReason !== null) this.#close(this.#closeReason)
+    const maxBytes = this.#isUnauthenticated ? MESSAGE_UNAUTHENTICATED_MAX_BYTES : KAFKA_UNANSWERED_MAX_BYTES
+    const isFull = pending >= REQUESTS_IN_FLIGHT_MAX || this.#pendingBytes >= maxBytes
     if (this.#isOpen) this.#stream.setPaused(isFull || this.#isMuted)
   }
 
-  #mayBegin(frame: Uint8Array): boolean {
+  #canStart(frame: Uint8Array): boolean {
     if (this.#isMuted || (this.#isOpen && this.#stream.isCongested)) return false
-    const first = this.#begun[0]
+    const first = this.#inFlight[0]
     return first === undefined || (isProduce(first.frame) && isProduce(frame))
   }
 
-  #begin(frame: Uint8Array): void {
-    const begun: Begun = { frame, response: new PendingResponse(this.#output), outcome: null }
-    this.#begun.push(begun)
-    const finish = (outcome: Begun['outcome']): void => {
-      begun.outcome = outcome
+  #startRequest(frame: Uint8Array): void {
+    const request: InFlight = { frame, response: new PendingResponse(this.#output), outcome: null }
+    this.#inFlight.push(request)
+    const finish = (outcome: InFlight['outcome']): void => {
+      request.outcome = outcome
       this.#advance()
     }
     try {
       this.#options.dispatch
         .serve(frame, this)
-        .then(finish, (thrown: unknown) => finish(this.#failed(thrown)))
+        .then(finish, (thrown: unknown) => finish(this.#onError(thrown)))
     } catch (thrown) {
-      begun.outcome = this.#failed(thrown)
+      request.outcome = this.#onError(thrown)
     }
   }
 
-  #failed(thrown: unknown): Refusal {
+  #onError(thrown: unknown): CloseReason {
     // A parked request fails when its client leaves, which says nothing about the requests behind it.
     this.#hasFailed ||= this.#isOpen
-    return refusalOfThrown(thrown)
+    return errorReason(thrown)
   }
 
-  #answerFinished(): void {
-    for (let first = this.#begun[0]; first?.outcome; first = this.#begun[0]) {
-      this.#begun.shift()
+  #sendCompleted(): void {
+    for (let first = this.#inFlight[0]; first?.outcome; first = this.#inFlight[0]) {
+      this.#inFlight.shift()
       this.#release(first.frame)
       this.#activeAtMs = this.#options.clock.monotonicMs()
       if ('looksLike' in first.outcome) this.#close(first.outcome)
@@ -212,23 +212,23 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   #release(frame: Uint8Array): void {
-    this.#unansweredBytes -= frame.length
-    this.#countedBytes -= countedBytesOf(frame)
-    if (!this.#isMuted) this.#stream.requestBytes.free(countedBytesOf(frame))
+    this.#pendingBytes -= frame.length
+    this.#countedBytes -= countedBytes(frame)
+    if (!this.#isMuted) this.#stream.requestBytes.free(countedBytes(frame))
   }
 
   /** A parked request is not idle. A client that does not read its answers is. */
   #checkIdle(): void {
     const { clock } = this.#options
-    const idleMs = this.#begun.length > 0 ? 0 : clock.monotonicMs() - this.#activeAtMs
+    const idleMs = this.#inFlight.length > 0 ? 0 : clock.monotonicMs() - this.#activeAtMs
     if (idleMs >= KAFKA_IDLE_MAX_MS) this.#close(null)
     else this.#idleTimer = clock.setTimer(KAFKA_IDLE_MAX_MS - idleMs, () => this.#checkIdle())
   }
 
-  #close(refusal: Refusal | null): void {
+  #close(reason: CloseReason | null): void {
     if (!this.#isOpen) return
     this.#isOpen = false
-    if (refusal !== null) this.#options.onRefusal(refusal)
+    if (reason !== null) this.#options.onReject(reason)
     this.#idleTimer.cancel()
     this.#stream.close()
     for (const callback of this.#closeCallbacks) callback()
@@ -241,6 +241,6 @@ function isProduce(frame: Uint8Array): boolean {
   return frame[0] === 0 && frame[1] === 0
 }
 
-function countedBytesOf(frame: Uint8Array): number {
+function countedBytes(frame: Uint8Array): number {
   return isProduce(frame) || frame.length >= COUNTED_FROM_BYTES ? frame.length : 0
 }

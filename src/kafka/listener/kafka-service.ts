@@ -7,11 +7,11 @@ import { canonicalIp } from '../../model/ip-address.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
 import { allHandlers } from './all-handlers.ts'
-import type { Dispatch } from './dispatch.ts'
+import type { Dispatcher } from './dispatch.ts'
 import { KafkaConnection } from './kafka-connection.ts'
-import { KafkaPacer } from './kafka-throttler.ts'
-import type { Refusal } from './refusals.ts'
-import { SaslGate } from './sasl-gate.ts'
+import { KafkaThrottler } from './kafka-throttler.ts'
+import type { CloseReason } from './refusals.ts'
+import { SaslAuthenticator } from './sasl-gate.ts'
 
 /** A connection waits this long for a starting broker, since kcat gives up on a closed one. Then its client may try another. */
 const START_WAIT_MS = 3_000
@@ -21,14 +21,14 @@ const RATE_WAIT_MS = 1_000
 
 export class KafkaService {
   readonly #broker: BrokerNode
-  readonly #dispatch: Dispatch
+  readonly #dispatch: Dispatcher
   readonly #warnings: LimitedLog
   readonly #sleeper: Sleeper
 
   constructor(broker: BrokerNode) {
     this.#broker = broker
     this.#dispatch = allHandlers(broker.flows)
-    this.#dispatch.paceBy(new KafkaPacer(broker.flows.guard.quotas))
+    this.#dispatch.setThrottler(new KafkaThrottler(broker.flows.guard.quotas))
     this.#warnings = new LimitedLog(broker.flows.environment)
     this.#sleeper = new Sleeper(broker.flows.environment.clock)
   }
@@ -51,19 +51,21 @@ export class KafkaService {
       stream.close()
       return
     }
-    const onRefusal = (refusal: Refusal): void =>
+    const onReject = (reason: CloseReason): void =>
       this.#warnings.warn(
         'kafka-connection-closed',
-        { remoteAddress: stream.remoteHost, ...refusal },
-        refusal.looksLike,
+        { remoteAddress: stream.remoteHost, ...reason },
+        reason.looksLike,
       )
     const { clock } = broker.flows.environment
-    const dispatch: Pick<Dispatch, 'serve'> = { serve: (frame, caller) => front.serve(frame, caller) }
-    const connection = new KafkaConnection(stream, { clock, dispatch, brokerAddress, onRefusal })
+    const dispatch: Pick<Dispatcher, 'serve'> = { serve: (frame, caller) => entryPoint.serve(frame, caller) }
+    const connection = new KafkaConnection(stream, { clock, dispatch, brokerAddress, onReject })
     const isAnonymous = broker.flows.guard.authenticator.mode === 'off' && !connection.tls?.subject
-    const front = isAnonymous ? this.#dispatch : new SaslGate(broker.flows, connection, this.#dispatch)
+    const entryPoint = isAnonymous
+      ? this.#dispatch
+      : new SaslAuthenticator(broker.flows, connection, this.#dispatch)
     connection.start()
-    if (limits.enter(connection, ip) !== null) stream.close()
+    if (limits.add(connection, ip) !== null) stream.close()
   }
 
   stop(): void {

@@ -4,7 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_FRAME_MAX_BYTES, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
 import { guessProtocol } from '../../net/protocol-guess.ts'
 
-export interface Refusal {
+export interface CloseReason {
   /** One of a few fixed texts; the log limits the rate of each. */
   readonly looksLike: string
   readonly reason: string
@@ -18,11 +18,11 @@ const REMEDIES = {
 } as const
 
 /** @param bytes begin with a size that no request may have */
-export function refusalOfSize(
+export function badSizeReason(
   bytes: Uint8Array,
   isBeforeLogin = false,
   maxBytes = KAFKA_FRAME_MAX_BYTES,
-): Refusal {
+): CloseReason {
   const looksLike = guessProtocol(bytes)
   if (looksLike !== null && looksLike !== 'a Kafka client') return { looksLike, reason: REMEDIES[looksLike] }
   const size = new DataView(bytes.buffer, bytes.byteOffset).getInt32(0)
@@ -35,7 +35,7 @@ export function refusalOfSize(
   }
 }
 
-export function refusalOfTruncated(sizeBytes: number): Refusal {
+export function truncatedReason(sizeBytes: number): CloseReason {
   return {
     looksLike: 'a truncated request',
     reason: `The connection ended within a request of ${sizeBytes} bytes, which has no effect.`,
@@ -43,7 +43,7 @@ export function refusalOfTruncated(sizeBytes: number): Refusal {
 }
 
 /** @throws AssertionError as it came: a broken invariant ends the process. */
-export function refusalOfThrown(error: unknown): Refusal {
+export function errorReason(error: unknown): CloseReason {
   if (error instanceof AssertionError) throw error
   if (!(error instanceof VltavaError))
     return { looksLike: 'a fault of this broker', reason: 'A request failed unexpectedly.', error }

@@ -10,25 +10,25 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HELLO_TIMEOUT_MS, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { Dispatch } from './dispatch.ts'
+import { Dispatcher } from './dispatch.ts'
 import type { KafkaConnection } from './kafka-connection.ts'
 
 export const SASL_APIS = [saslHandshakeApi, saslAuthenticateApi] as const
 
 type Broker = Pick<BrokerFlows, 'guard' | 'environment'>
 
-export class SaslGate {
+export class SaslAuthenticator {
   readonly #broker: Broker
   readonly #connection: KafkaConnection
-  readonly #handlers: Pick<Dispatch, 'serve'>
+  readonly #handlers: Pick<Dispatcher, 'serve'>
   /** Rules and quotas do not apply to a login. */
-  readonly #sasl = new Dispatch()
+  readonly #sasl = new Dispatcher()
   readonly #session: LoginSession
   /** Set from a handshake to the end of its exchange. After version 0, the messages have no Kafka header. */
-  #exchange: { readonly mechanism: string; readonly isBare: boolean } | null = null
-  #isKnown = false
+  #exchange: { readonly mechanism: string; readonly isRaw: boolean } | null = null
+  #isAdmitted = false
 
-  constructor(broker: Broker, connection: KafkaConnection, handlers: Pick<Dispatch, 'serve'>) {
+  constructor(broker: Broker, connection: KafkaConnection, handlers: Pick<Dispatcher, 'serve'>) {
     const { authenticator } = broker.guard
     this.#broker = broker
     this.#connection = connection
@@ -42,41 +42,41 @@ export class SaslGate {
     })
     this.#sasl.handle(saslHandshakeApi, ({ request, version }) => this.#handshake(request.mechanism, version))
     this.#sasl.handle(saslAuthenticateApi, ({ request }) => this.#authenticate(request.authBytes))
-    if (authenticator.mode === 'required' && !connection.tls?.subject) this.#confine()
+    if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrict()
   }
 
   /** As `Dispatch.serve`. The connection begins no request beside one of a login. */
   serve(frame: Uint8Array): Promise<readonly Uint8Array[]> {
-    if (this.#exchange?.isBare) return this.#bareStep(frame)
+    if (this.#exchange?.isRaw) return this.#rawStep(frame)
     const key = (frame[0]! << 8) | frame[1]!
     if (key === saslHandshakeApi.key || key === saslAuthenticateApi.key)
       return this.#sasl.serve(frame, this.#connection)
     // A renewal holds nothing up: the former login is valid until it ends.
-    if (!this.#isKnown && key !== apiVersionsApi.key) {
+    if (!this.#isAdmitted && key !== apiVersionsApi.key) {
       if (this.#exchange !== null)
-        throw this.#session.refuse(this.#exchange.mechanism, 'A request came before the end of the login.')
+        throw this.#session.reject(this.#exchange.mechanism, 'A request came before the end of the login.')
       this.#session.enterWithoutExchange()
       this.#admit()
     }
-    const answer = this.#handlers.serve(frame, this.#connection)
-    return key === alterUserScramCredentialsApi.key ? this.#session.whileChangingUsers(answer) : answer
+    const response = this.#handlers.serve(frame, this.#connection)
+    return key === alterUserScramCredentialsApi.key ? this.#session.whileChangingUsers(response) : response
   }
 
   /** @throws VltavaError SERVER_BUSY: the user has too many connections */
   #admit(): void {
-    if (this.#isKnown) return
+    if (this.#isAdmitted) return
     const { host, login } = this.#connection
-    const refusal = this.#broker.guard.quotas.connections.enterAs(this.#connection, host, login)
-    if (refusal !== null) throw refusal
-    this.#isKnown = true
+    const error = this.#broker.guard.quotas.connections.addForUser(this.#connection, host, login)
+    if (error !== null) throw error
+    this.#isAdmitted = true
   }
 
   /** A stranger gets little memory and little time (SEC-01, SEC-07). */
-  #confine(): void {
-    this.#connection.confine()
+  #restrict(): void {
+    this.#connection.restrictUntilLogin()
     const timer = setTimerAfterIo(this.#broker.environment.clock, HELLO_TIMEOUT_MS, () => {
       const reason = `The client did not log in within ${HELLO_TIMEOUT_MS} ms.`
-      if (!this.#isKnown) this.#connection.end({ looksLike: 'a missing login', reason })
+      if (!this.#isAdmitted) this.#connection.end({ looksLike: 'a missing login', reason })
     })
     this.#connection.onClose(() => timer.cancel())
   }
@@ -85,24 +85,26 @@ export class SaslGate {
     const { authenticator } = this.#broker.guard
     const { tls } = this.#connection
     const mechanisms = authenticator.mechanisms(tls)
-    const isInPlace = this.#exchange === null && (!this.#isKnown || this.#session.grant !== null)
-    const problem = isInPlace
+    const isExpected = this.#exchange === null && (!this.#isAdmitted || this.#session.grant !== null)
+    const problem = isExpected
       ? authenticator.mechanismProblem(mechanism, tls)
       : 'SaslHandshake came within a login, or after anonymous requests.'
     if (problem === null) {
-      this.#exchange = { mechanism, isBare: version === 0 }
+      this.#exchange = { mechanism, isRaw: version === 0 }
       return { mechanisms }
     }
-    this.#closeFor(this.#session.refuse(mechanism, problem))
+    this.#closeAfterResponse(this.#session.reject(mechanism, problem))
     return {
-      errorCode: isInPlace ? KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM : KAFKA_ERRORS.ILLEGAL_SASL_STATE,
+      errorCode: isExpected ? KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM : KAFKA_ERRORS.ILLEGAL_SASL_STATE,
       mechanisms,
     }
   }
 
   async #authenticate(bytes: Uint8Array): Promise<ResponseOf<typeof saslAuthenticateApi>> {
     if (this.#exchange === null) {
-      const errorMessage = this.#closeFor(this.#session.refuse('none', 'SaslHandshake must come first.'))
+      const errorMessage = this.#closeAfterResponse(
+        this.#session.reject('none', 'SaslHandshake must come first.'),
+      )
       return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, errorMessage }
     }
     try {
@@ -115,11 +117,14 @@ export class SaslGate {
     } catch (error) {
       // Clients take every error code here as final, but try again after a connection that just closes.
       if (!(error instanceof VltavaError) || error.retriable) throw error
-      return { errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED, errorMessage: this.#closeFor(error) }
+      return {
+        errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED,
+        errorMessage: this.#closeAfterResponse(error),
+      }
     }
   }
 
-  async #bareStep(frame: Uint8Array): Promise<readonly Uint8Array[]> {
+  async #rawStep(frame: Uint8Array): Promise<readonly Uint8Array[]> {
     const reply = this.#broker.environment.cpu.encodeUtf8((await this.#step(frame)).message)
     const size = new Uint8Array(4)
     viewOf(size).setInt32(0, reply.length)
@@ -129,7 +134,7 @@ export class SaslGate {
   async #step(bytes: Uint8Array): Promise<Reply> {
     const { mechanism } = this.#exchange!
     if (bytes.length > MESSAGE_UNAUTHENTICATED_MAX_BYTES) {
-      throw this.#session.refuse(
+      throw this.#session.reject(
         mechanism,
         `A message of a login has up to ${MESSAGE_UNAUTHENTICATED_MAX_BYTES} bytes, got ${bytes.length}.`,
       )
@@ -144,8 +149,8 @@ export class SaslGate {
   }
 
   /** @returns the text for the last answer */
-  #closeFor({ message }: VltavaError): string {
-    this.#connection.endAfterAnswer({ looksLike: 'a refused login', reason: message })
+  #closeAfterResponse({ message }: VltavaError): string {
+    this.#connection.endAfterResponse({ looksLike: 'a refused login', reason: message })
     return message
   }
 }

@@ -1,6 +1,6 @@
 // The rows of the APIs that administer topics, settings and the cluster.
 import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
-import type { Rights } from '../../guard/rules/rights.ts'
+import type { Permissions } from '../../guard/rules/rights.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
@@ -24,68 +24,85 @@ import {
 } from '../../kafka-wire/apis/topics.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import { type NamedResource, RESOURCE_TYPES } from '../admin/configs.ts'
-import { authorizeRequest, byName, inEachPartition, narrowed, type Policy, parted, policy } from './policy.ts'
-import { ACCESS_ROWS } from './security-policies.ts'
+import {
+  authorizedOperations,
+  authorizeRequest,
+  byName,
+  type Policy,
+  partitionErrors,
+  policy,
+  splitAuthorized,
+} from './policy.ts'
+import { SECURITY_POLICIES } from './security-policies.ts'
 
 const TOPICS: readonly Policy[] = [
-  policy(createTopicsApi, ACTIONS.createTopic, async ({ request, action, rights, serve }) => {
-    const [allowed, refused] = parted(request.topics, byName(action, rights), ({ name }, error) => ({
-      name,
-      ...error,
-    }))
+  policy(createTopicsApi, ACTIONS.createTopic, async ({ request, action, permissions, serve }) => {
+    const [allowed, denied] = splitAuthorized(
+      request.topics,
+      byName(action, permissions),
+      ({ name }, error) => ({
+        name,
+        ...error,
+      }),
+    )
     const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...refused] }
+    return { topics: [...topics, ...denied] }
   }),
-  policy(createPartitionsApi, ACTIONS.alterTopic, async ({ request, action, rights, serve }) => {
-    const [topics, refused] = parted(request.topics, byName(action, rights), ({ name }, error) => ({
-      name,
-      ...error,
-    }))
+  policy(createPartitionsApi, ACTIONS.alterTopic, async ({ request, action, permissions, serve }) => {
+    const [topics, denied] = splitAuthorized(
+      request.topics,
+      byName(action, permissions),
+      ({ name }, error) => ({
+        name,
+        ...error,
+      }),
+    )
     const { results = [] } = await serve({ topics })
-    return { results: [...results, ...refused] }
+    return { results: [...results, ...denied] }
   }),
-  policy(deleteTopicsApi, ACTIONS.deleteTopic, async ({ request, action, rights, serve }) => {
-    const [topics, refused] = parted(
+  policy(deleteTopicsApi, ACTIONS.deleteTopic, async ({ request, action, permissions, serve }) => {
+    const [topics, denied] = splitAuthorized(
       [...request.topics, ...request.topicNames.map((name) => ({ name, topicId: NO_UUID }))],
-      ({ name, topicId }) => (name === null ? action.checkById(rights, topicId) : action.check(rights, name)),
+      ({ name, topicId }) =>
+        name === null ? action.checkById(permissions, topicId) : action.check(permissions, name),
       (entry, error) => ({ ...entry, ...error }),
     )
     const { responses = [] } = await serve({ topics, topicNames: [] })
-    return { responses: [...responses, ...refused] }
+    return { responses: [...responses, ...denied] }
   }),
-  policy(deleteRecordsApi, ACTIONS.deleteRecords, async ({ request, action, rights, serve }) => {
-    const [allowed, refused] = parted(request.topics, byName(action, rights), inEachPartition)
+  policy(deleteRecordsApi, ACTIONS.deleteRecords, async ({ request, action, permissions, serve }) => {
+    const [allowed, denied] = splitAuthorized(request.topics, byName(action, permissions), partitionErrors)
     const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...refused] }
+    return { topics: [...topics, ...denied] }
   }),
-  policy(describeProducersApi, ACTIONS.readTopic, async ({ request, action, rights, serve }) => {
-    const [allowed, refused] = parted(
+  policy(describeProducersApi, ACTIONS.readTopic, async ({ request, action, permissions, serve }) => {
+    const [allowed, denied] = splitAuthorized(
       request.topics,
-      byName(action, rights),
+      byName(action, permissions),
       ({ name, partitionIndexes }, { errorCode }) => ({
         name,
         partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode })),
       }),
     )
     const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...refused] }
+    return { topics: [...topics, ...denied] }
   }),
 ]
 
-const SETTINGS: readonly Policy[] = [
-  policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, action, rights, serve }) => {
-    const [resources, refused] = partedResources(request.resources, action, rights)
+const CONFIGS: readonly Policy[] = [
+  policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, action, permissions, serve }) => {
+    const [resources, denied] = splitResources(request.resources, action, permissions)
     const { results = [] } = await serve({ resources })
-    return { results: [...results, ...refused] }
+    return { results: [...results, ...denied] }
   }),
   ...[alterConfigsApi, incrementalAlterConfigsApi].map((api) =>
     policy(
       api as typeof alterConfigsApi,
       ACTIONS.alterConfigs,
-      async ({ request, action, rights, serve }) => {
-        const [resources, refused] = partedResources(request.resources, action, rights)
+      async ({ request, action, permissions, serve }) => {
+        const [resources, denied] = splitResources(request.resources, action, permissions)
         const { responses = [] } = await serve({ resources })
-        return { responses: [...responses, ...refused] }
+        return { responses: [...responses, ...denied] }
       },
     ),
   ),
@@ -93,11 +110,15 @@ const SETTINGS: readonly Policy[] = [
 
 const CLUSTER: readonly Policy[] = [
   // Every client needs the brokers.
-  policy(describeClusterApi, ACTIONS.anyone, async ({ rights, serve }) => {
+  policy(describeClusterApi, ACTIONS.anyone, async ({ permissions, serve }) => {
     const served = await serve()
     return {
       ...served,
-      clusterAuthorizedOperations: narrowed(served.clusterAuthorizedOperations, rights, 'cluster'),
+      clusterAuthorizedOperations: authorizedOperations(
+        served.clusterAuthorizedOperations,
+        permissions,
+        'cluster',
+      ),
     }
   }),
   authorizeRequest(describeQuorumApi, ACTIONS.describeCluster),
@@ -122,18 +143,18 @@ const CLUSTER: readonly Policy[] = [
   })),
 ]
 
-export const ADMIN_ROWS: readonly Policy[] = [...TOPICS, ...SETTINGS, ...CLUSTER, ...ACCESS_ROWS]
+export const ADMIN_POLICIES: readonly Policy[] = [...TOPICS, ...CONFIGS, ...CLUSTER, ...SECURITY_POLICIES]
 
 /** All but topics counts as the cluster. */
-function partedResources<Entry extends NamedResource>(
+function splitResources<Entry extends NamedResource>(
   resources: readonly Entry[],
   action: Action<string | null>,
-  rights: Rights,
-): readonly [allowed: Entry[], refused: NamedResource[]] {
-  return parted(
+  permissions: Permissions,
+): readonly [allowed: Entry[], denied: NamedResource[]] {
+  return splitAuthorized(
     resources,
     ({ resourceType, resourceName }) =>
-      action.check(rights, resourceType === RESOURCE_TYPES.topic ? resourceName : null),
+      action.check(permissions, resourceType === RESOURCE_TYPES.topic ? resourceName : null),
     ({ resourceType, resourceName }, error) => ({ resourceType, resourceName, ...error }),
   )
 }

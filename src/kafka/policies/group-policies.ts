@@ -1,6 +1,6 @@
 // The rows of the APIs of groups.
 import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
-import type { Rights } from '../../guard/rules/rights.ts'
+import type { Permissions } from '../../guard/rules/rights.ts'
 import {
   findCoordinatorApi,
   heartbeatApi,
@@ -15,14 +15,14 @@ import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import { GROUP_KEY_TYPE } from '../groups/find-coordinator.ts'
 import {
+  authorizedOperations,
   byName,
-  type Checked,
-  errorOf,
-  inEachPartition,
-  narrowed,
   type Policy,
-  parted,
+  type PolicyCall,
+  partitionErrors,
   policy,
+  splitAuthorized,
+  toErrorFields,
 } from './policy.ts'
 
 type Fetch = typeof offsetFetchApi
@@ -31,112 +31,134 @@ type Offsets = NonNullable<ResponseOf<Fetch>['topics']>
 const NO_NODE = { nodeId: -1, port: -1 } as const
 
 const MEMBERS: readonly Policy[] = [
-  policy(findCoordinatorApi, ACTIONS.findCoordinator, async ({ request, version, action, rights, serve }) => {
-    const isGroup = request.keyType === GROUP_KEY_TYPE
-    const [coordinatorKeys, refused] = parted(
-      version < 4 ? [request.key] : new Set(request.coordinatorKeys),
-      (key) => (isGroup ? action.check(rights, key) : rights.refusal('describe', 'transactional-id', key)),
-      (key, error) => ({ key, ...NO_NODE, ...error }),
-    )
-    if (version < 4) return refused[0] ?? (await serve())
-    const { coordinators = [] } = await serve({ coordinatorKeys })
-    return { coordinators: [...coordinators, ...refused] }
-  }),
+  policy(
+    findCoordinatorApi,
+    ACTIONS.findCoordinator,
+    async ({ request, version, action, permissions, serve }) => {
+      const isGroup = request.keyType === GROUP_KEY_TYPE
+      const [coordinatorKeys, denied] = splitAuthorized(
+        version < 4 ? [request.key] : new Set(request.coordinatorKeys),
+        (key) =>
+          isGroup ? action.check(permissions, key) : permissions.refusal('describe', 'transactional-id', key),
+        (key, error) => ({ key, ...NO_NODE, ...error }),
+      )
+      if (version < 4) return denied[0] ?? (await serve())
+      const { coordinators = [] } = await serve({ coordinatorKeys })
+      return { coordinators: [...coordinators, ...denied] }
+    },
+  ),
   ...[joinGroupApi, syncGroupApi, heartbeatApi, leaveGroupApi].map((api) =>
-    policy(api, ACTIONS.consumeInGroup, ({ request, action, rights, serve }) => {
-      const refusal = action.check(rights, request.groupId)
-      return refusal === null ? serve() : errorOf(refusal)
+    policy(api, ACTIONS.consumeInGroup, ({ request, action, permissions, serve }) => {
+      const denial = action.check(permissions, request.groupId)
+      return denial === null ? serve() : toErrorFields(denial)
     }),
   ),
   // The handler itself filters the topics that a subscription pattern matches.
-  policy(consumerGroupHeartbeatApi, ACTIONS.consumeInGroup, ({ request, action, rights, serve }) => {
-    const refusal =
-      action.check(rights, request.groupId) ?? firstHidden(rights, request.subscribedTopicNames ?? [])
-    return refusal === null ? serve() : errorOf(refusal)
+  policy(consumerGroupHeartbeatApi, ACTIONS.consumeInGroup, ({ request, action, permissions, serve }) => {
+    const denial =
+      action.check(permissions, request.groupId) ??
+      checkDescribable(permissions, request.subscribedTopicNames ?? [])
+    return denial === null ? serve() : toErrorFields(denial)
   }),
 ]
 
 const OFFSETS: readonly Policy[] = [
   policy(offsetFetchApi, ACTIONS.fetchOffsets, checkOffsetFetch),
-  policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, action, rights, serve }) => {
-    const refusal = action.check(rights, request.groupId)
-    if (refusal !== null)
-      return { topics: request.topics.map((topic) => inEachPartition(topic, errorOf(refusal))) }
-    const [allowed, refused] = parted(request.topics, byName(ACTIONS.readTopic, rights), inEachPartition)
+  policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, action, permissions, serve }) => {
+    const denial = action.check(permissions, request.groupId)
+    if (denial !== null)
+      return { topics: request.topics.map((topic) => partitionErrors(topic, toErrorFields(denial))) }
+    const [allowed, denied] = splitAuthorized(
+      request.topics,
+      byName(ACTIONS.readTopic, permissions),
+      partitionErrors,
+    )
     const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...refused] }
+    return { topics: [...topics, ...denied] }
   }),
-  policy(offsetDeleteApi, ACTIONS.deleteGroup, async ({ request, action, rights, serve }) => {
-    const refusal = action.check(rights, request.groupId)
-    if (refusal !== null) return errorOf(refusal)
-    const [topics, refused] = parted(request.topics, byName(ACTIONS.readTopic, rights), inEachPartition)
+  policy(offsetDeleteApi, ACTIONS.deleteGroup, async ({ request, action, permissions, serve }) => {
+    const denial = action.check(permissions, request.groupId)
+    if (denial !== null) return toErrorFields(denial)
+    const [topics, denied] = splitAuthorized(
+      request.topics,
+      byName(ACTIONS.readTopic, permissions),
+      partitionErrors,
+    )
     const served = await serve({ topics })
-    return { ...served, topics: [...(served.topics ?? []), ...refused] }
+    return { ...served, topics: [...(served.topics ?? []), ...denied] }
   }),
 ]
 
 const ADMINISTRATION: readonly Policy[] = [
-  policy(listGroupsApi, ACTIONS.anyone, async ({ rights, serve }) => {
+  policy(listGroupsApi, ACTIONS.anyone, async ({ permissions, serve }) => {
     const served = await serve()
-    return { ...served, groups: served.groups?.filter(({ groupId = '' }) => rights.mayListGroup(groupId)) }
+    return {
+      ...served,
+      groups: served.groups?.filter(({ groupId = '' }) => permissions.mayListGroup(groupId)),
+    }
   }),
   // As in Kafka, the bytes of classic members pass unread, with the names of their topics.
-  policy(describeGroupsApi, ACTIONS.describeGroup, async ({ request, action, rights, serve }) => {
-    const [allowed, refused] = partedGroups(request.groups, action, rights)
+  policy(describeGroupsApi, ACTIONS.describeGroup, async ({ request, action, permissions, serve }) => {
+    const [allowed, denied] = splitGroups(request.groups, action, permissions)
     const { groups = [] } = await serve({ groups: allowed })
-    return { groups: [...groups.map((group) => withOperations(group, rights)), ...refused] }
+    return { groups: [...groups.map((group) => withOperations(group, permissions)), ...denied] }
   }),
-  policy(consumerGroupDescribeApi, ACTIONS.describeGroup, async ({ request, action, rights, serve }) => {
-    const [groupIds, refused] = partedGroups(request.groupIds, action, rights)
+  policy(consumerGroupDescribeApi, ACTIONS.describeGroup, async ({ request, action, permissions, serve }) => {
+    const [groupIds, denied] = splitGroups(request.groupIds, action, permissions)
     const { groups = [] } = await serve({ groupIds })
-    const isShown = (name = ''): boolean => rights.may('describe', 'topic', name)
-    const shown = groups.map((group) => ({
-      ...withOperations(group, rights),
+    const isVisible = (name = ''): boolean => permissions.may('describe', 'topic', name)
+    const visible = groups.map((group) => ({
+      ...withOperations(group, permissions),
       members: group.members?.map(({ assignment, targetAssignment, ...member }) => ({
         ...member,
-        subscribedTopicNames: member.subscribedTopicNames?.filter(isShown),
+        subscribedTopicNames: member.subscribedTopicNames?.filter(isVisible),
         assignment: {
-          topicPartitions: assignment?.topicPartitions?.filter(({ topicName }) => isShown(topicName)),
+          topicPartitions: assignment?.topicPartitions?.filter(({ topicName }) => isVisible(topicName)),
         },
         targetAssignment: {
-          topicPartitions: targetAssignment?.topicPartitions?.filter(({ topicName }) => isShown(topicName)),
+          topicPartitions: targetAssignment?.topicPartitions?.filter(({ topicName }) => isVisible(topicName)),
         },
       })),
     }))
-    return { groups: [...shown, ...refused] }
+    return { groups: [...visible, ...denied] }
   }),
-  policy(deleteGroupsApi, ACTIONS.deleteGroup, async ({ request, action, rights, serve }) => {
-    const [groupsNames, refused] = partedGroups(request.groupsNames, action, rights)
+  policy(deleteGroupsApi, ACTIONS.deleteGroup, async ({ request, action, permissions, serve }) => {
+    const [groupsNames, denied] = splitGroups(request.groupsNames, action, permissions)
     const { results = [] } = await serve({ groupsNames })
-    return { results: [...results, ...refused] }
+    return { results: [...results, ...denied] }
   }),
 ]
 
-export const GROUP_ROWS: readonly Policy[] = [...MEMBERS, ...OFFSETS, ...ADMINISTRATION]
+export const GROUP_POLICIES: readonly Policy[] = [...MEMBERS, ...OFFSETS, ...ADMINISTRATION]
 
-function firstHidden(rights: Rights, topics: readonly string[]): WireError | null {
-  const hidden = topics.find((name) => !rights.may('describe', 'topic', name))
-  return hidden === undefined ? null : rights.refusal('describe', 'topic', hidden)
+function checkDescribable(permissions: Permissions, topics: readonly string[]): WireError | null {
+  const hidden = topics.find((name) => !permissions.may('describe', 'topic', name))
+  return hidden === undefined ? null : permissions.refusal('describe', 'topic', hidden)
 }
 
-function partedGroups(
+function splitGroups(
   groupIds: readonly string[],
   action: Action<string>,
-  rights: Rights,
-): readonly [allowed: string[], refused: { readonly groupId: string }[]] {
-  return parted(
+  permissions: Permissions,
+): readonly [allowed: string[], denied: { readonly groupId: string }[]] {
+  return splitAuthorized(
     new Set(groupIds),
-    (groupId) => action.check(rights, groupId),
+    (groupId) => action.check(permissions, groupId),
     (groupId, error) => ({ groupId, ...error }),
   )
 }
 
 function withOperations<
   Group extends { readonly groupId?: string | undefined; readonly authorizedOperations?: number | undefined },
->(group: Group, rights: Rights): Group {
+>(group: Group, permissions: Permissions): Group {
   return {
     ...group,
-    authorizedOperations: narrowed(group.authorizedOperations, rights, 'group', group.groupId),
+    authorizedOperations: authorizedOperations(
+      group.authorizedOperations,
+      permissions,
+      'group',
+      group.groupId,
+    ),
   }
 }
 
@@ -144,41 +166,45 @@ async function checkOffsetFetch({
   request,
   version,
   action,
-  rights,
+  permissions,
   serve,
-}: Checked<Fetch>): Promise<ResponseOf<Fetch>> {
+}: PolicyCall<Fetch>): Promise<ResponseOf<Fetch>> {
   if (version < 8) {
-    const refusal = action.check(rights, request.groupId)
-    if (refusal === null) {
+    const denial = action.check(permissions, request.groupId)
+    if (denial === null) {
       const served = await serve()
-      return { ...served, topics: shownOffsets(rights, request.topics, served.topics) }
+      return { ...served, topics: visibleOffsets(permissions, request.topics, served.topics) }
     }
     // Version 1 has errors only for partitions.
     const topics = request.topics?.map(({ name, partitionIndexes }) =>
-      noOffsets(name, partitionIndexes, refusal.code),
+      noOffsets(name, partitionIndexes, denial.code),
     )
-    return { errorCode: refusal.code, topics: version < 2 ? topics : [] }
+    return { errorCode: denial.code, topics: version < 2 ? topics : [] }
   }
-  const asked = new Map(request.groups.map((group) => [group.groupId, group]))
-  const [allowed, refused] = partedGroups([...asked.keys()], action, rights)
-  const { groups = [] } = await serve({ groups: allowed.map((groupId) => asked.get(groupId)!) })
-  const shown = groups.map((group) => ({
+  const requested = new Map(request.groups.map((group) => [group.groupId, group]))
+  const [allowed, denied] = splitGroups([...requested.keys()], action, permissions)
+  const { groups = [] } = await serve({ groups: allowed.map((groupId) => requested.get(groupId)!) })
+  const visible = groups.map((group) => ({
     ...group,
-    topics: shownOffsets(rights, asked.get(group.groupId!)!.topics, group.topics),
+    topics: visibleOffsets(permissions, requested.get(group.groupId!)!.topics, group.topics),
   }))
-  return { groups: [...shown, ...refused] }
+  return { groups: [...visible, ...denied] }
 }
 
 /** A hidden topic is left out of the list of all, and refused where the request names it. */
-function shownOffsets(rights: Rights, named: RequestOf<Fetch>['topics'], served: Offsets = []): Offsets {
-  if (named === null) return served.filter(({ name = '' }) => rights.may('describe', 'topic', name))
+function visibleOffsets(
+  permissions: Permissions,
+  named: RequestOf<Fetch>['topics'],
+  served: Offsets = [],
+): Offsets {
+  if (named === null) return served.filter(({ name = '' }) => permissions.may('describe', 'topic', name))
   return served.map(({ name = '', partitions = [] }) => {
-    const refusal = rights.refusal('describe', 'topic', name)
-    if (refusal === null) return { name, partitions }
+    const denial = permissions.refusal('describe', 'topic', name)
+    if (denial === null) return { name, partitions }
     return noOffsets(
       name,
       partitions.map(({ partitionIndex = 0 }) => partitionIndex),
-      refusal.code,
+      denial.code,
     )
   })
 }

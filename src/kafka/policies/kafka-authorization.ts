@@ -6,9 +6,9 @@ import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sas
 import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
 import type { KafkaHandler } from '../serving/call.ts'
-import { ADMIN_ROWS } from './admin-policies.ts'
-import { DATA_ROWS } from './data-policies.ts'
-import { GROUP_ROWS } from './group-policies.ts'
+import { ADMIN_POLICIES } from './admin-policies.ts'
+import { DATA_POLICIES } from './data-policies.ts'
+import { GROUP_POLICIES } from './group-policies.ts'
 import { authorizeRequest, type Policy } from './policy.ts'
 
 export const KAFKA_POLICIES: ReadonlyMap<KafkaApi, Policy> = new Map(
@@ -16,9 +16,9 @@ export const KAFKA_POLICIES: ReadonlyMap<KafkaApi, Policy> = new Map(
     authorizeRequest(apiVersionsApi, ACTIONS.apiVersions),
     authorizeRequest(saslHandshakeApi, ACTIONS.authenticate),
     authorizeRequest(saslAuthenticateApi, ACTIONS.authenticate),
-    ...DATA_ROWS,
-    ...ADMIN_ROWS,
-    ...GROUP_ROWS,
+    ...DATA_POLICIES,
+    ...ADMIN_POLICIES,
+    ...GROUP_POLICIES,
   ].map((policy) => [policy.api, policy]),
 )
 
@@ -26,20 +26,20 @@ export function kafkaQuotaClass(api: KafkaApi): QuotaClass {
   return KAFKA_POLICIES.get(api)?.action.quota ?? 'request'
 }
 
-export type KafkaGate = (api: KafkaApi, handler: KafkaHandler<KafkaApi>) => KafkaHandler<KafkaApi>
+export type KafkaAuthorization = (api: KafkaApi, handler: KafkaHandler<KafkaApi>) => KafkaHandler<KafkaApi>
 
-export function kafkaGate(broker: BrokerFlows): KafkaGate {
+export function kafkaAuthorization(broker: BrokerFlows): KafkaAuthorization {
   const { authorizer } = broker.guard
   return (api, handler) => {
     const policy = KAFKA_POLICIES.get(api)
     return (call) => {
       const { request, version, connection } = call
       if (!authorizer.binds(connection.login)) return handler(call)
-      const rights = authorizer.rightsOf(connection, 'kafka', api.name)
-      if (policy === undefined) throw errorOfWire(rights.refusalOfApi())
+      const permissions = authorizer.rightsOf(connection, 'kafka', api.name)
+      if (policy === undefined) throw errorOfWire(permissions.denyApi())
       const serve = (changes?: object): unknown =>
-        handler({ ...call, rights, request: { ...(request as object), ...changes } })
-      return policy.authorize({ request, version, action: policy.action, rights, broker, serve })
+        handler({ ...call, permissions, request: { ...(request as object), ...changes } })
+      return policy.authorize({ request, version, action: policy.action, permissions, broker, serve })
     }
   }
 }

@@ -3,7 +3,7 @@
 import { BITS } from '../../access/operations.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { Action } from '../../guard/rules/actions.ts'
-import type { Rights } from '../../guard/rules/rights.ts'
+import type { Permissions } from '../../guard/rules/rights.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { AclResource } from '../../model/acls.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
@@ -11,11 +11,11 @@ import type { KafkaError } from '../serving/kafka-errors.ts'
 
 type Served<A extends KafkaApi> = ResponseOf<A> | Promise<ResponseOf<A>>
 
-export interface Checked<A extends KafkaApi, Act = Action<string>> {
+export interface PolicyCall<A extends KafkaApi, Act = Action<string>> {
   readonly request: RequestOf<A>
   readonly version: number
   readonly action: Act
-  readonly rights: Rights
+  readonly permissions: Permissions
   readonly broker: BrokerFlows
   /** Calls the handler with these fields replaced. A row calls it before its first `await`, so produces keep their order. */
   readonly serve: (changes?: Partial<RequestOf<A>>) => Served<A>
@@ -24,20 +24,20 @@ export interface Checked<A extends KafkaApi, Act = Action<string>> {
 export interface Policy {
   readonly api: KafkaApi
   readonly action: Action<never>
-  readonly authorize: (call: Checked<KafkaApi, Action<never>>) => unknown
+  readonly authorize: (call: PolicyCall<KafkaApi, Action<never>>) => unknown
 }
 
 /** Declares the action of an API. `authorize` applies it to the resources that the request names. */
 export function policy<A extends KafkaApi, Act extends Action<never>>(
   api: A,
   action: Act,
-  authorize: (call: Checked<A, Act>) => Served<A>,
+  authorize: (call: PolicyCall<A, Act>) => Served<A>,
 ): Policy {
   return { api, action, authorize } as unknown as Policy
 }
 
 /** All refusals have Kafka's numbers. */
-export function errorOf({ code, detail }: WireError): KafkaError {
+export function toErrorFields({ code, detail }: WireError): KafkaError {
   return { errorCode: code, errorMessage: detail }
 }
 
@@ -47,9 +47,9 @@ export function authorizeRequest<A extends KafkaApi>(
   action: Action,
   denied: (error: KafkaError, request: RequestOf<A>) => ResponseOf<A> = (error) => error,
 ): Policy {
-  return policy(api, action, ({ request, rights, serve }) => {
-    const refusal = action.check(rights)
-    return refusal === null ? serve() : denied(errorOf(refusal), request)
+  return policy(api, action, ({ request, permissions, serve }) => {
+    const denial = action.check(permissions)
+    return denial === null ? serve() : denied(toErrorFields(denial), request)
   })
 }
 
@@ -57,39 +57,39 @@ export function authorizeRequest<A extends KafkaApi>(
 export const MESSAGES_MAX = 100
 
 /** @returns the allowed entries, and the answers for the others */
-export function parted<Entry, Told>(
+export function splitAuthorized<Entry, Denied>(
   entries: Iterable<Entry>,
-  refusalOf: (entry: Entry) => WireError | null,
-  refused: (
+  check: (entry: Entry) => WireError | null,
+  denied: (
     entry: Entry,
     error: { readonly errorCode: number; readonly errorMessage: string | null },
-  ) => Told,
-): readonly [allowed: Entry[], refused: Told[]] {
+  ) => Denied,
+): readonly [allowed: Entry[], denied: Denied[]] {
   const allowed: Entry[] = []
-  const told: Told[] = []
+  const result: Denied[] = []
   for (const entry of entries) {
-    const refusal = refusalOf(entry)
-    if (refusal === null) allowed.push(entry)
+    const denial = check(entry)
+    if (denial === null) allowed.push(entry)
     else
-      told.push(
-        refused(entry, {
-          errorCode: refusal.code,
-          errorMessage: told.length < MESSAGES_MAX ? refusal.detail : null,
+      result.push(
+        denied(entry, {
+          errorCode: denial.code,
+          errorMessage: result.length < MESSAGES_MAX ? denial.detail : null,
         }),
       )
   }
-  return [allowed, told]
+  return [allowed, result]
 }
 
 export function byName(
   action: Action<string>,
-  rights: Rights,
+  permissions: Permissions,
 ): (topic: { readonly name: string }) => WireError | null {
-  return ({ name }) => action.check(rights, name)
+  return ({ name }) => action.check(permissions, name)
 }
 
 /** The usual answer for a refused topic: each of its partitions has the code. */
-export function inEachPartition(
+export function partitionErrors(
   {
     name,
     partitions,
@@ -100,12 +100,12 @@ export function inEachPartition(
 }
 
 /** Narrows a field of authorized operations, if the handler filled it. */
-export function narrowed(
-  told: number | undefined,
-  rights: Rights,
+export function authorizedOperations(
+  result: number | undefined,
+  permissions: Permissions,
   resource: AclResource,
   name?: string,
 ): number | undefined {
-  if (told === undefined) return undefined
-  return rights.operationsOn(resource, name).reduce((bits, operation) => bits | BITS[operation], 0)
+  if (result === undefined) return undefined
+  return permissions.allowedOperations(resource, name).reduce((bits, operation) => bits | BITS[operation], 0)
 }

@@ -10,19 +10,19 @@ import {
 import type { KafkaError } from '../serving/kafka-errors.ts'
 import { authorizeRequest, MESSAGES_MAX, type Policy } from './policy.ts'
 
-export const ACCESS_ROWS: readonly Policy[] = [
+export const SECURITY_POLICIES: readonly Policy[] = [
   authorizeRequest(describeAclsApi, ACTIONS.describeCluster),
   authorizeRequest(createAclsApi, ACTIONS.alterCluster, (error, { creations }) => ({
-    results: inEach(creations, error),
+    results: entryErrors(creations, error),
   })),
   authorizeRequest(deleteAclsApi, ACTIONS.alterCluster, (error, { filters }) => ({
-    filterResults: inEach(filters, error),
+    filterResults: entryErrors(filters, error),
   })),
   authorizeRequest(describeUserScramCredentialsApi, ACTIONS.describeCluster),
   authorizeRequest(alterUserScramCredentialsApi, ACTIONS.alterCluster, (error, { deletions, upsertions }) => {
     const names = new Set([...deletions, ...upsertions].map(({ name }) => name))
     return {
-      results: inEach(
+      results: entryErrors(
         [...names].map((user) => ({ user })),
         error,
       ),
@@ -30,11 +30,11 @@ export const ACCESS_ROWS: readonly Policy[] = [
   }),
   authorizeRequest(describeClientQuotasApi, ACTIONS.describeQuotas),
   authorizeRequest(alterClientQuotasApi, ACTIONS.alterQuotas, (error, { entries }) => ({
-    entries: inEach(entries, error),
+    entries: entryErrors(entries, error),
   })),
 ]
 
-function inEach<Entry extends object>(
+function entryErrors<Entry extends object>(
   entries: readonly Entry[],
   error: KafkaError,
 ): (Entry & Pick<KafkaError, 'errorCode'>)[] {

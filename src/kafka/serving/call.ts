@@ -1,7 +1,7 @@
 // This room has what all handlers of Kafka's APIs share. A handler translates a request, calls a flow of the broker, and
 // translates the result.
 
-import type { Rights } from '../../guard/rules/rights.ts'
+import type { Permissions } from '../../guard/rules/rights.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { Login } from '../../model/login.ts'
@@ -34,7 +34,7 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly clientId: string
   readonly connection: KafkaCaller
   /** For names that the handler finds itself; those of the request are checked. Absent: nothing binds the caller. */
-  readonly rights?: Rights
+  readonly permissions?: Permissions
 }
 
 /** Answers a request; null sends nothing. Kafka has no general error frame, so a handler that throws closes its connection. */

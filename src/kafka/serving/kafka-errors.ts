@@ -81,8 +81,8 @@ export function kafkaErrorOf(failure: unknown, kind: RequestKind): KafkaError {
 function translate(name: ErrorName, { known, retry, except }: Translation): ErrorName {
   if (name === 'INVALID_ARGUMENT' || name === 'PROTOCOL_VIOLATION') return 'INVALID_REQUEST'
   // A log or a link is CLOSED when its partition moves away or the broker stops.
-  const isPassing = ERRORS[name].retriable || name === 'CLOSED'
-  return except?.[name] ?? (isPassing && !known.includes(name) ? retry : name)
+  const isTransient = ERRORS[name].retriable || name === 'CLOSED'
+  return except?.[name] ?? (isTransient && !known.includes(name) ? retry : name)
 }
 
 function isWireError(failure: unknown): failure is WireError {

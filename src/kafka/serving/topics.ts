@@ -20,7 +20,7 @@ export function topicNamed({ topics, topicIds }: ClusterImage, name: string): To
   return topics.get(topicIds.get(name) ?? '') ?? null
 }
 
-export function partitionMetadataOf({ brokers }: ClusterImage, partition: PartitionImage): PartitionMetadata {
+export function partitionMetadata({ brokers }: ClusterImage, partition: PartitionImage): PartitionMetadata {
   const { leader, leaderEpoch, replicas, isr } = partition
   return {
     errorCode: leader === null ? KAFKA_ERRORS.LEADER_NOT_AVAILABLE : KAFKA_ERRORS.NONE,

@@ -9,7 +9,7 @@ describe('AuditLog', () => {
     const log = new RecordingLog()
     const audit = new AuditLog({ clock, log })
     const refuse = (remoteAddress: string): void =>
-      audit.loginRefused({
+      audit.loginFailed({
         protocol: 'kafka',
         remoteAddress,
         user: 'x'.repeat(9_999),

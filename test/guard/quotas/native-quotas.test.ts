@@ -169,10 +169,10 @@ describe('request time', () => {
 
   it('slow handlers -> are charged their time, but a stall of a minute costs one second', () => {
     rig.set([{ user: 'ann' }, { request_percentage: 10 }])
-    const account = rig.keeper.accountOf('User:ann', '')
+    const account = rig.keeper.newAccount('User:ann', '')
     account.timed(() => rig.clock.advance(60_000))
     account.timed(() => rig.clock.advance(50))
-    expect(account.waitMs('produce')).toBe(451)
+    expect(account.throttleMs('produce')).toBe(451)
   })
 
   it('every API of clients -> has a policy, and its quota class', () => {

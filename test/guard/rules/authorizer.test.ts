@@ -5,7 +5,7 @@ import { AuditLog } from '../../../src/guard/common/audit-log.ts'
 import { KnownMetadata } from '../../../src/guard/common/known-metadata.ts'
 import { Authorizer } from '../../../src/guard/rules/authorizer.ts'
 import { nativeGate } from '../../../src/guard/rules/native-gate.ts'
-import { kafkaGate } from '../../../src/kafka/policies/kafka-authorization.ts'
+import { kafkaAuthorization } from '../../../src/kafka/policies/kafka-authorization.ts'
 import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import type { Acl } from '../../../src/model/acls.ts'
@@ -56,7 +56,10 @@ describe('Authorizer', () => {
     const authorizer = authorizerOf(READ, isOn)
     const rights = authorizer.rightsOf({ login, host: '' }, 'kafka', '')
     expect(authorizer.binds(login)).toBe(true)
-    expect([rights.operationsOn('topic', 'a'), rights.operationsOn('cluster')]).toEqual([allowed, []])
+    expect([rights.allowedOperations('topic', 'a'), rights.allowedOperations('cluster')]).toEqual([
+      allowed,
+      [],
+    ])
     expect(rights.refusal('read', 'topic', 'a')?.detail).toContain('token')
   })
 
@@ -73,7 +76,7 @@ describe('Authorizer', () => {
     const authorizer = authorizerOf(READ)
     const call = { connection: { login: ANONYMOUS, host: '' } } as never
     const native = nativeGate(authorizer).guarded({ ...produce, name: 'new' }, () => null)
-    const kafka = kafkaGate({ guard: { authorizer } } as BrokerFlows)(
+    const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerFlows)(
       { ...produceApi, name: 'new' },
       () => null,
     )

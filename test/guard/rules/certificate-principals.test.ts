@@ -4,7 +4,7 @@ import { silentLog } from '../../../src/base/log.ts'
 import { AuditLog } from '../../../src/guard/common/audit-log.ts'
 import { KnownMetadata } from '../../../src/guard/common/known-metadata.ts'
 import { Authorizer } from '../../../src/guard/rules/authorizer.ts'
-import type { Rights } from '../../../src/guard/rules/rights.ts'
+import type { Permissions } from '../../../src/guard/rules/rights.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../../../src/metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../../../src/metadata/security/decide-quotas.ts'
@@ -22,7 +22,7 @@ const TYPED = 'cn=billing, o=Shop'
 const imageWith = (...acls: readonly Acl[]): ClusterImage =>
   decided(EMPTY_IMAGE, decideCreateAcls(accessContext(), acls))
 
-function rightsOf(user: string, image: ClusterImage, superUsers: readonly string[] = []): Rights {
+function rightsOf(user: string, image: ClusterImage, superUsers: readonly string[] = []): Permissions {
   const metadata = new KnownMetadata()
   metadata.follow(image)
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
@@ -38,9 +38,13 @@ describe('a subject in another spelling', () => {
       ruleOf(TYPED, 'write topic'),
       ruleOf('/O=Shop/CN=billing', 'alter topic', 'deny'),
     )
-    expect(rightsOf(SUBJECT, image).operationsOn('topic', 'shop.a')).toEqual(['read', 'write', 'describe'])
-    expect(rightsOf(SUBJECT, image).refusalOfProducerId()).toBeNull()
-    expect(rightsOf(TYPED, image).operationsOn('topic', 'shop.a')).toEqual(['write', 'describe'])
+    expect(rightsOf(SUBJECT, image).allowedOperations('topic', 'shop.a')).toEqual([
+      'read',
+      'write',
+      'describe',
+    ])
+    expect(rightsOf(SUBJECT, image).checkInitProducerId()).toBeNull()
+    expect(rightsOf(TYPED, image).allowedOperations('topic', 'shop.a')).toEqual(['write', 'describe'])
   })
 
   it('super.users -> frees the certificate, but no user with a similar name', () => {
@@ -68,7 +72,8 @@ describe('a subject in another spelling', () => {
   it('a quota -> binds the certificate before the default, and is found and changed by its subject', () => {
     const rig = new KeeperRig()
     rig.set([{ user: TYPED }, { producer_byte_rate: 5 }], [{ user: '<default>' }, { producer_byte_rate: 9 }])
-    const rate = (user: string): number => rig.keeper.accountOf(`User:${user}`, 'c').bytesPerSecond('produce')
+    const rate = (user: string): number =>
+      rig.keeper.newAccount(`User:${user}`, 'c').bytesPerSecond('produce')
     expect([rate(SUBJECT), rate('CN=other,O=Shop')]).toEqual([5, 9])
     const image = { ...EMPTY_IMAGE, quotas: quotasOf([{ user: TYPED }, { producer_byte_rate: 5 }]) }
     const entity = { user: SUBJECT, clientId: null, ip: null }

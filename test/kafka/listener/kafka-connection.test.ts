@@ -33,7 +33,7 @@ class Rig implements FrameStream {
   readonly connection = new KafkaConnection(this, {
     clock: this.clock,
     brokerAddress: { host: 'broker', port: 1 },
-    onRefusal: ({ looksLike }) => this.refusals.push(looksLike),
+    onReject: ({ looksLike }) => this.refusals.push(looksLike),
     dispatch: {
       serve: (frame) => {
         this.begun.push({ ...deferred<Uint8Array[]>(), key: frame[1]! })

@@ -2,7 +2,7 @@ import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
-import { KafkaPacer } from '../../../src/kafka/listener/kafka-throttler.ts'
+import { KafkaThrottler } from '../../../src/kafka/listener/kafka-throttler.ts'
 import { KAFKA_POLICIES, kafkaQuotaClass } from '../../../src/kafka/policies/kafka-authorization.ts'
 import type { KafkaCaller } from '../../../src/kafka/serving/call.ts'
 import { KAFKA_APIS } from '../../../src/kafka-wire/apis/api-table.ts'
@@ -83,7 +83,7 @@ describe("quotas of Kafka's clients", () => {
   it('more throttled producers than their memory holds -> refused, but records with acks=0 go in', () => {
     const rig = new KeeperRig()
     rig.set([{ clientId: 'test' }, { producer_byte_rate: 1 }])
-    const pacer = new KafkaPacer(rig.keeper)
+    const pacer = new KafkaThrottler(rig.keeper)
     const handler = vi.fn(() => null)
     const send = (acks: number): unknown => {
       const connection = { login: ANONYMOUS, isOpen: true } as KafkaCaller

@@ -42,8 +42,9 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-15',
     edit: {
       file: 'src/groups/group.ts',
-      text: 'const mayCommit = this.#rightsOf(request, turn)',
-      replacement: 'const mayCommit = request.member === null ? this.#rightsOf(request, turn) : () => true',
+      text: 'const mayCommit = this.#commitFilter(request, ctx)',
+      replacement:
+        'const mayCommit = request.member === null ? this.#commitFilter(request, ctx) : () => true',
     },
     killer: { kind: 'simulation', expected: /ONE-OWNER/ },
   },
