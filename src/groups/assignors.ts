@@ -1,8 +1,8 @@
-// Computes the target assignment. Balance comes first, then racks, then stickiness. An assignor that gets its own result returns
-// it unchanged, so a new coordinator moves no partition although no record stores the target.
+// Computes the target assignment. Priorities: balance, then rack locality, then stickiness. Given its own result, an assignor
+// returns it unchanged, so a new coordinator moves no partition even though the target is not stored.
 //
-// `uniform` balances all partitions together. `range` balances each topic, and gives one member the same index of all topics with
-// equal subscribers and equally many partitions, as joins need it.
+// `uniform` balances across all partitions. `range` balances each topic, and gives one member the same partition index of all
+// topics with equal subscribers and partition counts (co-partitioning).
 import type { AssignorName } from '../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../model/ids.ts'
 import type { PartitionInfo, TopicCatalog, TopicInfo } from './turn.ts'
@@ -10,31 +10,31 @@ import type { PartitionInfo, TopicCatalog, TopicInfo } from './turn.ts'
 export interface Subscriber {
   readonly memberId: string
   readonly rack: string | null
-  /** Each once. */
+  /** Without duplicates. */
   readonly topics: readonly TopicName[]
 }
 
-/** The member id for each partition. */
+/** Maps each partition to a member id. */
 export type Target = ReadonlyMap<PartitionKey, string>
 
-/** The place of a member in a pool. */
+/** A member's share of one pool. */
 interface Candidate {
   readonly member: Subscriber
-  /** The units that it has yet to get here. */
+  /** How many more units the member gets from this pool. */
   quota: number
-  /** The sum of the quotas that are balanced together. */
+  /** The member's total over all pools that are balanced together. */
   readonly load: { units: number }
 }
 
-/** Partitions that move together. */
+/** Partitions that are assigned together. */
 interface Unit {
   readonly partitions: readonly PartitionInfo[]
-  /** The racks that have a replica of each. */
+  /** The racks that have a replica of every partition. */
   readonly racks: readonly string[]
   readonly previous: Candidate | undefined
 }
 
-/** Units that the same members can take. */
+/** Units that have the same subscribers. */
 interface Pool {
   readonly candidates: readonly Candidate[]
   readonly units: readonly Unit[]
@@ -92,7 +92,7 @@ function buildPools(assignor: AssignorName, { members, catalog, previous }: Assi
   })
 }
 
-/** In the order of the indexes, so that each stretch of them holds some of every topic. */
+/** Ordered by partition index, so that consecutive units are spread over all topics. */
 function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): readonly PartitionInfo[][] {
   const bundles: PartitionInfo[][] = []
   for (let index = 0, left = topics; left.length > 0; index++) {
@@ -106,10 +106,10 @@ function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): 
 function setQuotas(pools: readonly Pool[]): void {
   for (const { units } of pools)
     for (const { previous } of units) if (previous !== undefined) add(previous, 1)
-  // Pools with little choice go first.
+  // Pools with the fewest candidates go first.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
     for (const { previous } of units) if (previous === undefined) add(leastLoaded(candidates), 1)
-  // Each move lowers the sum of the squared loads, so this ends.
+  // Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
     for (const { candidates } of pools) while (moveOne(candidates)) hasMoved = true
@@ -136,13 +136,12 @@ function add(candidate: Candidate, units: number): void {
   candidate.load.units += units
 }
 
-/** Gives each seat its quota of units. */
 function fill({ candidates, units }: Pool, target: Map<PartitionKey, string>): void {
   const inRack = new Map<string | null, Candidate[]>()
   for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
   const all = candidates.toReversed()
   for (const candidate of all) inRack.get(candidate.member.rack)?.push(candidate)
-  // All units are equally near to a member whose rack has no replica at all.
+  // A member whose rack has no replica at all treats every unit as local.
   const isRackLocal = ({ member: { rack } }: Candidate, racks: readonly string[]): boolean =>
     rack === null || !inRack.has(rack) || racks.includes(rack)
   const choices: readonly ((unit: Unit) => Candidate | undefined)[] = [
@@ -164,7 +163,7 @@ function fill({ candidates, units }: Pool, target: Map<PartitionKey, string>): v
   }
 }
 
-/** Drops full seats from the end of the stack. */
+/** Pops candidates whose quota is used up. */
 function nextWithQuota(stack: Candidate[]): Candidate | undefined {
   while (stack.at(-1)?.quota === 0) stack.pop()
   return stack.at(-1)

@@ -1,6 +1,6 @@
-// The members of a group in Kafka's classic protocol: all join, their leader assigns, and all fetch their parts with a sync.
-// Invariant: the log has a generation before any member gets its part. So a new coordinator goes on with the last stored
-// generation, and members that were beyond it own nothing new and join again.
+// Kafka's classic group protocol: all members join, the leader assigns, and each gets its assignment through SyncGroup.
+// Invariant: a generation is committed before any member receives its assignment. So a new coordinator resumes from the last
+// stored generation, and members that were ahead of it own nothing new and rejoin.
 import { VltavaError } from '../model/errors.ts'
 import type { GroupState } from '../model/group-names.ts'
 import type { TopicName } from '../model/ids.ts'
@@ -35,12 +35,12 @@ export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
 interface Member {
   readonly info: ClassicMemberInfo
   readonly protocols: readonly Protocol[]
-  /** Its stored size with the largest protocol and no assignment. */
+  /** Stored size with the member's largest protocol metadata, excluding the assignment. */
   readonly bytes: number
   assignment: Uint8Array
-  /** Its waiting request: a join or a sync, as the phase says. A member that waits cannot send heartbeats. */
+  /** The pending JoinGroup or SyncGroup. The member cannot heartbeat while it waits. */
   requestId: RequestId | null
-  /** It was in no generation yet, so it owns nothing. */
+  /** Not part of any generation yet, so it owns no partitions. */
   isNew: boolean
   isConnected: boolean
   sessionEndMs: number
@@ -52,7 +52,7 @@ const NEVER = Number.POSITIVE_INFINITY
 export class ClassicGroup {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
-  /** Ids that were handed out and not used yet, with the end of their time. */
+  /** Member ids issued with MEMBER_ID_REQUIRED and not used yet, with their expiry time. */
   readonly #pendingIds = new Map<string, number>()
   #stored: Generation | null
   #phase: ClassicPhase
@@ -61,10 +61,10 @@ export class ClassicGroup {
   #protocol: string
   #leaderId: string
   #joinDeadlineMs = NEVER
-  /** The first members of a group wait until then for more. */
+  /** The end of group.initial.rebalance.delay.ms. */
   #initialDelayEndMs: number | null = null
 
-  /** @param stored null for a new group. Stored members get a whole session to find this coordinator. */
+  /** @param stored null for a new group. Stored members get a full session timeout to find this coordinator. */
   constructor(groupId: string, stored: Generation | null, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#stored = stored
@@ -83,7 +83,7 @@ export class ClassicGroup {
     return this.#members.size
   }
 
-  /** The estimated memory of the members and their assignments. */
+  /** Estimated heap size of the members and their assignments. */
   get memoryBytes(): number {
     let bytes = 0
     for (const { protocols, assignment } of this.#members.values()) {
@@ -101,7 +101,6 @@ export class ClassicGroup {
     return this.#phase === 'empty' || this.#phase === 'stable' ? this.#phase : 'reconciling'
   }
 
-  /** The generation. */
   get epoch(): number {
     return this.#generation
   }
@@ -110,17 +109,16 @@ export class ClassicGroup {
     return this.#protocolType
   }
 
-  /** The protocol of the generation; empty without one. */
   get assignor(): string {
     return this.#protocol
   }
 
-  /** The wall time at which the last generation was stored. */
+  /** Wall-clock time at which the last generation was stored. */
   get changedAtMs(): number {
     return this.#stored?.changedAtMs ?? 0
   }
 
-  /** The subscribed topics; null if a member does not tell them, and so may read any. */
+  /** The subscribed topics; null if a subscription cannot be parsed. */
   get topics(): ReadonlySet<TopicName> | null {
     const subscribed = this.#all.map((member) => this.#memberTopics(member))
     return subscribed.every((topics) => topics !== undefined) ? new Set(subscribed.flat()) : null
@@ -134,17 +132,14 @@ export class ClassicGroup {
     return this.#members.has(memberId)
   }
 
-  /** Whether a join under this name would replace a member instead of adding one. */
   includes(name: MemberIdentity): boolean {
     return this.has(name.memberId) || this.#findStatic(name) !== undefined
   }
 
-  /** The time at which `expire` has work. */
   dueMs(): number {
     return Math.min(this.#joinDeadlineMs, this.#initialDelayEndMs ?? NEVER, ...this.#all.map(deadlineMs))
   }
 
-  /** @throws VltavaError for a member that may not join */
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
     const { info, protocols, isIdNew } = request
     checkSessionTimeout(info, ctx)
@@ -170,11 +165,11 @@ export class ClassicGroup {
     else if (!isTakeover) reply(member, this.#joined(member), ctx)
     else if (request.canSkipAssignment)
       reply(member, { ...this.#joined(member), skipAssignment: this.#isLeader(member) }, ctx)
-    // The former id keeps an older client from assigning in vain.
+    // Returning the previous leader id stops an older client from computing an unused assignment.
     else reply(member, { ...this.#joined(member), leaderId, members: [] }, ctx)
   }
 
-  /** @throws VltavaError as `heartbeat`, and REBALANCE_IN_PROGRESS, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED */
+  /** @throws VltavaError REBALANCE_IN_PROGRESS, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED, or as `heartbeat` */
   sync(request: SyncRequest, requestId: RequestId, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
     if (this.#phase === 'joining') throw this.#rebalancing()
@@ -190,10 +185,7 @@ export class ClassicGroup {
     if (this.#phase === 'stable') reply(member, this.#synced(member), ctx)
   }
 
-  /**
-   * @returns whether the member must join again.
-   * @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION
-   */
+  /** @returns whether the member must rejoin @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION */
   heartbeat(request: MemberGeneration, ctx: CoordinatorContext): boolean {
     const member = this.#validateMember(request)
     member.isConnected = true
@@ -201,17 +193,14 @@ export class ClassicGroup {
     return this.#phase === 'joining'
   }
 
-  /**
-   * Members commit before they join again. A commit counts as a heartbeat.
-   * @throws VltavaError as `heartbeat`, and REBALANCE_IN_PROGRESS
-   */
+  /** Allowed while joining, because members commit before they rejoin. A commit counts as a heartbeat. */
   validateCommit(request: MemberGeneration, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
     if (this.#phase === 'syncing') throw this.#rebalancing()
     renewSession(member, ctx)
   }
 
-  /** An administrator names a static member by its instance id and an empty member id. @returns the outcome for each name. */
+  /** Admin clients identify a static member by its instance id and an empty member id. */
   leave(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
     const { size } = this
     const outcomes = names.map((name) => {
@@ -225,7 +214,7 @@ export class ClassicGroup {
     return outcomes
   }
 
-  /** Kafka's clients go on reading without this connection, so a member keeps its session. A newcomer would only get partitions in vain. */
+  /** Kafka clients keep consuming after a disconnect, so only members that own no partitions yet are removed. */
   disconnected(memberId: string, ctx: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
@@ -273,7 +262,7 @@ export class ClassicGroup {
     return [...this.#members.values()]
   }
 
-  /** The member whose place the join takes: itself, or the former process of a static member. */
+  /** The member that this join replaces: itself, or the previous process of a static member. */
   #predecessor({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
     if (isIdNew) return this.#findStatic(info)
     if (info.instanceId === null && nowMs < (this.#pendingIds.get(info.memberId) ?? nowMs)) return undefined
@@ -283,7 +272,7 @@ export class ClassicGroup {
     return found
   }
 
-  /** @returns the protocol that the group would choose with this member. */
+  /** @returns the protocol that the group would select with this member */
   #checkCompatible({ protocolType }: JoinRequest, member: Member, previous: Member | undefined): string {
     const others = this.#all.filter((other) => other !== previous)
     if (others.length >= MEMBERS_PER_GROUP_MAX) {
@@ -308,18 +297,18 @@ export class ClassicGroup {
   }
 
   #keepsGeneration(previous: Member, member: Member): boolean {
-    // A process that has restarted owns nothing, so its bytes differ although it wants the same.
+    // A restarted static member owns no partitions, so its metadata differs. Compare only the topics.
     if (previous.info.memberId !== member.info.memberId)
       return (
         this.#phase === 'stable' &&
         this.#memberTopics(previous)?.join() === this.#memberTopics(member)?.join()
       )
-    // The leader of a stable group joins to assign new partitions.
+    // The leader of a stable group rejoins to force a rebalance for new partitions.
     const isRepeated = this.#phase === 'syncing' || (this.#phase === 'stable' && !this.#isLeader(previous))
     return isRepeated && areSameProtocols(previous.protocols, member.protocols)
   }
 
-  /** The new id is stored in every phase. Otherwise the next coordinator would fence the new process in favour of the old one. */
+  /** Stores a static member's new id in every phase, or the next coordinator would fence the new process. */
   #storeTakeover(member: Member, skipsRebalance: boolean, ctx: CoordinatorContext): void {
     const stored = this.#stored
     const former = stored?.members.find(({ instanceId }) => instanceId === member.info.instanceId)
@@ -332,7 +321,7 @@ export class ClassicGroup {
     this.#store({ ...stored, leaderId, members }, ctx)
   }
 
-  /** No rebalance waits for an offered id, so a client that dies now delays no member. */
+  /** Rebalances do not wait for pending ids, so a client that dies now delays nobody. */
   #addPendingId(member: Member, ctx: CoordinatorContext): void {
     for (const [memberId, endMs] of this.#pendingIds)
       if (endMs <= ctx.nowMs || this.#pendingIds.size >= MEMBERS_PER_GROUP_MAX)
@@ -377,7 +366,7 @@ export class ClassicGroup {
     this.#rebalance(ctx)
   }
 
-  /** Begins a rebalance unless one is under way, and ends its joins if no member is missing. */
+  /** Starts a rebalance unless one is in progress, and completes the join phase once all members have joined. */
   #rebalance(ctx: CoordinatorContext): void {
     this.#prepareRebalance(ctx)
     if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceEndMs(ctx)
@@ -385,7 +374,7 @@ export class ClassicGroup {
     if (!isDelayed && this.#all.every(({ requestId }) => requestId !== null)) this.#completeJoin(ctx)
   }
 
-  /** Static members that have not joined stay in the generation, but cannot lead it. */
+  /** Static members that have not rejoined stay in the generation, but cannot be its leader. */
   #completeJoin(ctx: CoordinatorContext): void {
     const all = this.#all
     const joined = all.filter(({ requestId }) => requestId !== null)
@@ -473,7 +462,7 @@ export class ClassicGroup {
     return instanceId === null ? undefined : this.#all.find(({ info }) => info.instanceId === instanceId)
   }
 
-  /** Older versions of the requests have no instance id. */
+  /** Older request versions have no instance id. */
   #find(name: MemberIdentity): Member | VltavaError {
     const member = this.#members.get(name.memberId)
     if (member !== undefined && (name.instanceId === null || name.instanceId === member.info.instanceId))

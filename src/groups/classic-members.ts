@@ -1,5 +1,5 @@
-// The members of a classic group, taken together. Their metadata and assignments are the clients' own bytes. Only the protocol
-// type `consumer` has a known format, and bytes that break it must harm nothing.
+// Metadata and assignments of classic members are opaque client bytes. Only the `consumer` protocol type has a known format, and
+// malformed bytes must be tolerated.
 import { equalBytes } from '../base/bytes.ts'
 import { decodeAssignment, decodeSubscription } from '../kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -12,12 +12,11 @@ import { byNamedTopic } from './partition-sets.ts'
 import type { TopicCatalog } from './turn.ts'
 
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
-/** The lengths and timeouts of a stored member. */
 const MEMBER_FIXED_BYTES = 24
 
 type Members = readonly { readonly protocols: readonly Protocol[] }[]
 
-/** Each member votes for its first protocol that all support; the present one wins a tie. @returns null if they share none. */
+/** Each member votes for its first protocol that all support; the current one wins a tie. @returns null if none is shared */
 export function selectProtocol(members: Members, current: string): string | null {
   const shared = (members[0]?.protocols ?? []).filter(({ name }) =>
     members.every(({ protocols }) => protocols.some((own) => own.name === name)),
@@ -38,7 +37,7 @@ export function areSameProtocols(a: readonly Protocol[], b: readonly Protocol[])
   )
 }
 
-/** An upper bound for a stored member without its subscription and assignment. */
+/** Upper bound of a member's stored size, excluding subscription and assignment. */
 export function memberInfoBytes({ memberId, instanceId, clientId, host }: ClassicMemberInfo): number {
   const text = `${memberId}${instanceId ?? ''}${clientId}${host}`
   return MEMBER_FIXED_BYTES + text.length * (/^\p{ASCII}*$/u.test(text) ? 1 : 3)
@@ -48,10 +47,7 @@ export function storedBytes(member: GenerationMember): number {
   return memberInfoBytes(member) + member.subscription.length + member.assignment.length
 }
 
-/**
- * A generation is one record. One that the log refuses would hold back all groups of its partition.
- * @throws VltavaError GROUP_MAX_SIZE_REACHED
- */
+/** A generation is stored as one record, and an oversized one would block all groups of its partition. */
 export function checkGroupBytes(groupId: string, membersBytes: readonly number[]): void {
   const bytes = membersBytes.reduce((sum, each) => sum + each, 0)
   if (bytes <= CLASSIC_GROUP_MAX_BYTES) return
@@ -61,14 +57,14 @@ export function checkGroupBytes(groupId: string, membersBytes: readonly number[]
   )
 }
 
-/** @returns null if the bytes do not tell it. */
+/** @returns null if the metadata cannot be parsed */
 export function parseSubscription(
   protocolType: string,
   metadata: Uint8Array,
 ): { readonly topics: readonly TopicName[]; readonly rack: string | null } | null {
   const found =
     decoded(protocolType, () => decodeSubscription(metadata)) ??
-    // kafkajs puts the version of its assigner before the fields of version 0.
+    // kafkajs writes its assignor's version in front of version 0 fields.
     decoded(protocolType, () => decodeSubscription(new Uint8Array(metadata).fill(0, 0, 2)))
   if (found === null) return null
   return {
@@ -77,7 +73,6 @@ export function parseSubscription(
   }
 }
 
-/** Leaves out partitions that do not exist. */
 export function parseAssignment(
   protocolType: string,
   bytes: Uint8Array,

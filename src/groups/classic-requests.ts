@@ -1,11 +1,11 @@
-// The requests and answers of Kafka's classic protocol of groups. A join and a sync wait for other members, so each brings a
-// ticket, and a turn answers each ticket once: the same turn or a later one.
+// Requests and results of the classic group protocol. JoinGroup and SyncGroup wait for other members, so each carries a
+// `RequestId` that gets exactly one `Reply`, from the same operation or a later one.
 import type { VltavaError } from '../model/errors.ts'
 import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 
 export type RequestId = number
 
-/** A way to assign, and the member's input for it. */
+/** An assignment strategy and the member's metadata for it. */
 export interface Protocol {
   readonly name: string
   readonly metadata: Uint8Array
@@ -13,14 +13,13 @@ export interface Protocol {
 
 export interface JoinRequest {
   readonly info: ClassicMemberInfo
-  /** The member sent no id, and the one in the profile was just made for it. */
+  /** The request had no member id; the one in `info` was just generated. */
   readonly isIdNew: boolean
-  /** The member can take its id first and join again, so a lost answer leaves no member behind (KIP-394). */
+  /** The client supports MEMBER_ID_REQUIRED, so a lost response leaves no ghost member (KIP-394). */
   readonly canConfirmId: boolean
-  /** The member can lead without assigning (KIP-814). */
+  /** The client can be leader without computing an assignment (KIP-814). */
   readonly canSkipAssignment: boolean
   readonly protocolType: string
-  /** The preferred one first. */
   readonly protocols: readonly Protocol[]
 }
 
@@ -29,7 +28,6 @@ export interface JoinResult {
   readonly protocol: string
   readonly leaderId: string
   readonly skipAssignment: boolean
-  /** Only the leader gets them. */
   readonly members: readonly GenerationMember[]
 }
 
@@ -43,10 +41,10 @@ export interface MemberGeneration extends MemberIdentity {
 }
 
 export interface SyncRequest extends MemberGeneration {
-  /** null: not told. */
+  /** null if the request omits it. */
   readonly protocolType: string | null
   readonly protocol: string | null
-  /** By member id. Only the leader's count. */
+  /** By member id. Ignored unless the leader sends it. */
   readonly assignments: ReadonlyMap<string, Uint8Array>
 }
 

@@ -1,18 +1,17 @@
-// The records that store a group. Only the last value of each key counts, in any order, so compaction changes nothing.
+// The records that persist a group. Only the last value of each key matters, in any key order, so compaction is safe.
 import type { AssignorName } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, PartitionKey, TopicId, TopicName } from '../model/ids.ts'
 
 export interface CommittedOffset {
   readonly topicId: TopicId
-  /** Kafka's clients may store a negative one: kafkajs resets a group with -1 and -2. Only they see it. */
+  /** May be negative: kafkajs resets a group with -1 and -2. Only Kafka clients see negative offsets. */
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
   readonly committedAtMs: number
-  /** The note of one of Kafka's clients. */
+  /** Set only by Kafka clients. */
   readonly metadata?: string | undefined
 }
 
-/** A member as it describes itself. */
 export interface MemberMetadata {
   readonly instanceId: string | null
   readonly rack: string | null
@@ -21,23 +20,23 @@ export interface MemberMetadata {
   readonly topics: readonly TopicName[]
   readonly rebalanceTimeoutMs: number
   readonly assignor: AssignorName | null
-  /** Only Kafka's clients have one; empty: none. `topics` includes its matches. */
+  /** The subscription regex ('' for none); undefined for native clients. `topics` includes its matches. */
   readonly pattern?: string | undefined
 }
 
-/** Partitions, each with the member epoch in which the member got it (KIP-1251). */
+/** Maps each partition to the member epoch in which it was assigned (KIP-1251). */
 export type PartitionEpochs = ReadonlyMap<PartitionKey, number>
 
-/** Kafka's member epoch of a static member that left and will return. */
+/** The member epoch of a static member that left temporarily. */
 export const STATIC_LEAVE_EPOCH = -2
 
-/** The partitions that a member may commit. */
+/** The partitions that a member owns and may commit. */
 export interface CurrentAssignment {
   readonly epoch: number
-  /** The oldest epoch that the member may believe in, because answers get lost. */
+  /** The oldest epoch that the member may still report if responses were lost. */
   readonly previousEpoch: number
   readonly assigned: PartitionEpochs
-  /** The member was told to give these up, and has not confirmed it. */
+  /** Partitions whose revocation the member has not acknowledged yet. */
   readonly revoking: PartitionEpochs
 }
 
@@ -51,12 +50,11 @@ export interface ClassicMemberInfo {
 }
 
 export interface GenerationMember extends ClassicMemberInfo {
-  /** Its metadata for the chosen protocol. */
   readonly subscription: Uint8Array
   readonly assignment: Uint8Array
 }
 
-/** A classic group after a rebalance. Without members it has no protocol and no leader. */
+/** A classic group after a rebalance. An empty group has no protocol and no leader. */
 export interface Generation {
   readonly protocolType: string
   readonly generation: number
@@ -66,7 +64,7 @@ export interface Generation {
   readonly members: readonly GenerationMember[]
 }
 
-/** A value of null deletes. */
+/** A null value is a tombstone. */
 export type GroupRecord = { readonly groupId: string } & (
   | {
       readonly type: 'offset'
@@ -80,10 +78,10 @@ export type GroupRecord = { readonly groupId: string } & (
   | { readonly type: 'assignment'; readonly memberId: string; readonly value: CurrentAssignment | null }
 )
 
-/** The last values of the records of one group. */
+/** The state of one group, replayed from its records. */
 export class StoredGroup {
   epoch: number | null = null
-  /** The time of the record of the epoch. */
+  /** Timestamp of the epoch record. */
   changedAtMs = 0
   classic: Generation | null = null
   readonly members = new Map<string, MemberMetadata>()

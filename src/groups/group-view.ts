@@ -1,4 +1,3 @@
-// A group as administrators and metrics see it.
 import type { GroupKind, GroupState } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 

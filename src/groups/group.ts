@@ -1,5 +1,5 @@
-// One group: the rules that join its members and its positions. Its members are all of one kind. A group without members takes
-// the kind of the next one, and keeps its positions.
+// A group's members and committed offsets. All members use one protocol, classic or consumer. An empty group switches to the
+// protocol of the next member that joins, and keeps its offsets.
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { GroupKind } from '../model/group-names.ts'
@@ -24,24 +24,24 @@ import type { CoordinatorContext, TopicCatalog, TopicInfo } from './turn.ts'
 export interface OffsetToCommit extends TopicPartition {
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
-  /** Whether the position may go back. */
+  /** Whether the committed offset may decrease. */
   readonly rewind: boolean
   readonly metadata?: string | undefined
 }
 
 export interface Commit {
-  /** null: an administrator. The epoch of a classic member is its generation. */
+  /** null for an admin commit. For a classic member, the epoch is the generation. */
   readonly member: {
     readonly memberId: string
     readonly memberEpoch: number
     readonly instanceId?: string | null
   } | null
-  /** The starts of whole topics, which count only for a topic without positions. */
+  /** Sets the starting offsets of whole topics. Ignored for a topic that already has committed offsets. */
   readonly initial: boolean
   readonly positions: readonly OffsetToCommit[]
 }
 
-/** The end of a log, as its leader told it after the commit arrived. */
+/** A partition's log end, as its leader reported it after the commit arrived. */
 export interface LogEnd {
   readonly logEndOffset: Offset
   readonly leaderEpoch: LeaderEpoch
@@ -62,19 +62,18 @@ export class Group {
   #members: Membership
   #classic: ClassicGroup | null
 
-  /** @param stored the group takes it over; an empty one for a new group. */
+  /** @param stored is owned by the group afterwards */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.groupId = groupId
     this.#members = new Membership(groupId, stored, ctx)
     this.#classic = stored.classic && new ClassicGroup(groupId, stored.classic, ctx)
-    // A replica that was away for longer than tombstones last has both kinds. The newer one counts.
+    // A replica that missed compacted tombstones can have records of both protocols. The newer wins.
     if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs) this.#dropClassic(ctx)
     else if (stored.classic !== null) this.#dropMembers(ctx)
     this.offsets = new CommittedOffsets(groupId, stored)
     this.offsets.markDeletedTopics(ctx)
   }
 
-  /** The members of the kind `consumer`. */
   get members(): Membership {
     return this.#members
   }
@@ -83,7 +82,7 @@ export class Group {
     return this.#classic
   }
 
-  /** The members of the group's kind. */
+  /** The members of the protocol in use. */
   get active(): Membership | ClassicGroup {
     return this.#classic ?? this.#members
   }
@@ -92,17 +91,14 @@ export class Group {
     return this.#classic === null ? 'consumer' : 'classic'
   }
 
-  /** Whether the log has a record of the group. */
   get exists(): boolean {
     return this.members.epoch > 0 || this.offsets.size > 0 || this.#classic !== null
   }
 
-  /** The estimated memory of the group and its committed offsets, without its members. */
   get memoryBytes(): number {
     return GROUP_BYTES + this.offsets.memoryBytes
   }
 
-  /** @throws VltavaError INCONSISTENT_GROUP_PROTOCOL, and as `Membership.heartbeat` */
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
     if (this.#classic !== null && this.#classic.size > 0)
       throw this.#protocolConflict(`Kafka's classic protocol (type ${this.#classic.protocolType})`)
@@ -111,7 +107,6 @@ export class Group {
     return answer
   }
 
-  /** @throws VltavaError INCONSISTENT_GROUP_PROTOCOL, and as `ClassicGroup.join` */
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
     if (this.#members.size > 0) throw this.#protocolConflict("Vltava's protocol or group.protocol=consumer")
     const classic = this.#classic ?? new ClassicGroup(this.groupId, null, ctx)
@@ -120,7 +115,7 @@ export class Group {
     this.#dropMembers(ctx)
   }
 
-  /** As `ClassicGroup.leave`. Kafka's administrators remove members of the other kind in the same way. */
+  /** LeaveGroup. Kafka admin clients also use it to remove members of consumer-protocol groups. */
   removeMembers(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
     if (this.#classic !== null) return this.#classic.leave(names, ctx)
     const members = this.#members.views(ctx.catalog)
@@ -136,22 +131,18 @@ export class Group {
     })
   }
 
-  /** @throws VltavaError GROUP_ID_NOT_FOUND */
   requireExists(): this {
     if (this.exists) return this
     throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(this.groupId)}.`)
   }
 
-  /** @throws VltavaError UNKNOWN_MEMBER_ID, so that a classic member joins again and hears the cause. */
+  /** @throws VltavaError UNKNOWN_MEMBER_ID, so that a classic member rejoins and learns the real cause */
   requireClassic(): ClassicGroup {
     if (this.#classic === null) throw unknownMember(this.groupId)
     return this.#classic
   }
 
-  /**
-   * @returns the outcome of each position.
-   * @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, NON_EMPTY_GROUP, and as `ClassicGroup.validateCommit`
-   */
+  /** @returns an error or null for each offset @throws VltavaError if the sender may not commit at all */
   commit(request: Commit, ends: LogEnds, ctx: CoordinatorContext): readonly (CommitError | null)[] {
     const mayCommit = this.#commitFilter(request, ctx)
     const { positions, initial } = request
@@ -171,7 +162,7 @@ export class Group {
       }
       return { topic, entry, error }
     })
-    // The starts of a topic stand or fall together.
+    // Initial offsets are all-or-nothing per topic.
     const failed = new Map<string, CommitError>()
     if (initial) for (const each of checked) if (each?.error) failed.set(each.topic, each.error)
     return checked.map((each) => {
@@ -192,10 +183,7 @@ export class Group {
     })
   }
 
-  /**
-   * @returns the subscribed topics, which keep their positions.
-   * @throws VltavaError NON_EMPTY_GROUP, if the members do not tell their topics.
-   */
+  /** @returns the subscribed topics, whose offsets are kept @throws VltavaError NON_EMPTY_GROUP if they are unknown */
   deleteOffsets(
     targets: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
     ctx: CoordinatorContext,
@@ -213,18 +201,17 @@ export class Group {
     this.members.topicsChanged(ctx)
   }
 
-  /** Drops the positions of topics that had no subscriber and no commit since the time, and then a group that has nothing left. */
+  /** Deletes the offsets of topics with no subscriber or commit since `beforeMs`, then the group if nothing is left. */
   expireOffsets(beforeMs: number, ctx: CoordinatorContext): void {
     const { active: members, offsets } = this
     const { topics } = members
     if (topics === null) return
-    // The last subscriber of a topic may have left with the last change.
+    // The last membership change may have removed a topic's last subscriber.
     if (members.changedAtMs <= beforeMs)
       offsets.dropTopics((topic, committedAtMs) => !topics.has(topic) && committedAtMs <= beforeMs, ctx)
     if (members.size === 0 && offsets.size === 0) this.delete(ctx)
   }
 
-  /** @throws VltavaError NON_EMPTY_GROUP */
   delete(ctx: CoordinatorContext): void {
     this.#requireEmpty('delete it')
     this.offsets.dropTopics(() => true, ctx)
@@ -319,7 +306,7 @@ function validateOffset(
     return { code: 'STALE_MEMBER_EPOCH', detail }
   }
   const end = ends.get(key)
-  // A leader of an older epoch than the record was replaced, and its log end proves nothing.
+  // A leader with an older epoch than the committed record is stale, so its log end proves nothing.
   if (end === undefined || offset <= end.logEndOffset || end.leaderEpoch < leaderEpoch) return null
   const detail = `Partition ${partition} of ${topic.name} ends at offset ${end.logEndOffset}, so position ${offset} would skip records. Commit ${end.logEndOffset} or less.`
   return { code: 'OFFSET_OUT_OF_RANGE', detail }

@@ -1,5 +1,5 @@
-// The members of one group and their partitions. Invariant: at most one member holds a partition. A member that gets a partition
-// again gets it in a higher epoch, so its commits from the first time are fenced.
+// The members of a consumer-protocol group (KIP-848). Invariant: each partition has at most one owner. A member that regains a
+// partition gets it in a higher epoch, which fences its earlier commits.
 import { assert } from '../base/assert.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { AssignorName, GroupState } from '../model/group-names.ts'
@@ -42,10 +42,10 @@ interface Member {
   metadata: MemberMetadata
   subscriptionBytes: number
   current: CurrentAssignment
-  /** Its part of the target. */
+  /** This member's part of the target assignment. */
   target: PartitionKey[]
   isConnected: boolean
-  /** Whether it was told to send a heartbeat since its last one. */
+  /** Whether an immediate heartbeat was requested since its last one. */
   isNotified: boolean
   sessionEndMs: number
   revokeDeadlineMs: number
@@ -56,8 +56,8 @@ export type MemberState = Readonly<Pick<Member, 'metadata' | 'current' | 'target
 
 const NEVER = Number.POSITIVE_INFINITY
 /**
- * A target costs about a microsecond for each partition and subscription. A group with more of them than this pauses ten times as
- * long before the next one. Otherwise a thousand joins at once would stall the broker for seconds.
+ * Computing a target takes about 1 µs per partition and subscription. A group with more items than this waits ten times that long
+ * before the next computation, or a thousand simultaneous joins would stall the broker for seconds.
  */
 const LARGE_GROUP_ITEMS = 500
 const PAUSE_PER_ITEM_MS = 0.01
@@ -68,19 +68,19 @@ export class Membership {
   readonly #owned = new Set<PartitionKey>()
   #target = new Map<PartitionKey, string>()
   #topics = new Set<TopicName>()
-  /** The subscribed topics as the target knows them. */
+  /** `topicsFingerprint` when the target was computed. */
   #fingerprint = ''
   #epoch: number
   #changedAtMs: number
   #nextTargetAtMs = Number.NEGATIVE_INFINITY
   #isTargetStale = false
 
-  /** Members keep their epochs and partitions, and get time to find this coordinator. */
+  /** Stored members keep their epochs and partitions, and get time to find this coordinator. */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#epoch = stored.epoch ?? 0
     this.#changedAtMs = stored.changedAtMs
-    // A replica that was away for longer than tombstones last still has removed members. The newer holder of a partition wins.
+    // A replica that missed compacted tombstones still has removed members. The owner with the higher epoch wins.
     for (const [memberId, current] of [...stored.assignments].toSorted(([, a], [, b]) => b.epoch - a.epoch)) {
       const metadata = stored.members.get(memberId)
       if (metadata === undefined || ownedKeys(current).some((key) => this.#owned.has(key))) continue
@@ -102,7 +102,6 @@ export class Membership {
     return this.#members.size
   }
 
-  /** The estimated memory of the members and their assignments. */
   get memoryBytes(): number {
     let bytes = this.#target.size * ASSIGNED_PARTITION_BYTES
     for (const member of this.#members.values()) bytes += MEMBER_BYTES + member.subscriptionBytes
@@ -113,12 +112,11 @@ export class Membership {
     return this.#epoch
   }
 
-  /** The wall time of the last change of the epoch. */
+  /** Wall-clock time of the last epoch change. */
   get changedAtMs(): number {
     return this.#changedAtMs
   }
 
-  /** The subscribed topics. */
   get topics(): ReadonlySet<TopicName> {
     return this.#topics
   }
@@ -132,19 +130,18 @@ export class Membership {
     return !this.#isTargetStale && this.#all.every(isAtTarget) ? 'stable' : 'reconciling'
   }
 
-  /** The time at which `expire` computes a target that was put off. */
+  /** When `expire` will compute a postponed target assignment. */
   get targetDueMs(): number {
     return this.#isTargetStale ? this.#nextTargetAtMs : NEVER
   }
 
-  /** The time at which `expire` removes this member, or else the first of all. */
+  /** When this member expires; without an id, the earliest of all members. */
   dueMs(memberId?: string): number {
     if (memberId === undefined) return Math.min(...this.#all.map(deadlineMs))
     const member = this.#members.get(memberId)
     return member === undefined ? NEVER : deadlineMs(member)
   }
 
-  /** @throws VltavaError for a member that may not join, or not go on */
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
     const metadata = { ...request.metadata, topics: [...new Set(request.metadata.topics)].toSorted() }
     const isJoin = request.memberEpoch === 0
@@ -205,11 +202,10 @@ export class Membership {
   topicsChanged(ctx: CoordinatorContext): void {
     if (topicsFingerprint(this.#topics, ctx.catalog) === this.#fingerprint) return
     this.#rebalance(ctx)
-    // Their missing topics may have changed, too.
+    // Each member's `missingTopics` may have changed too.
     for (const member of this.#members.values()) notify(member, ctx)
   }
 
-  /** @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH */
   validateMember(memberId: string, memberEpoch: number): MemberState {
     const member = this.#require(memberId)
     if (memberEpoch > member.current.epoch) throw this.#fenced(member, memberEpoch)
@@ -220,12 +216,12 @@ export class Membership {
     return this.#members.get(memberId)
   }
 
-  /** Whether a join under this name would replace a member instead of adding one. */
+  /** Whether a join with this identity would replace a member instead of adding one. */
   includes({ memberId, instanceId }: MemberIdentity): boolean {
     return this.#members.has(memberId) || this.#findSameInstance(memberId, { instanceId }) !== undefined
   }
 
-  /** Whether the member has all of its target and no more. */
+  /** Whether the member owns exactly its target assignment. */
   isReconciled(memberId: string): boolean {
     const member = this.#members.get(memberId)
     return member !== undefined && !this.#isTargetStale && isAtTarget(member)
@@ -292,7 +288,7 @@ export class Membership {
       )
     const isSame = isSameSubscription(member.metadata, metadata)
     if (!isSame) this.#checkSubscription(metadata, member, ctx)
-    // The answer brings it all news of this turn.
+    // Suppress notifications: the heartbeat response carries all changes.
     member.isNotified = true
     if (!isSame) this.#updateMetadata(member, metadata, ctx)
     return member
@@ -308,7 +304,6 @@ export class Membership {
     checkSubscription(this.#groupId, new Set([...others, ...topics]), catalog)
   }
 
-  /** Another member with the same instance id. */
   #findSameInstance(
     memberId: string,
     { instanceId }: Pick<MemberMetadata, 'instanceId'>,
@@ -384,7 +379,7 @@ export class Membership {
     })
   }
 
-  /** A member that is away reads nothing, so it gives up partitions without being asked. */
+  /** A static member that has left consumes nothing, so its partitions are revoked without acknowledgement. */
   #storeStaticLeave(member: Member, ctx: CoordinatorContext): void {
     const { current, memberId } = member
     const assigned = filterEpochs(current.assigned, (key) => this.#target.get(key) === memberId)
@@ -451,7 +446,7 @@ export class Membership {
   }
 }
 
-/** Without a connection a static member may be restarting, and one of Kafka's clients reads on until its next heartbeat is due. */
+/** Whether the session survives a disconnect: a static member may be restarting, and a Kafka client keeps consuming. */
 function keepsSession({ instanceId, pattern }: MemberMetadata): boolean {
   return instanceId !== null || pattern !== undefined
 }

@@ -1,20 +1,20 @@
-// Estimates of the heap that the parts of a group take, from measurements in Node 20. The coordinator's budgets count them.
+// Heap size estimates for the coordinator's memory budgets, measured on Node 20.
 import type { MemberMetadata } from './group-records.ts'
 
-/** A group without members and offsets. */
+/** Excludes members and offsets. */
 export const GROUP_BYTES = 1_536
-/** A topic for which a group has committed offsets. */
+/** Per topic with committed offsets. */
 export const COMMITTED_TOPIC_BYTES = 256
-/** A member with its ids and its link to a connection. */
+/** Includes the member's ids and connection link. */
 export const MEMBER_BYTES = 2_048
-/** A partition in the target assignment and in the assignment of its owner. */
+/** Covers both the target and the current assignment. */
 export const ASSIGNED_PARTITION_BYTES = 160
-/** A buffer of a classic member, without its contents. */
+/** Overhead of a Uint8Array. */
 export const BUFFER_BYTES = 256
 
 const OFFSET_BYTES = 192
 const STRING_BYTES = 48
-/** The metadata of an offset counts in steps, so that a commit whose metadata is a digit longer needs no more memory. */
+/** Offset metadata is charged in steps, so that slightly longer metadata needs no more budget. */
 const METADATA_STEP_CHARACTERS = 64
 
 export function committedOffsetBytes(

@@ -1,4 +1,4 @@
-// Sets of partitions: keys inside the core, lists by topic in messages and records.
+// Converts between sets of partition keys and the per-topic lists of messages and records.
 import {
   type PartitionIndex,
   type PartitionKey,
@@ -34,7 +34,6 @@ export function byTopic(keys: Iterable<PartitionKey>): PartitionSet {
   }))
 }
 
-/** Leaves out deleted topics. */
 export function byNamedTopic(keys: Iterable<PartitionKey>, catalog: TopicCatalog): readonly AssignedTopic[] {
   return byTopic(keys).flatMap(({ topicId, partitions }) => {
     const topic = catalog.byId(topicId)

@@ -1,11 +1,10 @@
-// The stored positions of one group. Their keys name the topic, as in Kafka; the id in the value keeps them from a new topic of
-// the same name.
+// A group's committed offsets. As in Kafka, keys hold the topic name; the topic id in the value detects a recreated topic.
 //
-// A group that has read a deleted topic must read its successor from the beginning, also if no member runs when that is created.
-// So the offsets of a deleted topic are replaced by markers, which keep the old id and expire as committed offsets do:
-// - While no topic has the name, there is one marker with offset -1. No client sees it.
-// - Once a topic has the name again, each partition has a marker with offset 0 until its first commit. Kafka's clients and the
-//   tools see it as a committed offset. Native members see none, and start at the log start offset, even if that is above 0.
+// A group that consumed a deleted topic must read a recreated one from the beginning, even if no member runs at the time. So the
+// offsets of a deleted topic are replaced by markers, which keep the old id and expire like committed offsets:
+// - While no topic has the name, there is one marker with offset -1, hidden from all clients.
+// - Once it is recreated, each partition has a marker with offset 0 until its first commit. Kafka clients and tools see a
+//   committed offset. Native members see none, and start at the log start offset.
 import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import type { CommittedOffset, StoredGroup } from './group-records.ts'
@@ -17,7 +16,7 @@ import type { CoordinatorContext, TopicInfo } from './turn.ts'
 export class CommittedOffsets {
   readonly #groupId: string
   readonly #topics: StoredGroup['offsets']
-  /** The topics with markers, and the id that each name has now; null while it has none. */
+  /** For each topic with markers, the id of the recreated topic; null while there is none. */
   readonly #currentIds = new Map<TopicName, TopicId | null>()
   #size = 0
   #offsetsBytes = 0
@@ -52,7 +51,6 @@ export class CommittedOffsets {
     return this.#topics.get(topic)?.get(partition)
   }
 
-  /** A value of null deletes. */
   put(
     { topic, partition }: { readonly topic: TopicName; readonly partition: PartitionIndex },
     value: CommittedOffset | null,
@@ -69,7 +67,7 @@ export class CommittedOffsets {
     ctx.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
   }
 
-  /** Replaces the offsets of deleted topics by markers. Call it whenever topics were created or deleted. */
+  /** Replaces the offsets of deleted topics with markers. Call after topics were created or deleted. */
   markDeletedTopics(ctx: CoordinatorContext): void {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
     this.#currentIds.clear()
@@ -87,12 +85,12 @@ export class CommittedOffsets {
       this.#putMarkers({ topic, successor, newest }, ctx)
       if (successor === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
     }
-    // A group that follows short-lived topics by a pattern must not fill up with markers.
+    // Limits the markers of a group that subscribes to short-lived topics by regex.
     const oldest = deleted.toSorted((a, b) => b.committedAtMs - a.committedAtMs).slice(TOPICS_PER_GROUP_MAX)
     for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, ctx)
   }
 
-  /** A topic loses all positions or none: a single missing one would mean a new partition, which is read from its beginning. */
+  /** Deletes all offsets of a topic or none: a single missing one would look like a new partition, and be reread. */
   dropTopics(test: (topic: TopicName, committedAtMs: number) => boolean, ctx: CoordinatorContext): void {
     for (const [topic, offsets] of this.#topics) {
       const newestMs = Math.max(...Array.from(offsets.values(), ({ committedAtMs }) => committedAtMs))
@@ -123,7 +121,7 @@ export class CommittedOffsets {
     return [...found.values()]
   }
 
-  /** Writes the markers before it deletes, so that every prefix of the records still shows that the group has read the topic. */
+  /** Writes markers before tombstones, so that every prefix of the records still shows that the group consumed the topic. */
   #putMarkers(
     {
       topic,

@@ -1,10 +1,10 @@
-// Moves one member towards its target, at its heartbeat (KIP-848). A member first gives up partitions, in its old epoch. Then it
-// takes the group epoch, and the partitions that no member holds any more.
+// Moves one member towards its target assignment on each heartbeat (KIP-848). The member first revokes partitions in its old
+// epoch, then advances to the group epoch and receives the partitions that no other member owns.
 import type { PartitionKey } from '../model/ids.ts'
 import type { CurrentAssignment, PartitionEpochs } from './group-records.ts'
 import { type PartitionSet, toKeys } from './partition-sets.ts'
 
-/** The member's own idea of its state. */
+/** The state that a member reports in its heartbeat. */
 export interface ReportedState {
   readonly memberEpoch: number
   readonly owned: PartitionSet
@@ -13,11 +13,10 @@ export interface ReportedState {
 export interface ReconcileTarget {
   readonly groupEpoch: number
   readonly isInTarget: (key: PartitionKey) => boolean
-  /** The wanted partitions that no member holds. */
   readonly free: readonly PartitionKey[]
 }
 
-/** An older epoch counts if only lost answers explain it. */
+/** An older member epoch is accepted only if lost responses explain it. */
 export function isAcceptableEpoch(
   current: CurrentAssignment,
   { memberEpoch, owned }: ReportedState,
@@ -27,7 +26,7 @@ export function isAcceptableEpoch(
   return [...toKeys(owned)].every((key) => current.assigned.has(key) || current.revoking.has(key))
 }
 
-/** @returns the same object if nothing changes, so a rebalance costs nothing for the members that it does not touch. */
+/** @returns `current` itself if nothing changes, so that unaffected members write no record */
 export function reconcile(
   current: CurrentAssignment,
   reported: ReportedState,
@@ -37,7 +36,7 @@ export function reconcile(
   if (toRevoke.size + current.revoking.size + free.length === 0) return current
   const owned = toKeys(reported.owned)
   const pending = filterEpochs(current.revoking, (key) => owned.has(key))
-  // A partition that is free goes on at once. More revocations wait, so that each has its own deadline.
+  // Release acknowledged partitions now. Further revocations wait, so that each gets its own deadline.
   if (pending.size > 0)
     return pending.size === current.revoking.size ? current : { ...current, revoking: pending }
   const assigned = filterEpochs(current.assigned, isInTarget)

@@ -31,7 +31,10 @@ import type {
 } from './group-records.ts'
 import { byTopic } from './partition-sets.ts'
 
-/** OffsetCommit, GroupMetadata, ConsumerGroupMetadata, ConsumerGroupMemberMetadata, ConsumerGroupCurrentMemberAssignment. */
+/**
+ * Kafka's OffsetCommit, GroupMetadata, ConsumerGroupMetadata, ConsumerGroupMemberMetadata and
+ * ConsumerGroupCurrentMemberAssignment keys.
+ */
 const KEY_TYPES = { offset: 1, classic: 2, epoch: 3, member: 5, assignment: 8 } as const
 /** The schema versions written. Offsets have the topic id from version 4, which Kafka writes since 4.1. */
 const VERSIONS = { offset: 4, classic: 3, epoch: 0, member: 0, assignment: 0 } as const
@@ -40,7 +43,7 @@ const MEMBER_STATES = { stable: 0, unrevoked: 1 } as const
 
 const INT16 = int16()
 const INT32 = int32()
-/** Outside of classic groups, a null string or array is accepted wherever Kafka's schema requires a value. */
+/** Nullable, because the decoder tolerates null where Kafka's schema requires a value. */
 const STRING = nullable(string())
 
 const OFFSET_VALUE = struct({
@@ -139,10 +142,7 @@ function toTopicLists(epochs: PartitionEpochs): Encodable<typeof TOPIC_PARTITION
   }))
 }
 
-/**
- * @returns null for a record type from a later release, which Kafka skips too (KIP-915).
- * @throws VltavaError INVALID_RECORD; INVALID_REQUEST for the value of a classic group
- */
+/** @returns null for an unknown record type, which Kafka skips too (KIP-915) @throws VltavaError if it is malformed */
 export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
   const decoder = new Decoder(key, 0, '', 0, false)
   const read = <F extends Field>(field: F): Decoded<F> => orInvalidRecord(key, () => decoder.read(field))

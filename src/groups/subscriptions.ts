@@ -1,4 +1,3 @@
-// The wishes of the members of a group, taken together.
 import { VltavaError } from '../model/errors.ts'
 import type { AssignorName } from '../model/group-names.ts'
 import type { TopicName } from '../model/ids.ts'
@@ -21,7 +20,7 @@ export function selectAssignor(members: Members): AssignorName {
   return votes('range') > votes('uniform') ? 'range' : 'uniform'
 }
 
-/** The host does not count: it changes with each connection. */
+/** Ignores the host, which changes with each connection. */
 export function isSameSubscription(a: MemberMetadata, b: MemberMetadata): boolean {
   if (a.rack !== b.rack || a.assignor !== b.assignor || a.rebalanceTimeoutMs !== b.rebalanceTimeoutMs)
     return false
@@ -29,7 +28,7 @@ export function isSameSubscription(a: MemberMetadata, b: MemberMetadata): boolea
   return a.topics.length === b.topics.length && a.topics.every((name, i) => name === b.topics[i])
 }
 
-/** A text that changes when one of the topics is made, deleted or grown. */
+/** A string that changes when one of the topics is created, deleted or given more partitions. */
 export function topicsFingerprint(topics: Iterable<TopicName>, catalog: TopicCatalog): string {
   return Array.from(topics, (name) => {
     const topic = catalog.byName(name)
@@ -37,7 +36,6 @@ export function topicsFingerprint(topics: Iterable<TopicName>, catalog: TopicCat
   }).join()
 }
 
-/** @throws VltavaError INVALID_TOPIC, GROUP_MAX_SIZE_REACHED */
 export function checkSubscription(
   groupId: string,
   topics: ReadonlySet<TopicName>,

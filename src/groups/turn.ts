@@ -1,12 +1,11 @@
-// This folder decides about consumer groups: members, assignments and positions. Each call gets a turn, which holds the facts of
-// the moment and collects the effects. A call that throws has changed nothing.
+// The group state machine is pure. Each operation gets a context that supplies the time and metadata and collects the effects. An
+// operation that throws has changed nothing.
 import type { PartitionKey, TopicId, TopicName } from '../model/ids.ts'
 import type { Reply } from './classic-requests.ts'
 import type { GroupRecord } from './group-records.ts'
 
 export interface PartitionInfo {
   readonly key: PartitionKey
-  /** The racks of its replicas. */
   readonly racks: readonly string[]
 }
 
@@ -16,7 +15,7 @@ export interface TopicInfo {
   readonly partitions: readonly PartitionInfo[]
 }
 
-/** The topics of the cluster. A coordinator knows all that its predecessors knew, so a stored id without a topic was deleted. */
+/** The cluster's topics. Never older than a previous coordinator's view, so an unknown topic id means a deleted topic. */
 export interface TopicCatalog {
   byName(name: TopicName): TopicInfo | null
   byId(topicId: TopicId): TopicInfo | null
@@ -26,21 +25,21 @@ export interface GroupTimeouts {
   readonly sessionTimeoutMs: number
   readonly disconnectGraceMs: number
   readonly failoverGraceMs: number
-  /** These three are for classic groups. */
+  /** This and the next two apply to classic groups only. */
   readonly initialRebalanceDelayMs: number
   readonly sessionTimeoutMinMs: number
   readonly sessionTimeoutMaxMs: number
 }
 
 export interface CoordinatorContext {
-  /** Monotonic. */
+  /** Monotonic clock. */
   readonly nowMs: number
   readonly wallMs: number
   readonly catalog: TopicCatalog
   readonly timeouts: GroupTimeouts
-  /** The memory that a commit may add. Default: no limit. */
+  /** The memory that a commit may add. Default: unlimited. */
   readonly freeOffsetBytes?: number
-  /** The log must commit these before anyone gets an answer. Each prefix of them restores to a sound group. */
+  /** Must be committed before any response is sent. Every prefix replays to a valid group. */
   readonly records: GroupRecord[]
   /** Members that should send a heartbeat now. */
   readonly notified: string[]

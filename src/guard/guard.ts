@@ -1,4 +1,4 @@
-// This folder decides who gets into a node, what he may do there, and how much. Both protocols and both roles share its parts.
+// Authentication, authorization, quotas and audit, shared by both protocols and both roles.
 
 import type { AuditLog } from './common/audit-log.ts'
 import type { KnownMetadata } from './common/known-metadata.ts'
@@ -6,7 +6,7 @@ import type { Authenticator } from './login/authenticator.ts'
 import type { QuotaKeeper } from './quotas/quota-keeper.ts'
 import type { Authorizer } from './rules/authorizer.ts'
 
-/** One for each node. Peers, which proved the cluster secret, never meet it. */
+/** One per node. Peers, which have proved the cluster secret, bypass it. */
 export interface Guard {
   readonly metadata: KnownMetadata
   readonly quotas: QuotaKeeper

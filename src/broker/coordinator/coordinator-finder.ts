@@ -1,4 +1,4 @@
-// Names the coordinator of a group, and has the controller make the internal topic at its first use.
+// Implements FindCoordinator, and creates the offsets topic on first use.
 import { partitionForGroup } from '../../groups/record-format.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -9,7 +9,7 @@ import type { ControllerLink } from '../cluster/controller-link.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** For the controller's answer, and again for the metadata. The client asks again after it. */
+/** Applies to the controller request, and again to the wait for its metadata. */
 const CREATE_TIMEOUT_MS = 2_000
 
 export interface CoordinatorFinderOptions {
@@ -30,7 +30,7 @@ export function findOffsetsTopic({ topics, topicIds }: ClusterImage): TopicImage
 
 export class CoordinatorFinder {
   readonly #options: CoordinatorFinderOptions
-  /** The request to the controller, which all waiting clients share. */
+  /** Shared by all concurrent callers. */
   #creating: Promise<void> | null = null
 
   constructor(options: CoordinatorFinderOptions) {

@@ -1,5 +1,5 @@
-// This room coordinates consumer groups (docs/adr/0031-groups-live-in-a-compacted-topic.md). The coordinator has a shard for each
-// partition of the internal topic that this broker leads. It knows no protocol: native-groups.ts and kafka/groups translate.
+// The group coordinator (docs/adr/0031-groups-live-in-a-compacted-topic.md). It has one shard per partition of the offsets topic
+// that this broker leads. It is protocol-neutral: native-groups.ts and kafka/groups translate requests.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
   JoinRequest,
@@ -27,9 +27,9 @@ import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup, type LogEndLookupOptions } from './log-end-lookup.ts'
 import { type MemberLink, memberKey } from './member-links.ts'
 
-/** A session outlasts two lost heartbeats, whatever the settings say. */
+/** A session survives two lost heartbeats, whatever the config. */
 const HEARTBEATS_PER_SESSION_MIN = 3
-/** Waking the process costs more than a heartbeat, so members are asked to come at the same few moments. */
+/** A process wake-up costs more than a heartbeat, so heartbeats are aligned to a few time slots. */
 const WAKES_PER_HEARTBEAT_INTERVAL = 20
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LogEndLookupOptions {
@@ -37,16 +37,15 @@ export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LogEn
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
-/** Each request can fail with the VltavaErrors of its native API, at once or later. */
+/** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
-  /** Since the start of the node. */
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
   readonly finder: CoordinatorFinder
   readonly memory: GroupMemory
   readonly #options: GroupCoordinatorOptions
   readonly #shards = new Map<PartitionIndex, GroupShard>()
   readonly #logEnds: LogEndLookup
-  /** The last commit of each member that waits for log ends. Later ones must not overtake it. */
+  /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
   readonly #waitingCommits = new Map<string, Promise<unknown>>()
   readonly #retention: WakeTimer
   #catalog: ImageCatalog
@@ -64,7 +63,7 @@ export class GroupCoordinator {
     })
   }
 
-  /** Call it when the hosted partitions have taken the roles of an image. */
+  /** Call after the local partitions have taken their roles from a new metadata image. */
   imageApplied(): void {
     const { registry, environment, settings } = this.#options
     const topic = findOffsetsTopic(registry.applied)
@@ -103,7 +102,7 @@ export class GroupCoordinator {
     this.#shards.clear()
   }
 
-  /** The loaded groups of this broker, for metrics: with changes that are not committed yet. */
+  /** The loaded groups, for metrics. Includes uncommitted changes. */
   *views({ withMembersOnly = false } = {}): Iterable<GroupView> {
     for (const { groups, hasEnded } of this.#shards.values())
       if (!hasEnded)
@@ -111,7 +110,7 @@ export class GroupCoordinator {
           if (!withMembersOnly || group.active.size > 0) yield group.view(this.#catalog)
   }
 
-  /** The pause of a member that gets its answer now. */
+  /** The heartbeat interval for a response that is sent now. */
   get nextHeartbeatMs(): number {
     const { environment, settings } = this.#options
     const intervalMs = Math.min(
@@ -131,12 +130,10 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).leave(groupId, request)
   }
 
-  /** Includes uncommitted changes. */
   findMember(groupId: string, memberId: string): MemberState | undefined {
     return this.#shardFor(groupId).find(groupId)?.members.find(memberId)
   }
 
-  /** Whether the member has exactly its target assignment. */
   isReconciled(groupId: string, memberId: string): boolean {
     return (
       this.#shards.get(this.#partitionFor(groupId))?.find(groupId)?.members.isReconciled(memberId) ?? false
@@ -175,12 +172,11 @@ export class GroupCoordinator {
     this.#waitingCommits.set(key, waiting)
     return waiting.then((found) => {
       if (this.#waitingCommits.get(key) === waiting) this.#waitingCommits.delete(key)
-      // The leadership and the member are checked after the wait (JEP-25).
+      // Check leadership and membership again after the wait (JEP-25).
       return this.#shardFor(groupId).commit(groupId, request, found)
     })
   }
 
-  /** @param wanted null: all. */
   fetchOffsets(groupId: string, requested: PartitionSet | null): Promise<readonly OffsetView[]> {
     return this.#shardFor(groupId).apply(groupId, ({ offsets: positions }, ctx) =>
       requested === null ? positions.all() : positions.select(requested, ctx),
@@ -195,12 +191,11 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).alter(groupId, (group, ctx) => group.deleteOffsets(partitions, ctx))
   }
 
-  /** Reads a group, which may not exist, now; resolves once the state that was read is committed. `read` must not modify it. */
+  /** Calls `read` now, even if the group does not exist; resolves once the state that it saw is committed. */
   inspect<T>(groupId: string, read: (group: Group, catalog: TopicCatalog) => T): Promise<T> {
     return this.#shardFor(groupId).apply(groupId, (group, { catalog }) => read(group, catalog))
   }
 
-  /** Like `inspect`, for all groups of this broker. */
   async inspectAll<T>(read: (group: Group) => T): Promise<T[]> {
     const shards = this.loadedPartitions().map((partition) => this.#shardAt(partition))
     return (await Promise.all(shards.map((shard) => shard.list(read)))).flat()
@@ -226,27 +221,27 @@ export class GroupCoordinator {
     }))
   }
 
-  /** Whether this broker may serve the group in a moment: it loads the group, or has yet to hear of the internal topic. */
+  /** Whether the group's shard is loading or about to start, or the offsets topic is not known yet. */
   isLoading(groupId: string): boolean {
     const topic = findOffsetsTopic(this.#options.registry.applied)
     if (topic === null) return !this.#isStopped
     const partition = partitionForGroup(groupId, topic.partitions.length)
     const shard = this.#shards.get(partition)
     if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
-    // The shard starts shortly after the log of the partition is created.
+    // The shard starts shortly after the partition's log is created.
     const { registry } = this.#options
     const key = partitionKey(topic.topicId, partition)
     return registry.prioritize(key, 'write') || (registry.find(key)?.leader ?? null) !== null
   }
 
-  /** The partitions of the offsets topic that this broker leads. @throws VltavaError while one of them is loading */
+  /** @throws VltavaError while a partition that this broker leads is loading */
   loadedPartitions(): readonly PartitionIndex[] {
     return [...this.#shards].flatMap(([partition, { hasEnded }]) =>
       hasEnded ? [] : [this.#shardAt(partition).role.partition],
     )
   }
 
-  /** @throws VltavaError unless this broker is the group's coordinator and has loaded it */
+  /** @throws VltavaError unless this broker coordinates the group and has loaded it */
   requireCoordinator(groupId: string): void {
     this.#shardFor(groupId)
   }
@@ -280,7 +275,7 @@ export class GroupCoordinator {
       this.#retention.arm(environment.clock.monotonicMs() + settings.retentionCheckIntervalMs)
   }
 
-  /** A clock that jumped ahead must not delete positions, so only a confirmed one counts. */
+  /** Skipped while the wall clock is untrusted: a forward jump must not delete offsets. */
   async #expireOffsets(): Promise<void> {
     const { clockCheck, settings } = this.#options
     const { wallMs, isTrusted } = await clockCheck.now()

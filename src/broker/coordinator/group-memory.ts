@@ -1,5 +1,5 @@
-// The two memory budgets of all groups at one coordinator. They only refuse growth: groups in the log load whatever their size,
-// members stay, and a commit that replaces an offset is accepted unless its metadata grows much.
+// The coordinator's two memory budgets. They only reject growth: stored groups always load, members are never evicted, and
+// overwriting an offset succeeds unless its metadata grows a lot.
 
 import { LimitedLog } from '../../base/limited-log.ts'
 import type { Group } from '../../groups/group.ts'
@@ -8,8 +8,8 @@ import { budgetBytes, type MemoryBudgetName, type MemoryUse } from '../../model/
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /**
- * Existing groups may add offsets until they use this multiple of the budget. So they can read new partitions although abandoned
- * groups, or those of a failed broker, have used the budget up.
+ * Existing groups may add offsets up to this multiple of the budget, so that they can consume new partitions even after abandoned
+ * or failed-over groups have used it up.
  */
 const EXISTING_GROUPS_FACTOR = 2
 
@@ -32,22 +32,18 @@ export class GroupMemory {
     this.#warnings = new LimitedLog(environment)
   }
 
-  /** Groups and their committed offsets. */
   get groups(): MemoryUse {
     return this.#groups
   }
 
-  /** Members, their subscriptions and their assignments. */
   get members(): MemoryUse {
     return this.#members
   }
 
-  /** The bytes that commits may add. */
   get freeOffsetBytes(): number {
     return EXISTING_GROUPS_FACTOR * this.#groups.limitBytes - this.#groups.usedBytes
   }
 
-  /** @throws VltavaError GROUP_MAX_SIZE_REACHED */
   admitGroup(groupId: string): void {
     if (this.#groups.usedBytes < this.#groups.limitBytes) return
     throw this.#exhausted(
@@ -56,7 +52,7 @@ export class GroupMemory {
     )
   }
 
-  /** @param isMember called only at the limit. @throws VltavaError GROUP_MAX_SIZE_REACHED */
+  /** @param isMember evaluated only when the budget is exhausted */
   admitMember(groupId: string, isMember: () => boolean): void {
     if (this.#members.usedBytes < this.#members.limitBytes || isMember()) return
     throw this.#exhausted(
@@ -65,7 +61,7 @@ export class GroupMemory {
     )
   }
 
-  /** @param haveMembersChanged measuring the members takes time in proportion to their number, which a commit must not */
+  /** @param haveMembersChanged false skips measuring the members, which is too slow for every commit */
   update(group: Group, haveMembersChanged: boolean): void {
     const charge = this.#charges.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
     if (charge.groupBytes === 0) this.#charges.set(group, charge)
@@ -87,7 +83,7 @@ export class GroupMemory {
     this.#charges.delete(group)
   }
 
-  /** Most responses of Kafka's protocol have no field for the reason, so it is logged too. */
+  /** Logs the reason too, because most Kafka responses have no error message field. */
   #exhausted(budget: MemoryBudgetName, reason: string): VltavaError {
     this.#warnings.warn('memory-budget-exhausted', { budget, reason }, budget)
     return new VltavaError('GROUP_MAX_SIZE_REACHED', reason)

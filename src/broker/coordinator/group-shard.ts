@@ -1,5 +1,5 @@
-// The groups of one partition of the internal topic, for one leader epoch. It gives each event to the core of a group and carries
-// out the effects. The next leader epoch gets a new shard, which knows only the log.
+// The groups of one offsets topic partition, for one leader epoch. Passes each event to the pure `Group` and applies its effects.
+// The next leader epoch gets a new shard, loaded from the log.
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
@@ -25,13 +25,13 @@ import { loadGroups } from './load-groups.ts'
 import { type MemberLink, MemberLinks } from './member-links.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
-/** Another replica may repair a damaged log meanwhile. */
+/** Loading is retried because a corrupt log may be repaired from a replica. */
 const LOAD_RETRY_MS = 1_000
-/** Members that die together leave in one look at all groups, and in one rebalance. */
+/** Deadlines are rounded up to this, so that members that fail together cause one rebalance. */
 const EXPIRY_STEP_MS = 25
 
 export interface GroupCounts {
-  /** Stored positions. */
+  /** Counts offsets, not requests. */
   commits: number
   rebalances: number
 }
@@ -51,7 +51,6 @@ export interface Leave {
 export interface GroupShardOptions extends GroupWriterOptions {
   readonly catalog: () => TopicCatalog
   readonly counts: GroupCounts
-  /** Shared by all shards of the broker. */
   readonly memory: GroupMemory
 }
 
@@ -75,7 +74,7 @@ export class GroupShard {
     this.#options = options
     this.#writer = new GroupWriter(options)
     this.#sleeper = new Sleeper(clock)
-    // After a stall of this process the heartbeats are still in the sockets.
+    // Process pending I/O first: after an event loop stall, heartbeats are still unread.
     this.#expiry = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
   }
 
@@ -87,12 +86,11 @@ export class GroupShard {
     return this.role.hasEnded || this.#sleeper.isStopped
   }
 
-  /** With changes that are not committed yet. */
+  /** Includes uncommitted changes. */
   get groups(): Iterable<Group> {
     return this.#groups.values()
   }
 
-  /** With changes that are not committed yet. */
   find(groupId: string): Group | undefined {
     return this.#groups.get(groupId)
   }
@@ -115,7 +113,6 @@ export class GroupShard {
       environment.log.info('groups-loaded', { partition, leaderEpoch, groups: groups.size, tookMs })
   }
 
-  /** @throws VltavaError COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE */
   requireLoaded(): void {
     if (this.#isLoaded) return
     const { role } = this
@@ -129,7 +126,7 @@ export class GroupShard {
     throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${location}; ${state}.`)
   }
 
-  /** Members stay while the log takes no records; only newcomers are refused then. */
+  /** While the log is unwritable, existing members may still heartbeat; only joins are rejected. */
   heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatResult> {
     const { memberId, memberEpoch, metadata } = request
     if (memberEpoch === 0) this.#admitMember(groupId, { memberId, instanceId: metadata.instanceId })
@@ -164,7 +161,6 @@ export class GroupShard {
     )
   }
 
-  /** @returns whether the member must join again. */
   classicHeartbeat(groupId: string, claim: MemberGeneration, link: MemberLink): Promise<boolean> {
     const mustJoin = this.apply(groupId, (group, ctx) => group.requireClassic().heartbeat(claim, ctx))
     this.#attachClassic(groupId, claim, link)
@@ -184,7 +180,7 @@ export class GroupShard {
     return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))
   }
 
-  /** Takes an administrator's step in a group that exists. */
+  /** Applies an admin operation to an existing group. */
   alter<T>(groupId: string, operation: Operation<T>): Promise<T> {
     this.#writer.requireWritable()
     return this.apply(groupId, (group, ctx) => operation(group.requireExists(), ctx))
@@ -196,7 +192,7 @@ export class GroupShard {
     return listed
   }
 
-  /** Takes the step now, and tells its outcome when the log has the state that it saw. A refusal tells of that state too. */
+  /** Applies the operation now; resolves or rejects once the state that it saw is committed. */
   async apply<T>(groupId: string, operation: Operation<T>): Promise<T> {
     try {
       return this.#applyNow(groupId, operation)
@@ -267,7 +263,7 @@ export class GroupShard {
     })
   }
 
-  /** As `answer`, for a request that a later turn may answer. */
+  /** Like `apply`, for a request that a later operation may complete. */
   async #park<T extends JoinResult | SyncResult>(
     groupId: string,
     operation: (group: Group, requestId: RequestId, ctx: CoordinatorContext) => void,
@@ -284,7 +280,7 @@ export class GroupShard {
     }
   }
 
-  /** Not inside a step: a link that has closed already takes one of its own. */
+  /** Call outside of an operation: an already closed link runs one synchronously. */
   #attachClassic(groupId: string, { memberId }: MemberIdentity, link: MemberLink): void {
     if (this.find(groupId)?.classic?.has(memberId)) this.#links.attach(groupId, memberId, link)
   }
@@ -305,7 +301,7 @@ export class GroupShard {
     if (group.exists) this.#groups.set(groupId, group)
     else if (this.#groups.delete(groupId)) environment.log.info('group-deleted', { groupId })
     const haveMembersChanged = records.some(({ type }) => type !== 'offset')
-    // `stop` has released the groups of an ended shard.
+    // `stop` has already released the memory of a stopped shard.
     if (group.exists && !this.#sleeper.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
     this.#writer.write(groupId, records)

@@ -1,6 +1,6 @@
-// Appends the records of groups to one partition, in one leader epoch. Memory runs ahead of the log and never rolls back: a leader
-// keeps all that it appended, and records that the log refuses wait here in their order. Answers wait for `whenStored`, so no member
-// hears of a state that a failover could lose.
+// Appends group records to one partition, in one leader epoch. In-memory state runs ahead of the log and is never rolled back: a
+// leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no member sees state
+// that a failover could lose.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -17,7 +17,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 
 const APPEND_RETRY_MS = 100
 
-/** Records that are replicated together. One round is under way while the next one fills. */
+/** Records that are replicated together. One round is in flight while the next one fills. */
 interface Round {
   readonly records: GroupRecord[]
   readonly dueMs: number
@@ -34,11 +34,11 @@ export class GroupWriter {
   readonly #options: GroupWriterOptions
   readonly #sleeper: Sleeper
   readonly #deadline: WakeTimer
-  /** The last round of each group with records that are not committed. */
+  /** The latest round of each group that has uncommitted records. */
   readonly #lastRounds = new Map<string, Round>()
   #pending: Round | null = null
   #inFlight: Round | null = null
-  /** Why the round under way does not get on; null while it does. */
+  /** Why the in-flight round is stalled; null if it is not. */
   #stallReason: string | null = null
 
   constructor(options: GroupWriterOptions) {
@@ -47,7 +47,7 @@ export class GroupWriter {
     this.#deadline = new WakeTimer(options.environment.clock, () => this.#failLateRounds())
   }
 
-  /** @throws VltavaError COORDINATOR_NOT_AVAILABLE, if new records would only wait. */
+  /** @throws VltavaError COORDINATOR_NOT_AVAILABLE if new records could not be committed now */
   requireWritable(): void {
     const { role } = this.#options
     if (role.core.isBelowMinIsr) throw this.#unavailable(`${role.describeIsr()}. Start the missing brokers.`)
@@ -55,7 +55,6 @@ export class GroupWriter {
     this.requireCapacity()
   }
 
-  /** @throws VltavaError COORDINATOR_NOT_AVAILABLE */
   requireCapacity(): void {
     const waiting = this.#pending?.records.length ?? 0
     if (waiting >= GROUP_RECORDS_WAITING_MAX)
@@ -70,8 +69,8 @@ export class GroupWriter {
   }
 
   /**
-   * Resolves when the records written so far are committed: those of one group, or all.
-   * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed then.
+   * Resolves when the records written so far for one group (null: all groups) are committed.
+   * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed later
    */
   whenStored(groupId: string | null): Promise<void> {
     const round = groupId === null ? (this.#pending ?? this.#inFlight) : this.#lastRounds.get(groupId)
@@ -92,7 +91,7 @@ export class GroupWriter {
     const { environment, settings } = this.#options
     const dueMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
     const round: Round = { records: [], dueMs, stored: deferred() }
-    // No request waits for the records of an expiry.
+    // Avoids an unhandled rejection: no request awaits the records of an expiry.
     round.stored.promise.catch(() => {})
     this.#pending = round
     this.#deadline.arm(dueMs)
@@ -100,7 +99,7 @@ export class GroupWriter {
     return round
   }
 
-  /** Requests that have arrived already join the round. */
+  /** Waits for pending I/O, so that requests already received join this round. */
   #sendSoon(): void {
     const { clock, process } = this.#options.environment
     clock.afterPendingIo(() => {
@@ -130,13 +129,13 @@ export class GroupWriter {
     while (!role.hasEnded && !this.#sleeper.isStopped) {
       try {
         const { written, endOffset } = role.append(batch, -1)
-        // A full disk rolls the write back, and the high watermark would never reach its end.
+        // On a full disk the write is rolled back, and the high watermark would never reach `endOffset`.
         await written
         return endOffset
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         this.#stallReason = error.message
-        // The log may have stamped the batch, and it takes only unstamped ones.
+        // Reset the offset and epoch that the failed append may have assigned.
         stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
         await this.#sleeper.sleep(APPEND_RETRY_MS)
       }

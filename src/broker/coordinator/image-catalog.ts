@@ -2,7 +2,7 @@ import type { TopicCatalog, TopicInfo } from '../../groups/turn.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 
-/** The topics of one image as groups need them. Only topics that a group asks for cost anything. */
+/** A lazily filled view of one metadata image. */
 export class ImageCatalog implements TopicCatalog {
   readonly #image: ClusterImage
   readonly #known = new Map<TopicId, TopicInfo>()
@@ -30,7 +30,7 @@ export class ImageCatalog implements TopicCatalog {
     return info
   }
 
-  /** Whether a topic was made, deleted or grown in between. */
+  /** Whether a topic was created, deleted or given more partitions. */
   differsFrom(other: ImageCatalog): boolean {
     const { topics } = other.#image
     if (topics === this.#image.topics) return false

@@ -1,4 +1,4 @@
-// Samples the lag of the running groups of this coordinator, so that a single describe can report a trend.
+// Samples the lag of active groups periodically, so that a single describe request can report a trend.
 import type { Timer } from '../../base/clock.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import {
@@ -24,7 +24,6 @@ export interface LagTrendsOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
   readonly registry: Pick<PartitionRegistry, 'applied'>
   readonly lagMeter: Pick<LagMeter, 'measure'>
-  /** The groups that have members. */
   readonly groups: () => Iterable<GroupView>
 }
 
@@ -40,7 +39,7 @@ interface SampledGroup {
 
 export class LagTrends {
   readonly #options: LagTrendsOptions
-  /** By group, only of partitions with a lag. Each round replaces it, so it holds METERED_POSITIONS_MAX histories at most. */
+  /** By group id, for lagging partitions only. Rebuilt for each sample, which bounds its size. */
   #histories = new Map<string, ReadonlyMap<PartitionKey, History>>()
   #timer: Timer | null = null
 
@@ -48,7 +47,7 @@ export class LagTrends {
     this.#options = options
   }
 
-  /** A measurement ends within the interval, so rounds do not overlap. */
+  /** A measurement finishes within the interval, so samples never overlap. */
   start(): void {
     const { clock, log } = this.#options.environment
     this.#timer = clock.setTimer(LAG_SAMPLE_INTERVAL_MS, () => {
@@ -61,7 +60,7 @@ export class LagTrends {
     this.#timer?.cancel()
   }
 
-  /** The partitions of a group that have had a lag for two samples or more. */
+  /** Covers the partitions that have lagged for at least two samples. */
   of(groupId: string): readonly LagTrend[] {
     return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ place, samples }) => {
       const { topic, topicId, partition } = place
@@ -86,7 +85,7 @@ export class LagTrends {
         const before = this.#histories.get(groupId)?.get(key)?.samples ?? []
         const { offset: committedOffset, committedAtMs } = place
         const highWatermark = lags.next().value?.highWatermark
-        // The history outlasts a change of the leader, during which the high watermark is unknown.
+        // Keep the history while the high watermark is unknown, as during a leader change.
         const samples =
           highWatermark === undefined
             ? before
@@ -98,7 +97,7 @@ export class LagTrends {
     this.#histories = next
   }
 
-  /** Whole groups, as far as they fit into one request. */
+  /** Selects as many whole groups as fit into one lag request. */
   #chooseGroups(): readonly SampledGroup[] {
     const { topics } = this.#options.registry.applied
     const partitionsCount = (topicId: TopicId): number => topics.get(topicId)?.partitions.length ?? 0

@@ -11,14 +11,14 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { whenCommitted } from './group-writer.ts'
 
-/** Some milliseconds of work; other requests go on between two reads. */
+/** A few milliseconds of work; the event loop runs between reads. */
 const READ_BYTES = 512 * 1024
 
 /**
- * Reads the groups of a partition. The log of a new leader may end in records that the next one lacks, so they count only once
- * they are committed (REP-46).
- * @returns null if the leadership ended.
- * @throws VltavaError where the log cannot be read whole: a skipped record would take a position back.
+ * Replays one offsets topic partition, then waits until the replayed records are committed, since a later leader might otherwise
+ * lack them (REP-46).
+ * @returns null if the leadership ended
+ * @throws VltavaError if any record is unreadable: skipping it could rewind a committed offset
  */
 export async function loadGroups(
   role: LeaderRole,
@@ -50,7 +50,7 @@ interface TimedRecord extends RecordBytes {
   readonly timestampMs: number
 }
 
-/** Most commits are soon replaced by another one. So a record waits undecoded until its slot is needed for another key. */
+/** Most commits are soon overwritten, so a record is decoded only when another key needs its hash slot, or on `flush`. */
 class Replay {
   readonly groups = new Map<string, StoredGroup>()
   readonly #slots = new Map<number, TimedRecord>()

@@ -1,5 +1,5 @@
-// Finds the log ends that commits are checked against. A replica on this broker settles most commits; for the others the leader is
-// asked. The check guards against mistakes, so a leader that does not answer holds no commit back for long.
+// Finds the log end offsets that commits are validated against, from a local replica or else from the leader. This is only a
+// sanity check, so an unresponsive leader delays a commit only briefly.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { LogEnd, LogEnds, OffsetToCommit } from '../../groups/group.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
@@ -8,7 +8,7 @@ import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** A commit waits for two lookups at most: the one under way, and its own. */
+/** A commit waits for at most two lookups: the one in flight, and its own. */
 const LOOKUP_TIMEOUT_MS = 400
 
 export interface LogEndLookupOptions {
@@ -17,7 +17,7 @@ export interface LogEndLookupOptions {
   readonly connectPeer: ConnectPeer
 }
 
-/** One request to a leader, for all commits that arrived before it is sent. */
+/** One ListOffsets request, shared by all commits that arrive before it is sent. */
 interface Lookup {
   readonly keys: Set<PartitionKey>
   readonly found: Promise<LogEnds>
@@ -32,7 +32,7 @@ export class LogEndLookup {
     this.#options = options
   }
 
-  /** The ends that these positions may lie beyond. Never rejects. */
+  /** Returns the log ends that these offsets might exceed. Never rejects. */
   find(offsets: readonly OffsetToCommit[]): LogEnds | Promise<LogEnds> {
     const { registry } = this.#options
     const ends = new Map<PartitionKey, LogEnd>()
@@ -77,7 +77,7 @@ export class LogEndLookup {
   ): Promise<void> {
     const { connectPeer, registry } = this.#options
     const connection = await connectPeer(leaderId, registry.applied.brokers.get(leaderId)?.url ?? null)
-    // Each answer has the log end, and a new leader refuses `latest`.
+    // Every response includes the log end offset, and a new leader rejects `latest`.
     const partitions = keys.map((key) => ({
       ...partitionOfKey(key),
       currentLeaderEpoch: -1,

@@ -1,8 +1,8 @@
-/** The way to the members on one connection. Each protocol brings its own. */
+/** A protocol-neutral handle for a member's connection. */
 export interface MemberLink {
-  /** Asks the member for a heartbeat. Kafka's protocol cannot. */
+  /** Requests an immediate heartbeat. Kafka's protocol cannot do this. */
   notify?(groupId: string, memberId: string): void
-  /** Calls back when the members can no longer be reached, at once if that is so already. @returns removes the callback */
+  /** Calls back immediately if already closed. @returns a function that unsubscribes */
   onClose(callback: () => void): () => void
 }
 
@@ -13,12 +13,12 @@ interface Attachment {
   readonly unsubscribe: () => void
 }
 
-/** Ids hold no control characters. */
+/** Unambiguous, because ids contain no control characters. */
 export function memberKey(groupId: string, memberId: string): string {
   return `${groupId}\n${memberId}`
 }
 
-/** The link of each member's last heartbeat. The end of an earlier link means nothing. */
+/** Tracks the connection of each member's latest heartbeat. Closing an older connection has no effect. */
 export class MemberLinks {
   readonly #attachments = new Map<string, Attachment>()
   readonly #onClosed: (groupId: string, memberId: string) => void
@@ -46,7 +46,7 @@ export class MemberLinks {
     this.#attachments.delete(key)
   }
 
-  /** Sends all members to look for the next coordinator. */
+  /** Also notifies every member, so that it looks up the new coordinator. */
   detachAll(): void {
     for (const { groupId, memberId, link, unsubscribe } of this.#attachments.values()) {
       unsubscribe()

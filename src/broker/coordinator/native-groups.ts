@@ -1,4 +1,3 @@
-// Translates between the native APIs of groups and the coordinator.
 import type { Connection } from '../../net/connection.ts'
 import type { Router } from '../../net/router.ts'
 import { wireErrorOrNone } from '../../protocol/error-schema.ts'

@@ -2,12 +2,12 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { JoinResult, Reply, RequestId, SyncResult } from '../../groups/classic-requests.ts'
 import { VltavaError } from '../../model/errors.ts'
 
-/** The joins and syncs of classic groups that wait for other members: one for each member at most. */
+/** Pending JoinGroup and SyncGroup requests, at most one per member. */
 export class WaitingRequests {
   readonly #waiting = new Map<RequestId, Deferred<JoinResult | SyncResult>>()
   #nextRequestId = 0
 
-  /** @param hand gives the request to its group, at once. The group answers a join with `Joined` and a sync with `Synced`. */
+  /** @param submit passes the request to its group, synchronously */
   async wait<T extends JoinResult | SyncResult>(submit: (requestId: RequestId) => void): Promise<T> {
     const requestId = this.#nextRequestId++
     const outcome = deferred<JoinResult | SyncResult>()

@@ -1,13 +1,12 @@
-// This room has what logins, rules and quotas share.
 import type { Clock } from '../../base/clock.ts'
 import type { Log, LogFields } from '../../base/log.ts'
 
-/** Strangers cause refusals at will, so each event gets this many lines in an interval (SEC-53). */
+/** Anyone can cause denials, so each event type is limited to this many log lines per interval (SEC-53). */
 const LINES_MAX = 20
-/** One address gets only some of them, so that its flood does not hide the others. */
+/** Keeps a flood from one address from hiding the others. */
 const LINES_PER_ADDRESS_MAX = 5
 const INTERVAL_MS = 10_000
-/** Longer than the name of any topic. */
+/** Longer than any topic name. */
 const STRING_MAX_LENGTH = 300
 
 interface AuditEvent {
@@ -17,7 +16,7 @@ interface AuditEvent {
 }
 
 export interface FailedLogin extends AuditEvent {
-  /** The name that the client gave, if it came so far. Never a password or a token. */
+  /** The user name that the client sent, if any. Never a password or token. */
   readonly user: string | null
   readonly mechanism: string
   readonly reason: string
@@ -31,7 +30,6 @@ export interface DeniedOperation extends AuditEvent {
   readonly resourceName: string
 }
 
-/** Logs and counts the refusals of one node. */
 export class AuditLog {
   readonly #logins: EventLog
   readonly #operations: EventLog
@@ -63,12 +61,11 @@ interface Environment {
   readonly log: Log
 }
 
-/** The lines of one event. Each tells in `omitted` how many were left out before it. */
+/** Rate-limits one event type. Each line reports in `omitted` how many were suppressed before it. */
 class EventLog {
   count = 0
   readonly #name: string
   readonly #environment: Environment
-  /** The address of each line of this interval. */
   #addresses: string[] = []
   #endMs = Number.NEGATIVE_INFINITY
   #omitted = 0

@@ -1,16 +1,15 @@
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 
-/** The metadata by which a node judges its clients: that of its broker, or else that of its controller. */
+/** The metadata used to authenticate and authorize clients: the broker's, or on a controller-only node the controller's. */
 export class KnownMetadata {
   readonly #listeners: ((image: ClusterImage) => void)[] = []
   #image: ClusterImage | null = null
 
-  /** null until it is loaded. The node then knows no user and no rule, and refuses with a retriable error (SEC-38). */
+  /** null until loaded. Until then, requests that need users or ACLs fail with a retriable error (SEC-38). */
   get image(): ClusterImage | null {
     return this.#image
   }
 
-  /** Calls back with each new image, for the life of the node. */
   onImage(listener: (image: ClusterImage) => void): void {
     this.#listeners.push(listener)
   }

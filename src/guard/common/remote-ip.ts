@@ -1,6 +1,6 @@
 import { canonicalIp } from '../../model/ip-address.ts'
 
-/** The address of a client as rules, quotas and the audit log spell it. A native connection has its port behind it. */
+/** The client's canonical IP address, as used by ACLs, quotas and the audit log. Strips a native connection's port. */
 export function remoteIpOf(caller: { readonly remoteAddress: string } | { readonly host: string }): string {
   const host = 'host' in caller ? caller.host : caller.remoteAddress.replace(/:\d+$/, '')
   return canonicalIp(host) ?? host

@@ -35,17 +35,14 @@ export interface AuthenticatorOptions {
   readonly checkJwt: CheckJwt | null
 }
 
-/** One try to log in. */
 export interface Attempt {
   readonly protocol: 'native' | 'kafka' | 'http'
   readonly remoteAddress: string
   readonly tls: TlsInfo | null
   readonly mechanism: string
-  /** For the audit log, once the client has named it. */
   user: string | null
 }
 
-/** Judges the logins of a node, for all its protocols. */
 export class Authenticator {
   readonly mode: LoginMode
   readonly clock: Clock
@@ -67,14 +64,14 @@ export class Authenticator {
     this.expiry = new GrantExpiry(environment.clock, metadata)
   }
 
-  /** The mechanisms for a connection. PLAIN would show the password to the network. */
+  /** PLAIN is offered only over TLS, because it sends the password in clear text. */
   mechanisms(tls: TlsInfo | null): readonly string[] {
     return this.mode === 'off'
       ? []
       : this.#options.mechanisms.filter((name) => name !== 'PLAIN' || tls !== null)
   }
 
-  /** Why a connection cannot use the mechanism; null if it can. */
+  /** Why the connection cannot use the mechanism; null if it can. */
   mechanismProblem(mechanism: string, tls: TlsInfo | null): string | null {
     const offered = this.mechanisms(tls)
     if (offered.includes(mechanism)) return null
@@ -86,7 +83,7 @@ export class Authenticator {
     return `${cause}. This connection can use ${offered.join(', ') || 'none'}.`
   }
 
-  /** Answers the first message of an exchange. @throws VltavaError as an `Exchange` */
+  /** Handles the first SASL message. Throws like `SaslExchange`. */
   async begin(attempt: Attempt, message: string): Promise<SaslStep> {
     const { mechanism, tls } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null
@@ -113,7 +110,7 @@ export class Authenticator {
     return this.#passwords.challenge(mechanism as ScramMechanism, first, toBase64Url(nonce))
   }
 
-  /** Writes a failed attempt to the audit log. A retriable failure counts too: it may be a guess of a password. */
+  /** Audits retriable failures too: they may be password guesses. */
   noteFailure({ protocol, remoteAddress, user, mechanism }: Attempt, error: unknown): void {
     if (error instanceof VltavaError)
       this.#options.audit.loginFailed({ protocol, remoteAddress, user, mechanism, reason: error.message })

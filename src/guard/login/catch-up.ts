@@ -5,15 +5,14 @@ import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
 
-/** The refusals of this time share one question. Kafka delays a refusal as long (connection.failed.authentication.delay.ms). */
+/** Failed logins within this window share one controller request. Equals Kafka's connection.failed.authentication.delay.ms. */
 const BATCH_DELAY_MS = 100
-/** For the answer, and again for the metadata. Both fit into the time of a login. */
+/** Applies to the controller request, and again to the wait for its metadata. Both fit in the login timeout. */
 const WAIT_MS = 1_500
 
-/** Asks the active controller for the end of the committed metadata. */
 export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>
 
-/** Clients give up after a refused login. So a node first makes sure that it has not missed a new user or password. */
+/** Clients do not retry a failed login, so before rejecting one the node makes sure that its metadata is current. */
 export class MetadataCatchUp {
   readonly #metadata: KnownMetadata
   readonly #fetchCommitOffset: FetchCommitOffset
@@ -29,7 +28,7 @@ export class MetadataCatchUp {
     metadata.onImage((image) => this.#waiters.reached(image.metadataOffset))
   }
 
-  /** Resolves once the node knows all that was committed before this call. @throws VltavaError LOGIN_UNAVAILABLE */
+  /** Resolves once the node has all metadata committed before this call. @throws VltavaError LOGIN_UNAVAILABLE */
   async run(): Promise<void> {
     this.#nextCheck ??= this.#check()
     if (await this.#nextCheck) return

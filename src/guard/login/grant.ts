@@ -1,4 +1,3 @@
-// This room finds out who a client is, and ends its connections when that is no longer true.
 import { equalBytes } from '../../base/bytes.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -7,25 +6,25 @@ import type { ScramCredential } from '../../model/users.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
 
-/** A proved login, and the facts that end it (SEC-28). */
+/** A successful authentication and the conditions that end it (SEC-28). */
 export interface Grant {
   readonly login: Login
-  /** Milliseconds since 1970; null: never. */
+  /** Unix time; null: never. */
   readonly expiresAtMs: number | null
-  /** The password of the client, or of the maker of its token. */
+  /** The credential of the client, or of its token's creator. Changing it revokes the grant. */
   readonly password: { readonly user: string; readonly credential: ScramCredential } | null
 }
 
-/** The answer to a message of a client: the exchange is complete, or goes on. */
+/** The reply to a SASL message, with either the final grant or the next step. */
 export type SaslStep = { readonly reply: string } & (
   | { readonly grant: Grant }
   | { readonly next: SaslExchange }
 )
 
-/** @throws VltavaError SASL_AUTHENTICATION_FAILED; a retriable one if the node cannot judge now */
+/** @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error if the node cannot decide now */
 export type SaslExchange = (message: string) => Promise<SaslStep>
 
-/** null also for a certificate that has expired since the handshake. */
+/** null without a certificate subject, or if the certificate expired after the handshake. */
 export function grantOfCertificate(tls: TlsInfo | null, nowMs: number): Grant | null {
   if (!tls?.subject || nowMs >= (tls.expiresAtMs ?? Number.POSITIVE_INFINITY)) return null
   return {
@@ -35,7 +34,7 @@ export function grantOfCertificate(tls: TlsInfo | null, nowMs: number): Grant | 
   }
 }
 
-/** Why the verified certificate of a client gives no grant; null if the client sent none. */
+/** Why a verified client certificate was not accepted; null if the client sent none. */
 export function certificateRefusal(tls: TlsInfo | null): string | null {
   if (tls?.subject) return 'The certificate of the client has expired.'
   return (tls?.expiresAtMs ?? null) === null
@@ -46,11 +45,10 @@ export function certificateRefusal(tls: TlsInfo | null): string | null {
 export function isRevoked({ password: restsOn }: Grant, image: ClusterImage | null): boolean {
   if (restsOn === null) return false
   const stored = image?.users.get(restsOn.user)?.credentials ?? []
-  // Both keys come from the metadata, so the time tells a client nothing.
+  // No constant-time comparison needed: both keys come from the metadata.
   return !stored.some(({ storedKey }) => equalBytes(storedKey, restsOn.credential.storedKey))
 }
 
-/** @throws VltavaError LOGIN_UNAVAILABLE */
 export function requireImage({ image }: KnownMetadata): ClusterImage {
   if (image === null) throw new VltavaError('LOGIN_UNAVAILABLE', 'This node has not loaded the users yet.')
   return image

@@ -3,11 +3,11 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
 import { type Grant, isRevoked, usersChangedError } from './grant.ts'
 
-/** A timer does not follow a step of the wall clock, so it looks again after this time. */
+/** Timers ignore wall-clock jumps, so expiry is rechecked at this interval. */
 const EXPIRY_CHECK_MS = 60_000
 
 export interface Lifetime {
-  /** The milliseconds that were left at the start, from 1; null: no end. */
+  /** At least 1, measured when the watch began; null: never expires. */
   readonly remainingMs: number | null
   cancel(): void
 }
@@ -18,7 +18,7 @@ interface Watched {
   timer: Timer | null
 }
 
-/** Tells when the login of an open connection expires, or its password goes (SEC-28). */
+/** Calls back when a connection's grant expires or its password is changed or deleted (SEC-28). */
 export class GrantExpiry {
   readonly #clock: Clock
   readonly #metadata: KnownMetadata
@@ -31,7 +31,7 @@ export class GrantExpiry {
     metadata.onImage((image) => this.#onImage(image))
   }
 
-  /** @throws VltavaError LOGIN_UNAVAILABLE if the password went while the client proved it */
+  /** @throws VltavaError LOGIN_UNAVAILABLE if the password changed during authentication */
   watch(grant: Grant, onEnd: (reason: string) => void): Lifetime {
     if (isRevoked(grant, this.#metadata.image)) throw usersChangedError()
     const watched: Watched = { grant, onEnd, timer: null }

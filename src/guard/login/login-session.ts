@@ -15,14 +15,14 @@ export interface LoginSessionOptions {
     readonly isOpen: boolean
     onClose(callback: () => void): unknown
   }
-  /** Closes the connection. Its waiting requests get no answer. */
+  /** Closes the connection without responding to pending requests. */
   readonly end: (reason: string) => void
 }
 
 export interface Reply {
   readonly message: string
   readonly isComplete: boolean
-  /** Of a complete login; null: no end. */
+  /** The session lifetime once complete; null: unlimited. */
   readonly lifetimeMs: number | null
 }
 
@@ -31,7 +31,7 @@ const REMEDIES = {
   kafka: 'Set security.protocol of the client to SASL_SSL or SASL_PLAINTEXT.',
 } as const
 
-/** The login of one connection. Its principal never changes once it is served. The owner closes it after any error. */
+/** The authentication state of one connection. Its principal never changes. Close the connection after any error. */
 export class LoginSession {
   readonly #authenticator: Authenticator
   readonly #options: LoginSessionOptions
@@ -48,12 +48,11 @@ export class LoginSession {
     options.connection.onClose(() => this.#lifetime?.cancel())
   }
 
-  /** null: anonymous. */
   get grant(): Grant | null {
     return this.#grant
   }
 
-  /** Lets a client in by its certificate, or else as anonymous. @throws VltavaError SASL_AUTHENTICATION_FAILED */
+  /** Authenticates by client certificate, or else as anonymous. @throws VltavaError SASL_AUTHENTICATION_FAILED */
   enterWithoutExchange(): void {
     const { connection, protocol } = this.#options
     const grant = grantOfCertificate(connection.tls, this.#authenticator.clock.wallMs())
@@ -64,13 +63,13 @@ export class LoginSession {
       throw this.reject('none', `This cluster needs a login. ${REMEDIES[protocol]}`)
   }
 
-  /** Takes the next message of a login or of its renewal. @throws VltavaError as an `Exchange` */
+  /** Handles the next SASL message of an authentication or re-authentication. Throws like `SaslExchange`. */
   async step(mechanism: string, message: string): Promise<Reply> {
     const inProgress = this.#inProgress
     const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
     if (this.#isBusy || attempt.mechanism !== mechanism)
       throw this.reject(mechanism, 'Another login is under way on this connection.')
-    // It stays busy after a failure: a connection has one guess.
+    // Not reset after a failure, so each connection gets one guess.
     this.#isBusy = true
     try {
       const step = await (inProgress === null
@@ -88,7 +87,7 @@ export class LoginSession {
     }
   }
 
-  /** A change of users may end this very login. The connection then loses its rights at once, but stays for the answer. */
+  /** If `change` revokes this login, the connection loses its permissions at once but stays open for the response. */
   async whileChangingUsers<T>(change: T | Promise<T>): Promise<T> {
     this.#userChanges++
     try {
@@ -100,7 +99,7 @@ export class LoginSession {
     }
   }
 
-  /** Writes a refusal to the audit log. @returns the error for the client */
+  /** Audits a failed login. @returns the error for the client */
   reject(mechanism: string, detail: string): VltavaError {
     const error = loginRefused(detail)
     this.#authenticator.noteFailure(this.#inProgress?.attempt ?? this.#newAttempt(mechanism), error)
@@ -120,7 +119,7 @@ export class LoginSession {
     return { protocol, remoteAddress, tls: connection.tls, mechanism, user: null }
   }
 
-  /** @returns the milliseconds that are left */
+  /** @returns the remaining lifetime in ms */
   #applyGrant(grant: Grant): number | null {
     const { connection } = this.#options
     if (this.#grant !== null && connection.login.principal !== grant.login.principal) {
@@ -128,7 +127,7 @@ export class LoginSession {
         `This connection belongs to ${connection.login.principal}. Open another one for another user.`,
       )
     }
-    // A Kafka producer with acks=0 may have closed already, and its request is still served.
+    // A Kafka producer with acks=0 may have closed already; its request is still served.
     const lifetime = connection.isOpen
       ? this.#authenticator.expiry.watch(grant, (reason) => this.#revoke(grant, reason))
       : null

@@ -10,14 +10,11 @@ import { remoteIpOf } from '../common/remote-ip.ts'
 import type { Authenticator } from './authenticator.ts'
 import { LoginSession } from './login-session.ts'
 
-/** The logins of the native protocol. */
 export class NativeLogins implements Doorkeeper {
   readonly #authenticator: Authenticator
   readonly #audit: AuditLog
-  /** Anonymous clients and peers have none. */
   readonly #sessions = new WeakMap<Connection, LoginSession>()
 
-  /** Registers its handlers. */
   constructor(
     guard: { readonly authenticator: Authenticator; readonly audit: AuditLog },
     router: Pick<Router, 'handle'>,
@@ -32,7 +29,7 @@ export class NativeLogins implements Doorkeeper {
     return this.#authenticator.mode === 'required'
   }
 
-  /** The router for the handlers of the roles. */
+  /** Wraps the router so that a user who changes their own password still gets the response. */
   around(router: Pick<Router, 'handle'>): Pick<Router, 'handle'> {
     return {
       handle: (api, handler, options) => {

@@ -1,4 +1,4 @@
-// Checks passwords against the stored keys. An unknown user gets a decoy and takes the same steps as a wrong password (SEC-26).
+// An unknown user gets a decoy credential, and so looks exactly like a wrong password (SEC-26).
 import {
   type ClientFirst,
   loginRefused,
@@ -25,21 +25,21 @@ import { type Grant, requireImage, type SaslStep, usersChangedError } from './gr
 export interface PasswordsOptions {
   readonly environment: { readonly cpu: Cpu; readonly mac: Mac; readonly hashing: Hashing }
   readonly metadata: KnownMetadata
-  /** The cluster secret. With it, all nodes show the same decoy. */
+  /** The cluster secret, so that all nodes derive the same decoy. */
   readonly secret: Uint8Array
   readonly catchUp: () => Promise<void>
 }
 
 export class Passwords {
   readonly #options: PasswordsOptions
-  /** One at a time: the logs need the other threads of the pool. */
+  /** One PBKDF2 at a time: log I/O needs the rest of the thread pool. */
   readonly #hashQueue = new SerialExecutor(STRETCHES_WAITING_MAX)
 
   constructor(options: PasswordsOptions) {
     this.#options = options
   }
 
-  /** Answers the first message of SCRAM. The client does the stretching. */
+  /** Handles SCRAM's client-first message. */
   challenge(mechanism: ScramMechanism, first: ClientFirst, ownNonce: string): SaslStep {
     const { cpu, mac, hashing } = this.#options.environment
     const hash = SCRAM_HASHES[mechanism]
@@ -48,7 +48,7 @@ export class Passwords {
     const reply = serverFirstOf(nonce, credential)
     const next = async (message: string): Promise<SaslStep> => {
       const final = readClientFinal(message)
-      // librdkafka before 2.6.1 puts its own part in front once more (its pull request 4895).
+      // librdkafka before 2.6.1 prepends the client nonce a second time (its PR 4895).
       const isOwnNonce = final.nonce === nonce || final.nonce === first.nonce + nonce
       if (!isOwnNonce || cpu.decodeUtf8(final.header) !== first.header)
         throw loginRefused('The proof belongs to another login.')
@@ -62,7 +62,7 @@ export class Passwords {
     return { reply, next }
   }
 
-  /** Checks a password that came as it is. */
+  /** Verifies a clear-text password. */
   async check(user: string, password: string): Promise<Grant> {
     const { mac, hashing } = this.#options.environment
     const credential = this.#findCredential(user, SCRAM_MECHANISMS)
@@ -80,7 +80,7 @@ export class Passwords {
     return passwordGrant(user, credential)
   }
 
-  /** The credential for the first of the mechanisms that has one, or a decoy that no password fits. */
+  /** The user's credential for the first mechanism that has one, or a decoy that matches no password. */
   #findCredential(user: string, mechanisms: readonly ScramMechanism[]): ScramCredential {
     const { environment, metadata, secret } = this.#options
     const mechanism = mechanisms[0]!

@@ -1,5 +1,5 @@
-// The form of the tokens that a cluster signs itself. They are JWTs, so that tools can read `sub` and `exp`. Their header is one
-// fixed text, so no token chooses its algorithm or key (SEC-27). jose is not used here: it needs threads, and simulations have none.
+// Tokens signed by the cluster are JWTs, so that tools can read `sub` and `exp`. The header is a fixed string, so a token cannot
+// choose its algorithm or key (SEC-27). jose is not used: it needs threads, which simulations lack.
 import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
 import type { Cpu, Mac } from '../../base/cpu.ts'
 import type { ClusterId } from '../../model/ids.ts'
@@ -9,14 +9,13 @@ import type { Scope } from '../../model/login.ts'
 const HEADER = 'eyJhbGciOiJIUzI1NiIsImtpZCI6InZsdGF2YS52MSJ9'
 
 export interface Claims {
-  /** The principal. */
   readonly sub: string
-  /** Seconds since 1970. */
+  /** Unix time in seconds. */
   readonly exp: number
-  /** Only the token of an operator has no cluster and no scopes. */
+  /** Only operator tokens have no `aud` and no `scopes`. */
   readonly aud?: ClusterId
   readonly scopes?: readonly Scope[]
-  /** Stands for the password of the maker, if that logged in with one. */
+  /** A keyed hash of the creator's credential, if the creator logged in with a password. */
   readonly stamp?: string
 }
 
@@ -24,7 +23,7 @@ export function isClusterToken(token: string): boolean {
   return token.startsWith(`${HEADER}.`)
 }
 
-/** The `sub` of any JWT, unchecked. It serves only the audit log, like the name beside a wrong password. */
+/** The `sub` claim of any JWT, without verification. Only for the audit log. */
 export function unverifiedSubject(token: string, cpu: Cpu): string | null {
   const [, body = ''] = token.split('.', 2)
   try {
@@ -40,7 +39,6 @@ export class TokenSeal {
   readonly #mac: Mac
   readonly #key: Uint8Array
 
-  /** @param secret the cluster secret */
   constructor({ cpu, mac }: { readonly cpu: Cpu; readonly mac: Mac }, secret: Uint8Array) {
     this.#cpu = cpu
     this.#mac = mac
@@ -51,7 +49,7 @@ export class TokenSeal {
     return this.#withSignature(toBase64Url(this.#cpu.encodeUtf8(JSON.stringify(claims))))
   }
 
-  /** @returns null unless a holder of the secret signed exactly this text */
+  /** @returns null unless the token was signed with the cluster secret */
   verify(token: string): Claims | null {
     const cpu = this.#cpu
     const [, body = ''] = token.split('.', 2)
@@ -59,7 +57,7 @@ export class TokenSeal {
     return JSON.parse(cpu.decodeUtf8(fromBase64Url(body))) as Claims
   }
 
-  /** Keyed, so that the holder of a token cannot test guesses of the password against it. */
+  /** An HMAC, so that the token cannot be used to test password guesses offline. */
   passwordStamp(storedKey: Uint8Array): string {
     return this.#hmac(`stamp ${toBase64Url(storedKey)}`)
   }

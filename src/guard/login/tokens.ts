@@ -1,5 +1,3 @@
-// Makes the tokens of the cluster, and checks them and those of an identity provider.
-
 import { loginRefused } from '../../access/sasl-messages.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu, Mac } from '../../base/cpu.ts'
@@ -13,7 +11,7 @@ import type { KnownMetadata } from '../common/known-metadata.ts'
 import { type Grant, requireImage } from './grant.ts'
 import { isClusterToken, TokenSeal } from './token-seal.ts'
 
-/** Checks a JWT of the identity provider. @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
+/** Verifies a JWT from the identity provider. @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
 export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
 
 export interface TokensOptions {
@@ -21,7 +19,7 @@ export interface TokensOptions {
   readonly metadata: KnownMetadata
   readonly secret: Uint8Array
   readonly catchUp: () => Promise<void>
-  /** null: the node trusts no identity provider. */
+  /** null if no identity provider is configured. */
   readonly checkJwt: CheckJwt | null
 }
 
@@ -34,7 +32,7 @@ export class Tokens {
     this.#signer = new TokenSeal(options.environment, options.secret)
   }
 
-  /** The token never outlives the login of its maker. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
+  /** The token never outlives its creator's login. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
   create(
     creator: Grant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,
@@ -63,13 +61,12 @@ export class Tokens {
     )
   }
 
-  /** Whether a holder of the cluster secret signed it for himself. Such a token is the way in when all else fails. */
+  /** Operator tokens are signed directly with the cluster secret, and work even if OAUTHBEARER is disabled. */
   isOperatorToken(token: string): boolean {
     const claims = this.#signer.verify(token)
     return claims?.sub === OPERATOR_PRINCIPAL && claims.scopes === undefined
   }
 
-  /** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
   async check(token: string): Promise<Grant> {
     const grant = await (isClusterToken(token) ? this.#checkOwn(token) : this.#checkExternal(token))
     const lateMs = this.#options.environment.clock.wallMs() - grant.expiresAtMs!

@@ -8,7 +8,7 @@ import type { Quota } from '../../model/quotas.ts'
 import type { KnownMetadata } from '../common/known-metadata.ts'
 import type { QuotaClass } from '../rules/actions.ts'
 
-/** Every request draws on `request_percentage`. A produce and a fetch draw on their bytes as well. */
+/** Every request counts against `request_percentage`; produces and fetches also against their byte rate. */
 export type Usage = 'produce' | 'fetch' | 'request'
 
 export function quotaUsage(quota: QuotaClass): Usage {
@@ -16,18 +16,17 @@ export function quotaUsage(quota: QuotaClass): Usage {
   return quota === 'fetch' || quota === 'read' ? 'fetch' : 'request'
 }
 
-/** The fields of a fetch request that throttling changes. */
 export interface FetchBounds {
   readonly maxBytes: number
   readonly minBytes: number
   readonly maxWaitMs: number
 }
 
-/** One percent of a second of the event loop. */
+/** 1% of one second of event loop time. */
 const PERCENT_MICROSECONDS = 10_000
-/** An allowance for the work that no clock sees: the socket, decoding, and all after the first `await` of a handler. */
+/** A flat charge for unmeasured work: socket I/O, decoding, and everything after a handler's first `await`. */
 const REQUEST_MICROSECONDS = 50
-/** As in Kafka, a debt of time is short: a garbage collection counts against the request that it interrupts. */
+/** As in Kafka, request time debt is capped, because GC pauses are charged to whichever request they interrupt. */
 const TIME_DEBT_MS = 1_000
 
 export interface AccountOptions {
@@ -39,7 +38,7 @@ export interface AccountOptions {
 
 type Shares = Readonly<Record<Usage, QuotaShare | null>>
 
-/** The quotas of one user with one client id. It follows the metadata. */
+/** The quotas of one (user, client id) pair, kept current with the metadata. */
 export class QuotaAccount {
   readonly principal: string
   readonly clientId: string
@@ -58,12 +57,11 @@ export class QuotaAccount {
     return [shares.request, usage === 'request' ? null : shares[usage]].filter((share) => share !== null)
   }
 
-  /** Infinity without a quota. */
   bytesPerSecond(usage: 'produce' | 'fetch'): number {
     return Math.ceil(this.#shares[usage]?.value ?? Number.POSITIVE_INFINITY)
   }
 
-  /** Milliseconds until the debts are paid; 0 without any. */
+  /** Milliseconds until the client is back within its quotas. */
   throttleMs(usage: Usage): number {
     const shares = this.#shares
     return Math.max(this.debtMs(shares.request), this.debtMs(shares[usage]))
@@ -104,7 +102,6 @@ export class QuotaAccount {
     return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
   }
 
-  /** Charges the time until `work` returns. */
   timed<T>(work: () => T): T {
     const share = this.#shares.request
     if (share === null) return work()
@@ -121,7 +118,7 @@ export class QuotaAccount {
   get #shares(): Shares {
     const quotas = this.#options.metadata.image?.quotas ?? null
     if (quotas === null || quotas === this.#quotas) return this.#resolved
-    // Kafka's protocol allows ids of 32 KiB. No quota can name one of this length.
+    // Kafka allows 32 KiB client ids. Truncate to a length that still matches no quota entity.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
     const names = this.#options.users.namesOf(client.user, quotas)

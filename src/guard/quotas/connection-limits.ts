@@ -1,5 +1,5 @@
-// Counts the connections of clients of both protocols. Peers share the port and often an address with clients, so a connection
-// counts only once it is known to be no peer.
+// Connection limits for clients of both protocols. Peers share the port and often an IP address with clients, so a connection is
+// counted only once it is known not to be a peer.
 import { shareOf } from '../../access/quota-shares.ts'
 import { LimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
@@ -21,7 +21,7 @@ interface Closable {
 type Limit = keyof ConnectionLimits['refusals']
 
 export class ConnectionLimits {
-  /** Refused connections since the start of the node. */
+  /** Rejected connections since startup, by limit. */
   readonly refusals = {
     'max.connections.per.ip': 0,
     'max.connections.per.user': 0,
@@ -39,13 +39,12 @@ export class ConnectionLimits {
     this.#warnings = new LimitedLog(options)
   }
 
-  /** Whether the rates allow a new connection from this address now. */
   allowsCreation(ip: string): boolean {
     const nowMs = this.#options.clock.monotonicMs()
     return this.#rates(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
   }
 
-  /** Counts a new connection until it closes. A refused one uses up no rate. @returns the refusal */
+  /** Counts a connection until it closes. A rejected one uses no rate quota. @returns the error if over a limit */
   add(connection: Closable, ip: string): VltavaError | null {
     const { clock, settings } = this.#options
     const open = this.#byAddress.get(ip) ?? 0
@@ -65,7 +64,7 @@ export class ConnectionLimits {
     return null
   }
 
-  /** Counts a connection for its user. Clients without a login are not one user, and the operator always gets in. @returns the refusal */
+  /** Anonymous clients and the operator are exempt from the per-user limit. @returns the error if over it */
   addForUser(connection: Closable, ip: string, { principal, scopes }: Login): VltavaError | null {
     if (principal === ANONYMOUS_PRINCIPAL || (principal === OPERATOR_PRINCIPAL && scopes === null))
       return null

@@ -14,7 +14,6 @@ interface ClientState {
   readonly throttler: NativeThrottler
 }
 
-/** Applies the limits of connections and the quotas to native clients. */
 export class NativeQuotas implements Meter {
   readonly #quotas: QuotaKeeper
   readonly #clients = new WeakMap<Connection, ClientState>()
@@ -24,7 +23,6 @@ export class NativeQuotas implements Meter {
   }
 
   pass(call: MeteredCall, serve: (body: unknown) => void): void {
-    // The caller is not known yet: it may be a peer, and strangers must not use up a budget that all logins need.
     if (nativeQuotaClass(call.api) === 'exempt') {
       serve(call.body)
       return
@@ -35,7 +33,7 @@ export class NativeQuotas implements Meter {
     else serve(call.body)
   }
 
-  /** A connection is counted before the answer to its hello and to its login, so that a refusal takes their place. */
+  /** Counts the connection before the hello or login response, so that a rejection can replace that response. */
   answered(call: MeteredCall, response: Outgoing<unknown>): number {
     const claimsToBePeer = call.api === hello && (response.body as ResponseOf<typeof hello>).proof !== null
     if (claimsToBePeer) return 0
@@ -43,7 +41,7 @@ export class NativeQuotas implements Meter {
     return client !== null && this.#quotas.isOn ? client.throttler.recordResponse(call, response.payload) : 0
   }
 
-  /** @returns null for a connection that is refused and closed. */
+  /** @returns null if the connection is closed or was rejected */
   #clientState(call: MeteredCall): ClientState | null {
     const { connection } = call
     const { principal } = connection.login

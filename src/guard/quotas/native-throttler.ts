@@ -1,5 +1,5 @@
-// The quotas of one native connection. Producers, consumers and members of a client share it, so the node holds single requests
-// and reads on, where Kafka mutes the socket.
+// Throttles one native connection. A client's producers, consumers and group members share it, so single requests are delayed
+// instead of muting the socket as Kafka does.
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLED_LINE_MAX_BYTES, THROTTLED_LINE_MIN_BYTES } from '../../model/limits.ts'
 import type { MeteredCall } from '../../net/meter.ts'
@@ -13,10 +13,10 @@ import { type FetchBounds, type QuotaAccount, quotaUsage, type Usage } from './a
 import { maxDelayMs, type QuotaKeeper } from './quota-keeper.ts'
 import { DelayQueue } from './waiting-room.ts'
 
-/** Estimates of the memory of a request besides its payload: its objects, and its body for each byte on the wire. */
+/** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
 const REQUEST_BYTES = 1_024
 const DECODED_BODY_FACTOR = 8
-/** A client that waits does not learn that its quota was raised, so it asks again after this time. */
+/** Capped so that a throttled client soon notices a raised quota. */
 const REPORTED_THROTTLE_MAX_MS = 10_000
 const PRODUCE_DELAY_MAX_MS = 15_000
 /** Consumers share a queue, so none may block it for long. A point read allows the broker 2 s beyond its own wait. */
@@ -41,7 +41,6 @@ export class NativeThrottler {
   /** One queue per quota class, so that a heartbeat never waits behind records. */
   readonly #queues: Partial<Record<QuotaClass | 'one-way', DelayQueue>> = {}
   readonly #delayed = new WeakSet<Frame>()
-  /** Bytes of the records that wait. */
   #backlogBytes = 0
 
   constructor(quotas: QuotaKeeper, account: QuotaAccount) {
@@ -63,7 +62,7 @@ export class NativeThrottler {
     else this.#delay(queue, throttled)
   }
 
-  /** Charges an answer. @returns its throttle time */
+  /** Charges fetched bytes. @returns the response's throttle time */
   recordResponse(call: MeteredCall, payload: readonly Uint8Array[] = []): number {
     const quota = classify(call)
     if (quotaUsage(quota) === 'fetch')
@@ -97,7 +96,7 @@ export class NativeThrottler {
     })
   }
 
-  /** A refusal would lose these records. Where a paused socket cannot bound the memory, the oldest ones go in on debt. */
+  /** Rejecting acks=0 records would lose them. If pausing the socket does not bound memory, serve the oldest over quota. */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
     const { room, heldMaxBytes } = this.#quotas
     this.#delay(queue, throttled)
@@ -126,12 +125,12 @@ export class NativeThrottler {
   #expire(throttled: ThrottledCall): void {
     const { connection, frame, quota } = throttled
     if (quota === 'priority') this.#serve(throttled, 0)
-    // The broker still takes the request, because a fetch session counts its requests.
+    // Serve an empty fetch instead of rejecting it, because fetch sessions count their requests.
     else if (quota === 'fetch')
       throttled.serve({ ...(throttled.body as FetchBounds), maxBytes: 0, minBytes: 0, maxWaitMs: 0 })
     else if (frame.kind === FRAME_KIND.request) {
       const detail = `${this.#account.principal} is over its quota (${QUOTA_NAMES[quotaUsage(quota)]}). Slow down, or raise it with "vltava quota set".`
-      // Clients of 0.1.0 repeat a request after this code, and would fail after a new one.
+      // 0.1.0 clients retry SERVER_BUSY, but would fail on a new error code.
       connection.respondError(
         frame,
         new VltavaError('SERVER_BUSY', detail),

@@ -1,5 +1,5 @@
-// This room enforces quotas. A request is served while its budgets have anything left, whatever its size, and its answer tells
-// the debt as a throttle time. The next request waits at the node until that debt is paid (KIP-219).
+// Quota enforcement for both protocols (KIP-219). A request of any size is served while its budget is positive, and the response
+// reports the resulting debt as throttle time. The next request is delayed until the debt is repaid.
 import { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { QuotaUsers } from '../../access/quota-users.ts'
 import { LimitedLog } from '../../base/limited-log.ts'
@@ -8,13 +8,13 @@ import { type FetchBounds, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
 import { type DelayedRequest, DelayedRequests, type DelayQueue } from './waiting-room.ts'
 
-/** Requests that keep a membership alive, or lift a quota, wait at most so long. That slows a loop of them, and ends no session. */
+/** Slows down a tight loop of priority requests without expiring any session. */
 const PRIORITY_DELAY_MS = 100
-/** A fetch in debt waits at least so long, or a reader that asks for no wait would spin. */
+/** Keeps a throttled consumer with maxWaitMs = 0 from spinning. */
 const FETCH_DELAY_MIN_MS = 50
 
 export interface QuotaManagerOptions extends Omit<ConnectionLimitsOptions, 'budgets' | 'users'> {
-  /** The memory of all requests that wait. It is apart from that of served requests, which other clients need. */
+  /** Memory limit for delayed requests, separate from the request memory that other clients need. */
   readonly heldMaxBytes: number
 }
 
@@ -33,7 +33,7 @@ export class QuotaKeeper {
     this.room = new DelayedRequests(options.clock)
   }
 
-  /** After the last quota has gone, new requests still queue behind the ones that wait. */
+  /** Stays on after the last quota is removed until no request is delayed, to keep requests in order. */
   get isOn(): boolean {
     return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.room.isEmpty
   }
@@ -42,7 +42,7 @@ export class QuotaKeeper {
     return new QuotaAccount(this.#options, principal, clientId)
   }
 
-  /** The log names the client, because the metrics must not: their labels would have no bound. */
+  /** Logs the client, since metrics cannot name it without unbounded label cardinality. */
   delay(queue: DelayQueue, request: DelayedRequest): void {
     const { account, usage } = request
     const fields = { principal: account.principal, clientId: account.clientId.slice(0, 100), usage }

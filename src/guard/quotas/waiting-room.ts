@@ -1,28 +1,26 @@
-// Holds requests until their quota has room. So a quota binds a client that ignores its throttle time as well.
+// Delays requests until their quota allows them, which also limits clients that ignore the throttle time.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { QuotaAccount, Usage } from './account.ts'
 
-/** The room looks at its lines at this interval, and so notices new quotas and closed connections too. */
+/** Polling also picks up quota changes and closed connections. */
 const POLL_MS = 10
-/** With very many lines the rounds become rarer, so that they take a small part of the event loop. */
+/** With many queues the poll interval grows, to bound its share of the event loop. */
 const QUEUES_PER_MS = 20
 
 export interface DelayedRequest {
   readonly account: QuotaAccount
   readonly usage: Usage
-  /** The memory that it holds. */
   readonly bytes: number
   readonly maxDelayMs: number
   readonly connection: { readonly isOpen: boolean }
   /** A produce with acks=0 never expires: the producer will not retry it, and may close right after sending it. */
   readonly isOneWay: boolean
-  /** Whether it must wait for another reason than its quota. */
+  /** Whether something other than its quota keeps the request waiting. */
   isBlocked?(): boolean
-  /** Called once. */
   onRelease(expired: boolean, waitedMs: number): void
 }
 
-/** Requests of one connection that keep their order. Only the room changes a line. */
+/** One connection's delayed requests, in order. Only `DelayedRequests` modifies it. */
 export class DelayQueue {
   readonly requests: { readonly request: DelayedRequest; readonly sinceMs: number }[] = []
   bytes = 0
@@ -34,16 +32,16 @@ interface Waits {
 }
 
 export class DelayedRequests {
-  /** Ended waits since the start of the node. */
+  /** Completed delays since startup. */
   readonly waits: Readonly<Record<Usage, Waits>> = {
     produce: { count: 0, totalMs: 0 },
     fetch: { count: 0, totalMs: 0 },
     request: { count: 0, totalMs: 0 },
   }
   readonly #clock: Clock
-  /** The line that was served longest ago comes first. */
+  /** Least recently served first. */
   readonly #queues = new Set<DelayQueue>()
-  /** The budgets with a waiting request. A newcomer would otherwise take each gain between two rounds. */
+  /** Budgets that a delayed request is waiting for. New requests must queue behind it, or they would starve it. */
   readonly #contendedBudgets = new Set<string>()
   #bytes = 0
   #timer: Timer | null = null
@@ -78,12 +76,12 @@ export class DelayedRequests {
     this.#schedulePoll()
   }
 
-  /** Ends the wait of the first request of a line, whatever its quota says. */
+  /** Releases the head of the queue regardless of its quota. */
   release(queue: DelayQueue, expired: boolean): void {
     const { request, sinceMs } = queue.requests.shift()!
     queue.bytes -= request.bytes
     this.#bytes -= request.bytes
-    // A line that got nothing keeps its place.
+    // A queue whose request expired unserved keeps its place.
     if (!expired || queue.requests.length === 0) this.#queues.delete(queue)
     if (queue.requests.length > 0) this.#queues.add(queue)
     const waitedMs = this.#clock.monotonicMs() - sinceMs
@@ -92,7 +90,7 @@ export class DelayedRequests {
     request.onRelease(expired, waitedMs)
   }
 
-  /** The node stops. Requests that wait end with their connections. */
+  /** Delayed requests are dropped with their connections. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -105,7 +103,7 @@ export class DelayedRequests {
     )
   }
 
-  /** A served line moves to the end of the set, where this loop meets it again. So lines take turns. */
+  /** Round-robin: a served queue moves to the end of the set, where this loop reaches it again. */
   #poll(): void {
     this.#contendedBudgets.clear()
     for (const queue of this.#queues) {
@@ -124,7 +122,7 @@ export class DelayedRequests {
     this.#schedulePoll()
   }
 
-  /** Notes the budgets in debt that the request draws on. @returns whether it has one, or an earlier line awaits one. */
+  /** Marks the request's exhausted budgets as contended. @returns whether any of its budgets is contended */
   #isContended({ account, usage }: DelayedRequest): boolean {
     const shares = account.quotasFor(usage)
     for (const share of shares) if (account.debtMs(share) > 0) this.#contendedBudgets.add(share.key)

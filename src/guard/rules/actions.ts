@@ -15,7 +15,6 @@ export type QuotaClass = 'produce' | 'fetch' | 'read' | 'request' | 'priority' |
 
 export interface Action<Target = void> {
   readonly quota: QuotaClass
-  /** @returns null if the caller may perform the action on the target; otherwise the audited error */
   readonly check: (permissions: Permissions, target: Target) => WireError | null
 }
 

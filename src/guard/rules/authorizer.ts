@@ -1,4 +1,3 @@
-// This room enforces the rules. `Authorizer` knows them, `Rights` answers for one request, and a table says what each API needs.
 import { RuleIndex } from '../../access/rule-index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { RuleSettings } from '../../metadata/settings/rule-settings.ts'
@@ -11,7 +10,7 @@ import type { KnownMetadata } from '../common/known-metadata.ts'
 import { remoteIpOf } from '../common/remote-ip.ts'
 import { type AclSource, Permissions } from './rights.ts'
 
-/** A native connection has an address with a port, one of Kafka a host. */
+/** Native connections have `remoteAddress` (with a port), Kafka connections `host`. */
 export type Caller = { readonly login: Login } & (
   | { readonly remoteAddress: string }
   | { readonly host: string }
@@ -23,7 +22,7 @@ export class Authorizer implements AclSource {
   readonly audit: AuditLog
   readonly #metadata: KnownMetadata
   readonly #superUserIndex: PrincipalIndex
-  /** Whether the subject of a certificate is a super user. It saves parsing the subject for each request. */
+  /** Caches whether a certificate subject is a super user, to avoid parsing it per request. */
   readonly #superSubjects = new Map<string, boolean>()
   readonly #hosts = new WeakMap<Caller, string>()
   #aclCache: { readonly acls: ClusterImage['acls']; readonly index: RuleIndex } | null = null
@@ -36,14 +35,14 @@ export class Authorizer implements AclSource {
     this.#metadata = options.metadata
   }
 
-  /** @throws VltavaError BROKER_FENCED, which clients retry, until the metadata is loaded (SEC-38). */
+  /** @throws VltavaError BROKER_FENCED (retriable) until the metadata is loaded (SEC-38) */
   get image(): ClusterImage {
     const { image } = this.#metadata
     if (image !== null) return image
     throw new VltavaError('BROKER_FENCED', 'This node has not loaded the rules yet; try again.')
   }
 
-  /** Whether anything can be refused to this login. The scopes of a token hold also while the authorizer is off. */
+  /** Whether anything can be denied to this login. Token scopes apply even while the authorizer is off. */
   binds({ principal, scopes }: Login): boolean {
     return scopes !== null || this.#isSubjectToAcls(principal)
   }

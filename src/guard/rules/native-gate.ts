@@ -1,4 +1,3 @@
-// Puts the table in front of every handler of a node's router.
 import type { Outgoing } from '../../net/connection.ts'
 import type { Gate, Handler } from '../../net/router.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
@@ -9,7 +8,7 @@ import { NATIVE_POLICIES } from './native-table.ts'
 export function nativeGate(authorizer: Authorizer): Gate {
   return {
     guarded(api, handler) {
-      // The router lets only peers call these.
+      // The router already restricts these APIs to peers.
       if (api.caller === 'peer') return handler
       const policy = NATIVE_POLICIES.get(api)
       return (call) => {

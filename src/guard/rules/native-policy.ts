@@ -1,4 +1,3 @@
-// The kinds of rows in the table of the native APIs.
 import type { TopicId } from '../../model/ids.ts'
 import type { Outgoing } from '../../net/connection.ts'
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -48,7 +47,6 @@ export function authorizeRequest<A extends AnyApi, Target>(
   })
 }
 
-/** For actions without a target. */
 export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly Policy[] {
   return apis.map((api) => authorizeRequest(api, action, () => undefined))
 }
@@ -56,11 +54,11 @@ export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly 
 interface Split<Entry> {
   readonly denials: readonly (WireError | null)[]
   readonly allowed: readonly Entry[]
-  /** Puts the refused entries back among the answers, in the order of the request. */
+  /** Merges denied entries back into the results, in request order. */
   readonly merge: <Result>(served: readonly Result[], denied: (error: WireError) => Result) => Result[]
 }
 
-/** Asks once for each topic. */
+/** Checks (and audits) each topic only once. */
 export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
   action: TopicAction,
   permissions: Permissions,
@@ -81,7 +79,7 @@ export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
   }
 }
 
-/** Each partition is served or refused by itself. @param blank the answer for a partition beside its error */
+/** Allows or denies each partition separately. @param blank the other response fields of a denied partition */
 export function authorizePartitions<
   Request extends { readonly partitions: readonly { readonly topicId: TopicId }[] },
   Result,

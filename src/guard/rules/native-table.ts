@@ -1,4 +1,4 @@
-// The operations that each native API needs: those of its sibling in Kafka. An API without a row is refused (SEC-29).
+// The authorization policy of each native API. An API without one is denied (SEC-29).
 
 import { concatBytes } from '../../base/bytes.ts'
 import type { AnyApi } from '../../protocol/api.ts'
@@ -45,17 +45,17 @@ import {
   throwIf,
 } from './native-policy.ts'
 
-/** A partition of a fetch. It stays in its session and waits, so the broker asks before each look at the log (SEC-28). */
+/** A fetched partition can wait in its session, so the broker re-authorizes it before each log read (SEC-28). */
 export interface GuardedPosition {
   readonly refusal?: () => WireError | null
 }
 
-/** A survey of lags. Its totals and verdicts cannot be filtered afterwards, so the handler measures only what the caller may see. */
+/** A lag survey's totals cannot be filtered afterwards, so the handler measures only what the caller may describe. */
 export interface GuardedSurvey {
   readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
 }
 
-/** Clients need these settings to write, so `describe` shows them. */
+/** Producers need these configs, so `describe` permission is enough to see them. */
 const PUBLIC_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
 
 const RECORDS: readonly Policy[] = [
@@ -82,7 +82,7 @@ const RECORDS: readonly Policy[] = [
   policy(read, ACTIONS.pointRead, async ({ body, action, permissions, serve }) => {
     throwIf(action.checkById(permissions, body.topicId))
     const served = await serve()
-    // It may have waited for the records of a token.
+    // Check again: an ACL may have been removed while the read was waiting.
     throwIf(action.checkById(permissions, body.topicId))
     return served
   }),
@@ -139,7 +139,7 @@ const GROUPS: readonly Policy[] = [
   authorizeRequest(findCoordinator, ACTIONS.findCoordinator, ({ groupId }) => groupId),
   policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, action, permissions, serve }) => {
     throwIf(action.check(permissions, body.groupId))
-    // A member that cannot read would take partitions from those that can.
+    // A member that cannot read a topic would take its partitions from members that can.
     for (const topic of body.topics) throwIf(permissions.refusal('read', 'topic', topic))
     return serve()
   }),
@@ -154,7 +154,7 @@ const GROUPS: readonly Policy[] = [
   policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, action, permissions, serve }) => {
     throwIf(action.check(permissions, body.groupId))
     const { positions } = (await serve()).body
-    // A member would take a hidden position for a missing one, and start anew.
+    // Fail instead of filtering: a member would treat a hidden offset as missing, and reset it.
     if (body.topics !== null)
       for (const { topicId } of positions) throwIf(permissions.checkById('describe', topicId))
     return {

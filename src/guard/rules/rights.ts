@@ -19,7 +19,6 @@ const ERROR_BY_RESOURCE = {
 export interface AclSource {
   readonly image: ClusterImage
   readonly audit: AuditLog
-  /** null: no rule binds this principal. */
   aclsFor(principal: string): RuleIndex | null
 }
 
@@ -31,8 +30,8 @@ interface Request {
 }
 
 /**
- * Decides for one request of either protocol. Each question reads the present rules and login, so a request that waited can ask
- * again (SEC-28). `may` is silent and filters lists. A refusal goes to the audit log, and is null for an allowed operation.
+ * Authorizes one request of either protocol. Each call reads the current ACLs and login, so a request that waited can check again
+ * (SEC-28). `may*` methods are silent, for filtering; `check*` methods return null or an audited error.
  */
 export class Permissions {
   readonly #source: AclSource
@@ -50,7 +49,7 @@ export class Permissions {
     return resource === 'topic' && operation === 'create' && this.#mayViaCluster('create', name)
   }
 
-  /** Deleting the records of a topic needs `delete` on that topic. Only for the topic as a whole does the cluster count too. */
+  /** `delete` on the cluster allows deleting a topic, but not deleting its records. */
   mayDeleteTopic(name: string): boolean {
     return this.may('delete', 'topic', name) || this.#mayViaCluster('delete', name)
   }
@@ -73,13 +72,13 @@ export class Permissions {
     return this.may('describe', 'group', groupId) || this.may('describe', 'cluster')
   }
 
-  /** Native clients find and follow coordinators by the leaders of the internal topic. */
+  /** Native clients locate group coordinators through the leaders of the offsets topic. */
   mayKnowLeaders(topic: string): boolean {
     if (this.may('describe', 'topic', topic)) return true
     return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.mayOnAny('describe', 'group'))
   }
 
-  /** It never looks whether the resource exists (SEC-37). */
+  /** The result does not reveal whether the resource exists (SEC-37). */
   refusal(
     operation: Operation,
     resource: AclResource,
@@ -95,7 +94,7 @@ export class Permissions {
     )
   }
 
-  /** An unknown id is refused too, because the topic may appear before the request is served. */
+  /** Rejects an unknown id too, because the topic could appear before the request is served. */
   checkById(operation: Operation, topicId: TopicId): WireError | null {
     const name = this.#source.image.topics.get(topicId)?.name
     if (name === undefined)
@@ -105,19 +104,18 @@ export class Permissions {
     return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
   }
 
-  /** A writer of any topic gets a producer id (KIP-679). */
+  /** `write` on any topic is enough (KIP-679). */
   checkInitProducerId(): WireError | null {
     if (this.mayOnAny('write', 'topic') || this.may('idempotent-write', 'cluster')) return null
     return this.#deny('write', 'topic', '', 'any topic')
   }
 
-  /** For an API that no rule opens. */
   denyApi(): WireError {
     this.#audit('cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
     return wireError(ERROR_BY_RESOURCE.cluster, `No rule can allow ${this.#request.api}.`)
   }
 
-  /** Whether the operation is allowed on any name. Scopes and rules count apart, so it opens nothing that has a name. */
+  /** Scopes and ACLs may match different names here, so never use this to authorize a named resource. */
   mayOnAny(operation: Operation, resource: AclResource): boolean {
     const { principal, scopes } = this.#request.caller.login
     if (scopes?.every(({ name }) => !this.#isInScope(operation, resource, name))) return false
@@ -125,7 +123,7 @@ export class Permissions {
     return this.#source.aclsFor(principal)?.allowsSome(client, operation, resource) ?? true
   }
 
-  /** As in Kafka, these two on the cluster count for every topic. Unlike there, an ACL that denies them on the topic still wins. */
+  /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */
   #mayViaCluster(operation: 'create' | 'delete', topic: string): boolean {
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     const isDenied =

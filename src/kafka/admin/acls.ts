@@ -1,4 +1,4 @@
-// DescribeAcls, CreateAcls and DeleteAcls. They work with the authorizer off too, so that rules can be ready before it is on.
+// The ACL APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -27,7 +27,7 @@ import { describeAccess } from './loaded-access.ts'
 type Filter = RequestOf<typeof describeAclsApi>
 type Creation = RequestOf<typeof createAclsApi>['creations'][number]
 
-/** Each of Kafka's enums begins with UNKNOWN and ANY. Then come the names, in the order of our lists. */
+/** Kafka's ACL enums start with UNKNOWN and ANY, followed by the names in the order of the ACL_* lists. */
 const ANY = 1
 const FIRST_NAME = 2
 const PATTERNS = ['match', ...ACL_PATTERNS] as const
@@ -71,8 +71,8 @@ export async function handleDeleteAcls(
 }
 
 /**
- * Answers by position. A bad entry fails alone; the others go to the controller together, as each change costs a commit.
- * @param translate returns null for an entry with nothing to do, or throws its error
+ * Forwards entries in batches, since each controller request costs a commit. An invalid entry fails alone.
+ * @param translate returns null for an entry with nothing to do
  */
 async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],
@@ -115,7 +115,7 @@ function toAcl({ principal, host, resourceName: name, ...codes }: Creation): Acl
   return acl
 }
 
-/** null for a filter that no stored rule can meet, such as one for delegation tokens. */
+/** null for a filter that can match no stored ACL, such as one for delegation tokens. */
 function toAclQuery(filter: Filter): AclQuery | null {
   const { principalFilter: principal, hostFilter: host, resourceNameFilter: name } = filter
   const isOutOfRange =

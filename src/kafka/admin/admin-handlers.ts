@@ -1,4 +1,4 @@
-// This room translates Kafka's administration of topics, settings, replicas, access and the cluster into the native requests.
+// Kafka's admin APIs, translated into native requests.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {

@@ -1,21 +1,20 @@
-// Sends the native requests into which one request of Kafka's protocol is translated, all within its timeout.
+// Forwards the native requests for one Kafka request to the controller, within one shared timeout.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { SchemaError } from '../../schema/schema.ts'
 
-/** Below the 30 s after which Java and kafkajs give a request up, so that they get the reason. */
+/** Below the 30 s request timeout of Java and kafkajs, so that they receive the error. */
 const TIMEOUT_DEFAULT_MS = 25_000
-/** The most that the native APIs take. */
+/** The maximum of the native APIs. */
 const TIMEOUT_MAX_MS = 300_000
 
-/** @throws VltavaError of the controller; INVALID_REQUEST; REQUEST_TIMED_OUT */
 export type Forward = <A extends AnyApi>(
   api: A,
   request: Omit<RequestOf<A>, 'timeoutMs'>,
 ) => Promise<ResponseOf<A>>
 
-/** A client that sends 0 or less wants the change made without a wait. It gets the outcome all the same. */
+/** A timeout of 0 or less means "do not wait" in Kafka; such clients get the result anyway. */
 export function effectiveTimeout(requestedMs: number): number {
   return requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MAX_MS) : TIMEOUT_DEFAULT_MS
 }
@@ -35,7 +34,7 @@ export function controllerForwarder(broker: BrokerFlows, requestedMs = 0): Forwa
   }
 }
 
-/** Kafka's fields allow more than the native ones. A malformed request must not travel on the link between two nodes. */
+/** Kafka's fields allow more values than the native schema, and a malformed request must not be sent to a peer. */
 function validated<A extends AnyApi>({ request: schema }: A, request: unknown): RequestOf<A> {
   try {
     return schema.decode(schema.encode(request), 'request')

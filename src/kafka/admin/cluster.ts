@@ -1,4 +1,3 @@
-// Answers DescribeCluster, DescribeTopicPartitions and DescribeQuorum.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { describeClusterApi, describeTopicPartitionsApi } from '../../kafka-wire/apis/metadata.ts'
 import type { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
@@ -14,7 +13,6 @@ import { controllerForwarder } from './ask-controller.ts'
 import { toOutcome } from './entries.ts'
 
 const BROKER_ENDPOINTS = 1
-/** Kafka's name for the metadata log. */
 const METADATA_TOPIC = '__cluster_metadata'
 
 export function handleDescribeCluster(
@@ -30,7 +28,7 @@ export function handleDescribeCluster(
   const brokers = kafkaBrokers(broker, connection, { withFenced: request.includeFencedBrokers })
   return {
     clusterId: broker.image.clusterId ?? '',
-    // Clients send their changes there, and every broker passes them on.
+    // Clients send admin requests to the controller id, and any broker can forward them.
     controllerId: broker.nodeId,
     brokers: brokers.map((known) => ({ ...known, brokerId: known.nodeId })),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
@@ -41,7 +39,7 @@ export function handleDescribeCluster(
 
 type Page = ResponseOf<typeof describeTopicPartitionsApi>
 
-/** Pages through the topics in the order of their names. No topics in the request means all. */
+/** Paginates by topic name. An empty topic list means all topics. */
 export function handleDescribeTopicPartitions(
   { newestImage: image }: BrokerFlows,
   { topics: named, responsePartitionLimit, cursor }: RequestOf<typeof describeTopicPartitionsApi>,
@@ -77,7 +75,7 @@ export function handleDescribeTopicPartitions(
   return { topics }
 }
 
-/** Learners are Kafka's observers. A metadata offset names the last entry, where Kafka's offsets name the next one. */
+/** Raft learners are reported as observers. Metadata offsets are inclusive; Kafka's end offsets are exclusive. */
 export async function handleDescribeQuorum(
   broker: BrokerFlows,
   { topics }: RequestOf<typeof describeQuorumApi>,
@@ -116,7 +114,7 @@ export async function handleDescribeQuorum(
       currentVoters,
       observers,
     }
-    // The nodes have no listeners here, because controllers do not speak Kafka's protocol.
+    // No listeners are reported, because controllers do not speak Kafka's protocol.
     const nodes = [...new Set(members.map(({ nodeId }) => nodeId))].map((nodeId) => ({ nodeId }))
     return { topics: [{ topicName: METADATA_TOPIC, partitions: [partition] }], nodes }
   } catch (thrown) {

@@ -1,4 +1,3 @@
-// Answers DescribeConfigs, AlterConfigs and IncrementalAlterConfigs.
 import { listEntries } from '../../base/text-list.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { shownTopicSettings } from '../../broker/requests/describe-configs.ts'
@@ -38,7 +37,7 @@ export async function handleDescribeConfigs(
   broker: BrokerFlows,
   { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof describeConfigsApi>,
 ): Promise<ResponseOf<typeof describeConfigsApi>> {
-  // A resource that is named twice gets one answer with the settings of both entries.
+  // A resource listed twice gets one result with the configs of both entries.
   const merged = [...groupBy(resources, (entry) => `${entry.resourceType} ${entry.resourceName}`).values()]
   const results = await processEach(
     merged,
@@ -59,7 +58,7 @@ export async function handleDescribeConfigs(
   return { results }
 }
 
-/** Replaces all settings. The request to the controller names every setting, so it does not depend on what this broker knows. */
+/** Replaces all configs. Every config is sent to the controller, so stale local metadata does not matter. */
 export async function handleAlterConfigs(
   broker: BrokerFlows,
   { resources, validateOnly }: RequestOf<typeof alterConfigsApi>,
@@ -98,7 +97,7 @@ export async function handleIncrementalAlterConfigs(
   return { responses }
 }
 
-/** A list is changed as this broker knows it, so of two changes at the same moment the later one wins. */
+/** Append and subtract use this broker's metadata, so the later of two concurrent changes wins. */
 function toConfigChange(
   broker: BrokerFlows,
   resource: NamedResource,
@@ -127,11 +126,11 @@ function toConfigChange(
 function currentConfigs(broker: BrokerFlows, entry: NamedResource): KafkaConfig[] {
   const resource = resourceKind(entry)
   const { resourceName: name } = entry
-  // Clients create a topic at one broker and describe it at another, which may still be making its logs.
+  // Use the newest image: a client may describe a new topic before this broker has created its logs.
   if (resource === 'topic')
     return toKafkaConfigs(resource, shownTopicSettings(topicNamed(broker.newestImage, name).configs))
   const settings = toKafkaConfigs(resource, broker.describeConfigs({ resource, name }).configs)
-  // For all brokers together, Kafka lists only the settings that have a value.
+  // For the cluster-wide default (empty name), Kafka lists only configs that are set.
   return name === '' ? settings.filter(({ configSource }) => configSource !== SOURCES.default) : settings
 }
 

@@ -1,4 +1,4 @@
-// Kafka's administration requests are lists, and each entry succeeds or fails by itself.
+// Kafka's admin requests are lists of entries that succeed or fail independently.
 import {
   type ClusterImage,
   noSuchPartition,
@@ -30,15 +30,15 @@ export const TOO_MANY: Outcome = {
   errorMessage: `A request takes ${KAFKA_ADMIN_ENTRIES_MAX} entries; send the rest in another.`,
 }
 
-/** @param error a thrown value, the error in a native answer, or null for none */
+/** @param error a thrown value, a native wire error, or null for success */
 export function toOutcome(error: unknown): Outcome {
   return error === null ? SUCCESS : kafkaErrorOf(error, 'admin')
 }
 
 /**
- * Answers the entries in their order. Entries with the same subject get one refusal together.
- * @param subjectOf the fields by which the answer names an entry
- * @param act returns the other fields of the answer, or throws its error
+ * Processes entries concurrently and returns their results in order. Duplicate entries get a single error.
+ * @param identify the response fields that identify an entry
+ * @param run returns the other response fields, or throws
  */
 export async function processEach<Entry, Id extends object, Result extends object>(
   entries: readonly Entry[],
@@ -68,7 +68,7 @@ export interface NamedPartition {
   readonly partitionIndex: number
 }
 
-/** Like `answerEach`, for the partitions of topics. They all run at once, because each may wait for other replicas. */
+/** Like `processEach`, for partitions. All run at once, because each may wait for other replicas. */
 export async function processPartitions<
   Entry extends { readonly partitionIndex: number },
   Result extends object,
@@ -76,7 +76,7 @@ export async function processPartitions<
   topics: readonly { readonly name: string; readonly partitions: readonly Entry[] }[],
   run: (entry: Entry & NamedPartition) => Result | Promise<Result>,
 ): Promise<(NamedPartition & Outcome & Partial<Result>)[]> {
-  // A name stands once in the request and may have 32 KB, so the subjects hold its number.
+  // Identify topics by index: a name can be 32 KB, and would be repeated for each partition.
   const named = [...groupBy(topics, ({ name }) => name)]
   const entries = named.flatMap(([topic, lists], topicIndex) =>
     lists.flatMap(({ partitions }) => partitions.map((entry) => ({ ...entry, topic, topicIndex }))),
@@ -90,26 +90,24 @@ export async function processPartitions<
   return outcomes.map((result) => ({ ...result, topic: named[result.topicIndex]![0] }))
 }
 
-/** The nesting of Kafka's answers. */
 export function byTopic<Row extends { readonly topic: string }>(
   rows: readonly Row[],
 ): { readonly name: string; readonly partitions: Row[] }[] {
   return [...groupBy(rows, ({ topic }) => topic)].map(([name, partitions]) => ({ name, partitions }))
 }
 
-/** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
 export function requirePartition(
   image: ClusterImage,
   { topic: name, partitionIndex }: NamedPartition,
 ): PartitionImage & { readonly topicId: TopicId } {
-  // The message quotes the name for each partition. One character too many still matches no topic.
+  // The error repeats the name per partition, so truncate it to a length that still matches no topic.
   const topic = topicNamed(image, name.slice(0, TOPIC_NAME_MAX_CHARACTERS + 1))
   const partition = topic.partitions[partitionIndex]
   if (partition !== undefined) return { ...partition, topicId: topic.topicId }
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartition(topic, partitionIndex))
 }
 
-/** Tells whether a request asks for a partition. null asks for all. */
+/** null selects all partitions. */
 export function partitionFilter(
   topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[] | null,
 ): (topic: string, partitionIndex: number) => boolean {

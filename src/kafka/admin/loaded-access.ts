@@ -3,7 +3,7 @@ import type { AccessImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Outcome, toOutcome } from './entries.ts'
 
-/** Answers from the users, rules and quotas that hold at this broker. While it starts, an empty list would be a lie (SEC-38). */
+/** Reads users, ACLs or quotas. Fails until the metadata is loaded, since an empty list would be wrong (SEC-38). */
 export function describeAccess<Response>(
   { guard }: BrokerFlows,
   describe: (image: AccessImage) => Response,

@@ -1,4 +1,3 @@
-// Answers DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers from the logs of this broker.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type {
   alterReplicaLogDirsApi,
@@ -28,7 +27,7 @@ export async function handleDescribeLogDirs(
   )
   const result = {
     logDir: directory.path,
-    // The answer has no error for one partition. A log that was removed meanwhile is left out.
+    // The response has no per-partition error, so a log that was just removed is omitted.
     topics: byTopic(sizes.filter(({ errorCode }) => errorCode === KAFKA_ERRORS.NONE)),
     totalBytes: directory.space?.totalBytes,
     usableBytes: directory.space?.availableBytes,
@@ -37,7 +36,7 @@ export async function handleDescribeLogDirs(
   return { results: [result] }
 }
 
-/** A broker has one directory, so nothing moves. The rollback plan of kafka-reassign-partitions names it all the same. */
+/** A broker has one log directory, so nothing moves. kafka-reassign-partitions sends this for rollback plans anyway. */
 export async function handleAlterLogDirs(
   { image, registry, directory }: BrokerFlows,
   { dirs }: RequestOf<typeof alterReplicaLogDirsApi>,
@@ -51,14 +50,14 @@ export async function handleAlterLogDirs(
   const outcomes = await processPartitions(moves, (entry): { errorCode: number } => {
     if (entry.path !== directory.path) return { errorCode: KAFKA_ERRORS.LOG_DIR_NOT_FOUND }
     const { topicId, partition } = requirePartition(image, entry)
-    // The tool asks again until the reassignment has brought the replica here.
+    // The tool retries until the reassignment has created the replica here.
     const isHosted = registry.find(partitionKey(topicId, partition)) !== null
     return { errorCode: isHosted ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.REPLICA_NOT_AVAILABLE }
   })
   return { results: byTopic(outcomes).map(({ name, partitions }) => ({ topicName: name, partitions })) }
 }
 
-/** Every replica answers, as in Kafka. */
+/** As in Kafka, followers respond too. */
 export async function handleDescribeProducers(
   { image, registry, environment: { clock } }: BrokerFlows,
   { topics }: RequestOf<typeof describeProducersApi>,
@@ -85,7 +84,7 @@ export async function handleDescribeProducers(
         producerEpoch: epoch,
         // Sequences wrap from 2^31 - 1 to 0.
         lastSequence: (nextSequence - 1) & 0x7fffffff,
-        // The log keeps the time of arrival, where Kafka keeps the timestamp of the record.
+        // Vltava keeps the arrival time; Kafka reports the record's timestamp.
         lastTimestamp: Math.round(seenAtMs + wallOffsetMs),
         coordinatorEpoch: -1,
       }))

@@ -1,4 +1,4 @@
-// DescribeClientQuotas and AlterClientQuotas (KIP-546). Kafka writes the default as a null name, and leaves out an absent part.
+// Client quota APIs (KIP-546). Kafka encodes the default entity as a null name, and omits absent components.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { alterClientQuotasApi, describeClientQuotasApi } from '../../kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -65,7 +65,7 @@ export async function handleAlterQuotas(
   return { entries }
 }
 
-/** An entity must have each part that the filter names, and with `strict` no other. `any` finds the default too, as in Kafka. */
+/** An entity must have every component in the filter, and with `strict` no others. As in Kafka, `any` matches the default too. */
 function toQuotaFilter({ components, strict }: RequestOf<Describe>): (quota: Quota) => boolean {
   const hasNames = quotaMatcher(
     toEntity(components, ({ matchType, match }) => {

@@ -1,4 +1,3 @@
-// Answers ElectLeaders, AlterPartitionReassignments and ListPartitionReassignments.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type {
   alterPartitionReassignmentsApi,
@@ -23,7 +22,6 @@ import {
   toOutcome,
 } from './entries.ts'
 
-/** By Kafka's election type. */
 const ELECTIONS = ['preferred', 'unclean'] as const
 
 export async function handleElectLeaders(
@@ -35,7 +33,7 @@ export async function handleElectLeaders(
   const image = broker.newestImage
   const isNeeded = (partition: PartitionImage): boolean =>
     election === 'unclean' ? partition.leader === null : partition.leader !== votersOf(partition)[0]
-  // An election for all partitions tells only of the ones that need it.
+  // An election for all partitions reports only those that need one.
   const wanted =
     topicPartitions ??
     [...image.topics.values()].map(({ name, partitions }) => ({
@@ -91,7 +89,7 @@ export async function handleAlterReassignments(
   return { allowReplicationFactorChange, responses: byTopic(outcomes) }
 }
 
-/** Checks what the native request cannot carry. The controller checks the rest. */
+/** Rejects what the native request cannot express. The controller validates the rest. */
 function checkTarget(partition: PartitionImage, target: readonly number[], mayChangeCount: boolean): void {
   if (target.length > REPLICAS_MAX || target.some((brokerId) => brokerId < 0)) {
     throw new VltavaError(
@@ -121,7 +119,7 @@ export async function handleListReassignments(
       .map(({ topic, partition, original, target }) => {
         const addingReplicas = target.filter((brokerId) => !original.includes(brokerId))
         const removingReplicas = original.filter((brokerId) => !target.includes(brokerId))
-        // Kafka's tools read the order of the target from this list.
+        // Kafka's tools read the target replica order from this list.
         const replicas = [...target, ...removingReplicas]
         return { topic, partitionIndex: partition, replicas, addingReplicas, removingReplicas }
       })
@@ -135,7 +133,7 @@ function isAccepted({ errorCode }: Outcome): boolean {
   return errorCode === KAFKA_ERRORS.NONE
 }
 
-/** Writes the controller's answer into the rows, which are in the order of its request. */
+/** Copies the controller's per-partition errors into `rows`, which are in request order. */
 async function applyOutcomes(
   rows: readonly Outcome[],
   result: Promise<{ readonly partitions: readonly { readonly error: unknown }[] }>,

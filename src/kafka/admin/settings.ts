@@ -1,4 +1,3 @@
-// Translates settings between Kafka's clients and the native tables, in both directions.
 import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
 import { NODE_SETTINGS, type NodeSetting } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS, type TopicSetting } from '../../metadata/settings/topic-configs.ts'
@@ -15,7 +14,7 @@ export interface KafkaConfig {
   readonly readOnly: boolean
   readonly configSource: number
   readonly isSensitive: boolean
-  /** The value that counts, then the default. */
+  /** The effective value, then the default. */
   readonly synonyms: readonly {
     readonly name: string
     readonly value: string | null
@@ -28,15 +27,14 @@ export interface KafkaConfig {
 export const SOURCES = { topic: 1, broker: 2, 'all-brokers': 3, node: 4, default: 5 } as const
 const TYPES = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7, password: 9 } as const
 
-/** "No limit" in Kafka's words, and in ours. */
+/** Long.MAX_VALUE, which corresponds to Number.MAX_SAFE_INTEGER in Vltava. */
 const KAFKA_NO_LIMIT = '9223372036854775807'
 const NO_LIMIT = String(Number.MAX_SAFE_INTEGER)
 
-/** A setting of Kafka that clients send and Vltava lacks. It is shown with one value and never stored. */
+/** A Kafka config that clients send but Vltava lacks. It is reported with a fixed value and never stored. */
 interface FixedConfig {
   readonly type: keyof typeof TYPES
   readonly value: string
-  /** Further values that are taken. */
   readonly alsoAccepts?: RegExp
   readonly doc: string
 }
@@ -46,7 +44,7 @@ const ANY_TIMESTAMP: FixedConfig = {
   value: KAFKA_NO_LIMIT,
   doc: 'Brokers do not compare timestamps with their clock.',
 }
-/** kafka-reassign-partitions sets these lists together with the rates, and removes them afterwards. */
+/** kafka-reassign-partitions sets these lists along with the throttle rates, and removes them afterwards. */
 const THROTTLED_REPLICAS: FixedConfig = {
   type: 'list',
   value: '',
@@ -76,7 +74,7 @@ const FIXED_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, FixedConf
     'follower.replication.throttled.replicas': THROTTLED_REPLICAS,
   },
   broker: {
-    // kafka-reassign-partitions --verify removes it.
+    // kafka-reassign-partitions --verify deletes this config.
     'replica.alter.log.dirs.io.max.bytes.per.second': {
       type: 'long',
       value: KAFKA_NO_LIMIT,
@@ -90,7 +88,6 @@ const NATIVE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, TopicSet
   broker: NODE_SETTINGS,
 }
 
-/** The native settings of a resource as Kafka shows them, and the fixed ones. */
 export function toKafkaConfigs(resource: Resource, native: readonly NativeConfig[]): KafkaConfig[] {
   const fixed = Object.entries(FIXED_CONFIGS[resource]).map(
     ([name, { value, doc }]) =>
@@ -137,10 +134,7 @@ function configTypeName(resource: Resource, name: string): keyof typeof TYPES {
   }
 }
 
-/**
- * The changes for the controller, which checks them. Changes of fixed settings end here.
- * @throws VltavaError INVALID_CONFIG for another value of a fixed setting
- */
+/** Drops changes to fixed configs; the controller validates the rest. @throws VltavaError INVALID_CONFIG */
 export function nativeChanges<Change extends ConfigChange>(
   resource: Resource,
   changes: readonly Change[],
@@ -164,12 +158,11 @@ export function nativeChanges<Change extends ConfigChange>(
   })
 }
 
-/** Whether the text is an int64 beyond the safe integers. No log reaches such a limit. */
+/** Such int64 values are treated as "no limit". */
 function exceedsSafeInteger(value = ''): boolean {
   return /^\d{16,19}$/.test(value) && !Number.isSafeInteger(Number(value))
 }
 
-/** @throws VltavaError INVALID_CONFIG for null */
 export function withValue({ name, value }: ConfigChange): { readonly name: string; readonly value: string } {
   if (value !== null) return { name, value }
   throw new VltavaError('INVALID_CONFIG', `${name} has no value; give one or leave the setting out.`)

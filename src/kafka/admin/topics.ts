@@ -1,4 +1,3 @@
-// Answers CreateTopics, DeleteTopics, CreatePartitions and DeleteRecords.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { shownTopicSettings } from '../../broker/requests/describe-configs.ts'
 import type {
@@ -18,7 +17,7 @@ import { controllerForwarder, effectiveTimeout } from './ask-controller.ts'
 import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
 import { nativeChanges, toKafkaConfigs, withValue } from './settings.ts'
 
-/** For a number of partitions or replicas: the default. For an offset: the high watermark. */
+/** The default for a partition count or replication factor; the high watermark for an offset. */
 const UNSET = -1
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]

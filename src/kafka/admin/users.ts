@@ -1,4 +1,3 @@
-// DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554).
 import type { Hashing } from '../../base/hashing.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type {
@@ -38,7 +37,7 @@ const NO_MECHANISM: Outcome = {
   errorMessage: `The mechanisms are ${SCRAM_MECHANISMS.join(' and ')}.`,
 }
 
-/** Kafka numbers them from 1. */
+/** Kafka numbers SCRAM mechanisms from 1. */
 const toMechanism = (code: number): ScramMechanism | undefined => SCRAM_MECHANISMS[code - 1]
 
 export function handleDescribeUsers(broker: BrokerFlows, request: RequestOf<Describe>): ResponseOf<Describe> {
@@ -57,7 +56,7 @@ export function handleDescribeUsers(broker: BrokerFlows, request: RequestOf<Desc
   })
 }
 
-/** The changes of one user succeed or fail together. Unlike Kafka, they may name both mechanisms: a password changes at once. */
+/** One user's changes are atomic. Unlike in Kafka they may cover both mechanisms, so a password changes in one step. */
 export async function handleAlterUsers(
   broker: BrokerFlows,
   request: RequestOf<Alter>,
@@ -86,7 +85,7 @@ export async function handleAlterUsers(
   return { results: await processEach(names, (user) => ({ user }), alter) }
 }
 
-/** The salted password is enough to log in, so it goes no further than this broker. */
+/** The salted password is enough to log in, so only keys derived from it leave this broker. */
 async function toCredential(
   hashing: Hashing,
   upsertion: RequestOf<Alter>['upsertions'][number],

@@ -8,9 +8,8 @@ interface LeaderHint {
   readonly currentLeader?: { readonly leaderId: NodeId; readonly leaderEpoch: LeaderEpoch }
 }
 
-/** Names the new leaders in one answer, so that the client goes there without asking for metadata (KIP-951). */
+/** Adds the current leaders to a response, which saves the client a Metadata request (KIP-951). */
 export class LeaderHints {
-  /** The addresses of the leaders named so far. */
   readonly nodeEndpoints: KafkaBroker[] = []
   readonly #broker: BrokerFlows
   readonly #connection: KafkaCaller

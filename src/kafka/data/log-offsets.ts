@@ -1,4 +1,3 @@
-// Answers ListOffsets and OffsetForLeaderEpoch.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets-flow.ts'
 import type { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
@@ -12,7 +11,7 @@ import { checkPartitionsCount } from './request-bounds.ts'
 
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
 
-/** Negative timestamps name places. -4 is the start of the local log; -5, the end of tiered storage, does not exist here. */
+/** -4 (earliest local) equals earliest, and -5 (latest tiered) has no result, as there is no tiered storage. */
 const SPECIAL_TIMESTAMPS: ReadonlyMap<
   number,
   { readonly fromVersion: number; readonly spec: OffsetSpec | null }

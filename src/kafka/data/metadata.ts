@@ -1,4 +1,3 @@
-// Answers Metadata from the image of this broker.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { metadataApi } from '../../kafka-wire/apis/metadata.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -23,7 +22,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerFlows): vo
   const creator = new AutoTopicCreator(broker)
   router.handle(metadataApi, async (call) => {
     const mayCreate = broker.settings.autoCreatesTopics && call.request.allowAutoTopicCreation
-    // Each topic counts once, or a small request could ask for a huge answer.
+    // Deduplicate topics, or a small request could cause a huge response.
     const errorsByName = new Map<string, number>()
     const ids = new Set<string>()
     const creating: Promise<unknown>[] = []
@@ -43,7 +42,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerFlows): vo
   })
 }
 
-/** null: the entry asks by id. Java sends an empty name beside it. */
+/** null if the topic is requested by id, for which Java sends an empty name. */
 export function requestedName({
   name,
   topicId,
@@ -59,10 +58,10 @@ function hasLeader({ topics = [] }: Response, nodeId: number): boolean {
   return topics.some(({ partitions = [] }) => partitions.some(({ leaderId }) => leaderId === nodeId))
 }
 
-/** The error for a topic that the image lacks; null: it is to be made. */
+/** The error code to return if the topic is missing; null if it should be auto-created. */
 export function errorIfMissing(broker: BrokerFlows, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
-  // Tools look for Kafka's internal topics, whose names are valid there.
+  // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
   if (name === OFFSETS_TOPIC || (!mayCreate && name.startsWith('__')))
     return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
   if (topicNameProblem(name) !== null) return KAFKA_ERRORS.INVALID_TOPIC
@@ -105,7 +104,7 @@ function describe(
   return {
     brokers,
     clusterId: image.clusterId,
-    // Clients send administration there, and every broker forwards it. The real controller may be no broker.
+    // Any broker forwards admin requests, and the real controller may not be a broker.
     controllerId: broker.nodeId,
     topics,
     ...(request.includeClusterAuthorizedOperations && {

@@ -1,14 +1,14 @@
-// A leader lets an unknown producer begin at any sequence. If it refuses the first batch, as a broker does that is about to lead,
-// the second one in flight would overtake it, and the first could never be stored. Native producers mark such batches as
-// `pipelined`. For Kafka's producers the listener derives the mark from the earlier batches of the connection.
+// A leader accepts any first sequence from an unknown producer. If it rejects the first batch (say, just before it becomes
+// leader), a second in-flight batch could be appended, and the first never could. Native producers flag such batches as
+// `pipelined`; for Kafka producers the flag is derived from the connection's earlier batches.
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { BatchSequence } from '../../record/batch-sequence.ts'
 
-/** For each partition the earliest batch of one connection that is not known to be stored. */
+/** Per partition, the connection's earliest batch that is not known to be appended. */
 export class PendingSequences {
   readonly #earliest = new Map<string, BatchSequence>()
 
-  /** Notes a batch. @returns whether an earlier one of its producer is open. */
+  /** @returns whether an earlier batch of the same producer is still pending */
   track(partition: string, batch: BatchSequence): boolean {
     const pending = this.#earliest.get(partition)
     const isSameProducer =
@@ -20,7 +20,7 @@ export class PendingSequences {
     return false
   }
 
-  /** The log knows the producer now, and checks the sequences itself. */
+  /** After a successful append, the log validates the producer's sequences itself. */
   confirm(partition: string): void {
     this.#earliest.delete(partition)
   }

@@ -1,4 +1,3 @@
-// This room answers the APIs with which clients write and read records. This file has Produce and InitProducerId.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
 import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
@@ -35,7 +34,6 @@ interface ProduceContext {
 }
 
 interface Append extends PartitionAppend {
-  /** The key of the partition in `OpenSequences`. */
   readonly sequenceKey: string
 }
 
@@ -46,20 +44,20 @@ export function addProduceHandlers(router: KafkaRouter, broker: BrokerFlows): vo
     return produce({ broker, call, sequences: byConnection.get(call.connection)! })
   })
   router.handle(initProducerIdApi, async ({ request }) => {
-    // Every client gives up at once on this code, and its text points at the transactional id.
+    // Transactions are unsupported. All clients treat this code as fatal, and it points to transactional.id.
     if (request.transactionalId !== null && request.transactionalId !== '')
       return { errorCode: KAFKA_ERRORS.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, producerEpoch: -1 }
     try {
       return { producerId: (await broker.producerIds.handle()).producerId, producerEpoch: 0 }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
-      // Kafka's answer while it waits for a block of ids: clients ask again.
+      // Retriable; Kafka returns the same while it waits for a block of producer ids.
       return { errorCode: KAFKA_ERRORS.COORDINATOR_LOAD_IN_PROGRESS, producerEpoch: -1 }
     }
   })
 }
 
-/** The batches reach the flow before the first `await`, so pipelined requests keep their order. */
+/** Submits the batches before the first `await`, so that pipelined requests stay in order. */
 async function produce(context: ProduceContext): Promise<Response | null> {
   const { broker, call, sequences } = context
   const { topicData, acks, timeoutMs } = call.request
@@ -88,7 +86,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
         sequences.confirm(plan.sequenceKey)
         return { index, baseOffset, logStartOffset }
       }
-      // After any error about sequences or producer ids, Kafka's clients renumber the batch and send it again, or give up for good.
+      // Avoid sequence and producer id errors: Kafka clients would renumber and resend the batch, or fail permanently.
       if (producerEvicted) return { index, ...failed(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
       const failure = failed(kafkaErrorOf(error, 'produce'), acks)
       return { index, ...failure, ...hints.beside(failure.errorCode, plan) }
@@ -97,7 +95,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
   return acks === 0 ? null : { responses, nodeEndpoints: hints.nodeEndpoints }
 }
 
-/** @throws VltavaError with acks=0, where a closed connection is the only way to tell the client. */
+/** @throws VltavaError with acks=0, where closing the connection is the only way to report an error */
 function failed(error: KafkaError, acks: number): KafkaError & { readonly baseOffset: number } {
   if (acks !== 0) return { ...error, baseOffset: -1 }
   throw new VltavaError('INVALID_REQUEST', `A produce with acks=0 failed: ${error.errorMessage}`)
@@ -118,7 +116,7 @@ function planAppend(
   try {
     const invalid = checkBatch(records, call.version)
     if (invalid !== null) return invalid
-    // By name, and before the lookup: this broker may learn of the topic between two batches.
+    // Keyed by name and tracked before the lookup, because the topic may appear between two batches.
     const sequenceKey = `${name}/${index}`
     const sequence = sequenceOf(records, 0)
     const pipelined = sequence !== null && sequences.track(sequenceKey, sequence)
@@ -132,7 +130,7 @@ function planAppend(
       currentLeaderEpoch: -1,
       batches: records,
       pipelined,
-      // Java's batches end at 16 KiB, and it sends five requests in a row.
+      // Java's batches are limited to 16 KiB by default, and it pipelines five requests.
       expectsMore: true,
     }
   } catch (thrown) {
@@ -140,7 +138,7 @@ function planAppend(
   }
 }
 
-/** The rules that only Kafka's protocol has, or for which it has other codes. The leader checks all else. */
+/** Checks that are specific to Kafka's protocol or need Kafka's error codes. The leader does the rest. */
 function checkBatch(records: Uint8Array, version: number): KafkaError | null {
   if (records.length > MAGIC_POSITION && magicOf(records, 0) !== MAGIC) {
     const detail = `The records have message format ${magicOf(records, 0)}; only ${MAGIC} is stored. Set the client to Kafka 0.11 or newer.`

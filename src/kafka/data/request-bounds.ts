@@ -1,4 +1,4 @@
-// The flows rely on the bounds that the schemas of the native protocol check. Kafka's fields allow more.
+// The broker's handlers rely on bounds that the native schemas enforce but Kafka's do not.
 import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 
@@ -6,7 +6,7 @@ export function within(value: number, min: number, max: number): number {
   return Math.max(min, Math.min(value, max))
 }
 
-/** No broker hosts more partitions than a request may name. @throws VltavaError INVALID_REQUEST */
+/** @throws VltavaError INVALID_REQUEST for more partitions than any broker hosts */
 export function checkPartitionsCount(ofTopics: readonly (readonly unknown[])[]): void {
   const count = ofTopics.reduce((sum, partitions) => sum + partitions.length, 0)
   if (count <= PARTITIONS_PER_REQUEST_MAX) return

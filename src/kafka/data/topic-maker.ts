@@ -6,14 +6,13 @@ import { KAFKA_TOPICS_IN_THE_MAKING_MAX } from '../../model/limits.ts'
 import { createTopic } from '../../protocol/topics.ts'
 import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
 
-/** The request for metadata waits this long, and so do the requests behind it. Then its client asks again. */
+/** The longest that a Metadata request, and those queued behind it, wait for topic creation. */
 const CREATE_TIMEOUT_MS = 2_000
 
-/** Makes the topics that clients ask for (auto.create.topics.enable). */
+/** Implements auto.create.topics.enable. Concurrent callers share one controller request per topic. */
 export class AutoTopicCreator {
   readonly #broker: BrokerFlows
   readonly #warnings: LimitedLog
-  /** The requests to the controller, which all waiting clients share. */
   readonly #creating = new Map<string, Promise<number>>()
 
   constructor(broker: BrokerFlows) {
@@ -21,7 +20,7 @@ export class AutoTopicCreator {
     this.#warnings = new LimitedLog(broker.environment)
   }
 
-  /** @returns the error code for the case that this broker still lacks the topic afterwards. */
+  /** @returns the error code to use if the topic is still missing afterwards */
   create(name: string): number | Promise<number> {
     if (!this.#creating.has(name) && this.#creating.size < KAFKA_TOPICS_IN_THE_MAKING_MAX)
       this.#creating.set(
@@ -39,7 +38,7 @@ export class AutoTopicCreator {
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
       if (!thrown.retriable && thrown.code !== 'TOPIC_ALREADY_EXISTS') {
-        // Metadata has no field for the reason.
+        // Log the reason, because Metadata has no error message field.
         this.#warnings.warn('topic-not-made', { topic: name, reason: messageWithCauses(thrown) })
         return kafkaErrorOf(thrown, 'admin').errorCode
       }

@@ -1,4 +1,4 @@
-// JoinGroup, SyncGroup, Heartbeat and LeaveGroup. The group keeps copies of the members' bytes, because a view holds its whole frame.
+// JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Members' bytes are copied, because a subarray would pin its whole frame.
 
 import { LimitedLog } from '../../base/limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
@@ -18,7 +18,7 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { toGroupError } from './group-errors.ts'
 import { checkName, newMemberId, sanitize } from './member-names.ts'
 
-/** These need a person, and the answers have no field for a text. So the log tells the cause. */
+/** Errors that need an operator. They are logged because the responses have no error message field. */
 const LOGGED: readonly ErrorName[] = [
   'INCONSISTENT_GROUP_PROTOCOL',
   'INVALID_SESSION_TIMEOUT',
@@ -144,7 +144,7 @@ function toJoinRequest(
       instanceId: checkName('group.instance.id', request.groupInstanceId),
       clientId: sanitize(clientId),
       host: connection.host,
-      // Version 0 has none, and brod sends -1 (kafka4beam/brod#465).
+      // Version 0 has no rebalance timeout, and brod sends -1 (kafka4beam/brod#465).
       rebalanceTimeoutMs: rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs,
       sessionTimeoutMs,
     },

@@ -1,4 +1,4 @@
-// ConsumerGroupHeartbeat (KIP-848). Both of its messages leave out what has not changed, and the coordinator deals in whole ones.
+// ConsumerGroupHeartbeat (KIP-848). Its request and response omit unchanged fields; the coordinator uses complete ones.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../groups/group-records.ts'
 import type { HeartbeatResult, MemberState } from '../../groups/membership.ts'
@@ -15,7 +15,7 @@ import { TopicPatterns } from './topic-patterns.ts'
 
 type Api = typeof consumerGroupHeartbeatApi
 
-/** Nothing can be pushed to these members, so one that waits for partitions asks this often. */
+/** Kafka members cannot be notified, so they heartbeat at this interval until they are reconciled. */
 const WAITING_INTERVAL_MS = 250
 
 export class ConsumerHeartbeats {
@@ -79,7 +79,7 @@ export class ConsumerHeartbeats {
     }
   }
 
-  /** A member that joins inherits nothing. */
+  /** A joining member (epoch 0) inherits no earlier state. */
   #knownMember({ groupId, memberId, memberEpoch }: RequestOf<Api>): MemberState | undefined {
     return memberEpoch === 0 ? undefined : this.#broker.groups.findMember(groupId, memberId)
   }
@@ -105,7 +105,7 @@ export class ConsumerHeartbeats {
   }
 }
 
-/** A client that lost an answer sends all fields again, also its rebalance timeout. */
+/** After a lost response a client resends all fields, including the rebalance timeout. */
 function isIncremental(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }

@@ -17,7 +17,7 @@ export async function findCoordinator(
 ): Promise<ResponseOf<Api>> {
   const find = async (groupId: string): Promise<ResponseOf<Api>> => {
     try {
-      // After any other code librdkafka asks again until its time is up, and shows no reason.
+      // With any other code, librdkafka retries until it times out and shows no reason.
       if (request.keyType === TRANSACTION_KEY_TYPE)
         throw new VltavaError(
           'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
@@ -31,7 +31,7 @@ export async function findCoordinator(
       const detail = `Broker ${brokerId} coordinates group ${groupId} and has no Kafka listener. Set its kafka.listener.port.`
       throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
     } catch (error) {
-      // The internal topic can be made once enough brokers have started.
+      // Retriable: the offsets topic can be created once enough brokers have started.
       return {
         nodeId: -1,
         port: -1,

@@ -1,4 +1,4 @@
-// ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. Native groups appear as groups of KIP-848.
+// Kafka clients see native groups as consumer-protocol groups (KIP-848).
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { ClassicGroup } from '../../groups/classic-group.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../../groups/classic-members.ts'
@@ -84,7 +84,7 @@ export async function deleteGroups(
   }
 }
 
-/** Answers each name once, so that a small request cannot ask for a huge answer. */
+/** Deduplicates group ids, or a small request could cause a huge response. */
 function forEachGroup<T extends object>(
   groupIds: readonly string[],
   result: (groupId: string) => Promise<T>,
@@ -100,13 +100,13 @@ function forEachGroup<T extends object>(
   )
 }
 
-/** Java asks for `Classic` and expects `classic`. */
+/** Case-insensitive: Java filters by `Classic` but expects `classic`. */
 function nameFilter(names: readonly string[]): (name: string) => boolean {
   const wanted = new Set(names.map((name) => name.toLowerCase()))
   return (name) => wanted.size === 0 || wanted.has(name.toLowerCase())
 }
 
-/** In Kafka a group that only stores positions is classic, without a protocol type. */
+/** As in Kafka, a group that only stores offsets is classic, with no protocol type. */
 function summarize({
   groupId,
   classic,
@@ -131,7 +131,7 @@ function classicDescription({ phase, assignor, storedMembers: roster }: ClassicG
   }
 }
 
-/** Kafka calls such a group dead here. Then kafkajs and most exporters of lag, which know only this API, would miss its members. */
+/** Kafka reports such groups as Dead, but then kafkajs and most lag exporters, which use only DescribeGroups, miss them. */
 function asClassic(
   { members }: Group,
   catalog: TopicCatalog,
@@ -153,7 +153,7 @@ function asClassic(
 }
 
 function consumerDescription({ groupId, members }: Group, catalog: TopicCatalog): ConsumerDescription {
-  // After this code, clients ask DescribeGroups.
+  // This code makes clients fall back to DescribeGroups.
   if (members.epoch === 0) throw new VltavaError('GROUP_ID_NOT_FOUND', `Group ${groupId} is a classic group.`)
   const named = (assigned: AssignedTopic): AssignedTopic & { readonly topicName: string } => ({
     ...assigned,

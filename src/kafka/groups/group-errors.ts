@@ -4,7 +4,7 @@ import { KAFKA_ERRORS, type KafkaError, kafkaErrorOf } from '../serving/kafka-er
 
 type Substitutes = Readonly<Partial<Record<ErrorName, keyof typeof KAFKA_ERRORS>>>
 
-/** @param substitutes Java's clients fail on a code that Kafka never sends for that API. */
+/** @param substitutes replaces error codes that Kafka never sends for this API, on which Java clients fail */
 export function toGroupError(thrown: unknown, substitutes: Substitutes = {}): KafkaError {
   const error = kafkaErrorOf(thrown, 'group')
   const name = thrown instanceof VltavaError ? substitutes[thrown.code] : undefined

@@ -1,4 +1,3 @@
-// This room translates between Kafka's APIs of groups and the coordinator.
 import { Sleeper } from '../../base/async/sleeper.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import {
@@ -18,7 +17,7 @@ import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from './group-admin.ts'
 import { commitOffsets, deleteOffsets, fetchOffsets } from './offsets.ts'
 
-/** Loading takes some milliseconds, but librdkafka pauses up to two seconds after a refusal. So a member's request waits for it. */
+/** Wait for a loading group: that takes milliseconds, but librdkafka backs off for up to 2 s after an error. */
 const LOAD_WAIT_MS = 1_000
 const LOAD_POLL_MS = 20
 

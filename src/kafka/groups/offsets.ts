@@ -1,4 +1,3 @@
-// OffsetCommit, OffsetFetch and OffsetDelete.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { OffsetToCommit } from '../../groups/group.ts'
 import type { CommittedOffsets } from '../../groups/positions.ts'
@@ -51,7 +50,6 @@ export async function commitOffsets(
   return { topics }
 }
 
-/** @returns the error code of each position. */
 async function store(
   { groups }: BrokerFlows,
   { request, version }: KafkaCall<Commit>,
@@ -66,10 +64,10 @@ async function store(
       FENCED_MEMBER_EPOCH: stale,
       STALE_MEMBER_EPOCH: stale,
     }).errorCode
-  // A consumer that chooses its own partitions may send a member id, but it has no epoch.
+  // A consumer with manual assignment may send a member id, but has no epoch.
   const member = memberEpoch < 0 ? null : { memberId, memberEpoch, instanceId }
   try {
-    // Kafka takes a position beyond the log end, and tools that copy groups between clusters rely on it.
+    // Kafka accepts offsets beyond the log end, and tools that mirror groups between clusters rely on that.
     const errors = await groups.commitUnchecked(groupId, { member, initial: false, positions })
     return errors.map((error) =>
       error === null ? KAFKA_ERRORS.NONE : errorCodeFor(new VltavaError(error.code)),
@@ -97,7 +95,7 @@ export async function fetchOffsets(
       })
     } catch (error) {
       const { errorCode } = toGroupError(error, { FENCED_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH' })
-      // Version 1 has errors only for partitions.
+      // Version 1 has only per-partition error codes.
       return { errorCode, topics: version < 2 ? toOffsets(new Map(), topics, errorCode) : [] }
     }
   }
@@ -110,7 +108,7 @@ export async function fetchOffsets(
   }
 }
 
-/** Tells each partition once, so that a small request cannot ask for a huge answer. */
+/** Deduplicates partitions, or a small request could cause a huge response. */
 function toOffsets(
   stored: CommittedOffsets['byTopic'],
   wanted: Requested,

@@ -1,5 +1,4 @@
-// The topics that the patterns of members match. Kafka prescribes the syntax of RE2, whose time is linear. A RegExp could stall
-// the broker for hours on one topic name.
+// Regex subscriptions. Kafka specifies RE2, which runs in linear time; a RegExp could stall the broker for hours.
 import type { RE2JS } from 're2js'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -15,13 +14,13 @@ interface Pattern {
   matches: ReadonlySet<TopicName>
 }
 
-/** The empty pattern matches nothing. Any other needs `load`, and may throw the VltavaError INVALID_REGULAR_EXPRESSION. */
+/** The empty pattern matches nothing. Any other needs `load` first, and may throw VltavaError INVALID_REGULAR_EXPRESSION. */
 export class TopicPatterns {
-  /** The one used last comes last. */
-  readonly #knownMember = new Map<string, Pattern>()
+  /** LRU cache, most recently used last. */
+  readonly #cache = new Map<string, Pattern>()
   #engine: typeof RE2JS | null = null
 
-  /** Most brokers never see a pattern, and start without the library. */
+  /** Loaded lazily, because most brokers never see a pattern. */
   async load(): Promise<void> {
     this.#engine ??= (await import('re2js')).RE2JS
   }
@@ -35,12 +34,11 @@ export class TopicPatterns {
       [...topics.keys()].filter((name) => (tested.has(name) ? matches.has(name) : isMatch(program, name))),
     )
     pattern.tested = topics
-    // The engine's cache of states can take megabytes.
+    // Frees the DFA state cache, which can take megabytes.
     program.reset()
     return pattern.matches
   }
 
-  /** The names that the pattern does not explain. */
   notMatching(text: string, names: readonly TopicName[]): readonly TopicName[] {
     if (text === '') return names
     const { program, matches } = this.#find(text)
@@ -48,15 +46,14 @@ export class TopicPatterns {
   }
 
   #find(text: string): Pattern {
-    const pattern: Pattern = this.#knownMember.get(text) ?? {
+    const pattern: Pattern = this.#cache.get(text) ?? {
       program: compile(this.#engine!, text),
       tested: new Map(),
       matches: new Set(),
     }
-    this.#knownMember.delete(text)
-    if (this.#knownMember.size >= TOPIC_PATTERNS_CACHED_MAX)
-      this.#knownMember.delete(this.#knownMember.keys().next().value!)
-    this.#knownMember.set(text, pattern)
+    this.#cache.delete(text)
+    if (this.#cache.size >= TOPIC_PATTERNS_CACHED_MAX) this.#cache.delete(this.#cache.keys().next().value!)
+    this.#cache.set(text, pattern)
     return pattern
   }
 }

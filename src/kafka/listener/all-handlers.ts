@@ -11,7 +11,6 @@ import { kafkaAuthorization } from '../policies/kafka-authorization.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
 import { Dispatcher } from './dispatch.ts'
 
-/** All APIs that the listener serves. */
 export function allHandlers(broker: BrokerFlows): Dispatcher {
   const router = new Dispatcher(kafkaAuthorization(broker))
   addApiVersionsHandler(router, broker)

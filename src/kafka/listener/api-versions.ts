@@ -5,10 +5,9 @@ import { type Dispatcher, versionRange } from './dispatch.ts'
 import { SASL_APIS } from './sasl-gate.ts'
 
 const SOFTWARE_FROM_VERSION = 3
-/** Kafka's rule for the name and the version of a client's software. */
+/** Kafka's validation of the client software name and version. */
 const SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
-/** Advertises exactly the APIs that have a handler. */
 export function addApiVersionsHandler(
   dispatch: Dispatcher,
   broker: Pick<BrokerFlows, 'nodeId' | 'image' | 'guard'>,

@@ -8,7 +8,7 @@ import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import type { KafkaThrottler } from './kafka-throttler.ts'
 
-/** Turns the frame of a request into the frame of its answer. Every request of the listener passes here. */
+/** Decodes a request frame, runs its handler and encodes the response. */
 export class Dispatcher implements KafkaRouter {
   readonly #routes = new Map<number, { readonly api: KafkaApi; readonly handler: KafkaHandler<KafkaApi> }>()
   readonly #authorization: KafkaAuthorization
@@ -36,8 +36,8 @@ export class Dispatcher implements KafkaRouter {
   }
 
   /**
-   * Calls the handler in this turn. @returns the parts of the answer; none for a request without one.
-   * @throws VltavaError UNSUPPORTED_VERSION, INVALID_REQUEST at once, so that no request behind this one begins.
+   * Calls the handler synchronously unless throttled. @returns the response buffers; none for acks=0
+   * @throws VltavaError UNSUPPORTED_VERSION, INVALID_REQUEST synchronously, so that no later request starts
    */
   serve(frame: Uint8Array, connection: KafkaCaller): Promise<readonly Uint8Array[]> {
     const header = decodeRequestHeader(frame)
@@ -52,7 +52,7 @@ export class Dispatcher implements KafkaRouter {
     if (version < api.minVersion || version > api.maxVersion) {
       const detail = `${api.name} version ${version} is not served; ${api.minVersion} to ${api.maxVersion} are.`
       if (apiKey !== apiVersionsApi.key) throw new VltavaError('UNSUPPORTED_VERSION', detail)
-      // A newer client reads the layout of version 0, and asks again.
+      // A newer client parses this as version 0 and retries with a supported version.
       const unsupported = { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, apiKeys: [versionRange(api)] }
       return Promise.resolve(encodeResponse(apiVersionsApi, 0, correlationId, unsupported))
     }

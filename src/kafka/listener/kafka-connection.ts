@@ -1,5 +1,5 @@
-// Keeps the order of one connection: answers leave as their requests came, and a request begins when all before it are answered.
-// Only produces overlap, since their appends keep their order. So the five that a producer has in flight share an fsync.
+// Request ordering on one connection: responses are sent in request order, and a request starts once all earlier ones are
+// complete. Only produces overlap, since appends keep their order; a producer's in-flight requests thus share an fsync.
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -19,7 +19,7 @@ import type { KafkaCaller } from '../serving/call.ts'
 import type { Dispatcher } from './dispatch.ts'
 import { badSizeReason, type CloseReason, errorReason, truncatedReason } from './refusals.ts'
 
-/** Smaller requests without records do not count against the memory of the process, so that consumers never wait for it. */
+/** Smaller non-produce requests are exempt from the shared request memory, so consumers never wait for it. */
 const COUNTED_FROM_BYTES = 4 * 1024
 
 export interface KafkaConnectionOptions {
@@ -32,7 +32,7 @@ export interface KafkaConnectionOptions {
 interface InFlight {
   readonly frame: Uint8Array
   readonly response: PendingResponse
-  /** null while the handler works. */
+  /** null while the handler is running. */
   outcome: readonly Uint8Array[] | CloseReason | null
 }
 
@@ -48,11 +48,11 @@ export class KafkaConnection implements KafkaCaller {
   readonly #queued: Uint8Array[] = []
   readonly #closeCallbacks = new Set<() => void>()
   #pendingBytes = 0
-  /** Their part that counts against the memory of all clients, unless the connection is muted. */
+  /** The part of `#pendingBytes` charged to the shared request memory (except while muted). */
   #countedBytes = 0
-  /** Closes the connection once the requests before it are answered. */
+  /** If set, the connection closes after the pending responses are sent. */
   #closeReason: CloseReason | null = null
-  /** No request begins behind one that failed. */
+  /** No request starts after a failed one. */
   #hasFailed = false
   #isUnauthenticated = false
   #isMuted = false
@@ -117,25 +117,25 @@ export class KafkaConnection implements KafkaCaller {
     return () => void this.#closeCallbacks.delete(callback)
   }
 
-  /** Closes now. Requests that have not begun never do. */
+  /** Closes immediately and drops queued requests. */
   end(reason: CloseReason): void {
     this.#hasFailed = true
     this.#close(reason)
   }
 
-  /** For a handler: its answer is the last one. */
+  /** Closes after the current handler's response. */
   endAfterResponse(reason: CloseReason): void {
     this.#hasFailed = true
     this.#closeReason = reason
   }
 
-  /** A client that still has to log in may send only little. */
+  /** Limits the request size until the client has authenticated. */
   restrictUntilLogin(): void {
     this.#isUnauthenticated = true
     this.#stream.limitFrames?.(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
   }
 
-  /** The client has logged in. @throws VltavaError SERVER_BUSY when this node has no place for it */
+  /** Lifts the limits after authentication. @throws VltavaError SERVER_BUSY if no connection slot is free */
   admit(): void {
     if (!this.#isUnauthenticated) return
     if (this.#stream.admit?.() === false)
@@ -160,7 +160,7 @@ export class KafkaConnection implements KafkaCaller {
     this.#sendCompleted()
     while (this.#queued.length > 0 && this.#canStart(this.#queued[0]!)) {
       const frame = this.#queued.shift()!
-      // A producer with acks=0 may close right behind its last request.
+      // Still serve produces after a close: with acks=0, the client may close right after sending.
       if (this.#hasFailed || !(this.#isOpen || isProduce(frame))) this.#release(frame)
       else this.#startRequest(frame)
       this.#sendCompleted()
@@ -195,7 +195,7 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   #onError(thrown: unknown): CloseReason {
-    // A parked request fails when its client leaves, which says nothing about the requests behind it.
+    // A waiting request fails when its client disconnects; that must not cancel queued produces.
     this.#hasFailed ||= this.#isOpen
     return errorReason(thrown)
   }
@@ -217,7 +217,7 @@ export class KafkaConnection implements KafkaCaller {
     if (!this.#isMuted) this.#stream.requestBytes.free(countedBytes(frame))
   }
 
-  /** A parked request is not idle. A client that does not read its answers is. */
+  /** A connection with a request in flight is not idle; one whose client does not read responses is. */
   #checkIdle(): void {
     const { clock } = this.#options
     const idleMs = this.#inFlight.length > 0 ? 0 : clock.monotonicMs() - this.#activeAtMs
@@ -236,7 +236,7 @@ export class KafkaConnection implements KafkaCaller {
   }
 }
 
-/** A frame begins with its API key, and Produce has the key 0. */
+/** A frame starts with its API key, which is 0 for Produce. */
 function isProduce(frame: Uint8Array): boolean {
   return frame[0] === 0 && frame[1] === 0
 }

@@ -1,4 +1,4 @@
-// This room serves the connections of Kafka's clients: it keeps their order and their bounds, and finds the handler of each request.
+// Accepts Kafka client connections, and wires up their limits, authentication and request dispatch.
 
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { LimitedLog } from '../../base/limited-log.ts'
@@ -13,10 +13,10 @@ import { KafkaThrottler } from './kafka-throttler.ts'
 import type { CloseReason } from './refusals.ts'
 import { SaslAuthenticator } from './sasl-gate.ts'
 
-/** A connection waits this long for a starting broker, since kcat gives up on a closed one. Then its client may try another. */
+/** How long a new connection is held while the broker starts, because kcat gives up on a closed one. */
 const START_WAIT_MS = 3_000
 const START_POLL_MS = 50
-/** As in Kafka, a connection beyond a rate waits a second before it is closed. */
+/** As in Kafka, a connection over the creation rate is delayed for a second before it is closed. */
 const RATE_WAIT_MS = 1_000
 
 export class KafkaService {
@@ -33,7 +33,6 @@ export class KafkaService {
     this.#sleeper = new Sleeper(broker.flows.environment.clock)
   }
 
-  /** @param brokerAddress where the client of this stream reaches this broker */
   async accept(stream: FrameStream, brokerAddress: KafkaAddress): Promise<void> {
     const broker = this.#broker
     for (
@@ -46,7 +45,7 @@ export class KafkaService {
     const ip = canonicalIp(stream.remoteHost) ?? stream.remoteHost
     for (let waitedMs = 0; waitedMs < RATE_WAIT_MS && !limits.allowsCreation(ip); waitedMs += START_POLL_MS)
       await this.#sleeper.sleep(START_POLL_MS)
-    // Until its own registration is replayed, the image may be older than what clients know (REP-27).
+    // Until the broker has replayed its own registration, its metadata may be older than the client's (REP-27).
     if (broker.isStopped || !broker.readiness.caughtUp) {
       stream.close()
       return

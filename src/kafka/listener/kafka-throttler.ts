@@ -1,6 +1,6 @@
-// Applies quotas to Kafka's clients as KIP-219 says: an answer leaves at once with its throttle time, and a request that comes
-// before that time is over mutes its connection. Kafka's clients know no error for a quota, so a request that finds no memory to
-// wait in closes its connection, and the client sends it again.
+// Throttles Kafka clients as in KIP-219: the response is sent at once with a throttle time, and a request that arrives before
+// that time is over mutes the connection. Kafka has no quota error, so if no memory is left to delay a request, the connection is
+// closed and the client retries.
 import { type QuotaAccount, quotaUsage } from '../../guard/quotas/account.ts'
 import { maxDelayMs, type QuotaKeeper } from '../../guard/quotas/quota-keeper.ts'
 import { DelayQueue } from '../../guard/quotas/waiting-room.ts'
@@ -12,7 +12,7 @@ import { THROTTLE_MAX_MS, THROTTLED_LINE_MIN_BYTES } from '../../model/limits.ts
 import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
 import type { KafkaCall, KafkaCaller, KafkaHandler } from '../serving/call.ts'
 
-/** Some clients send heartbeats over the connection of their fetches, and obey the throttle time of a fetch with both. */
+/** Kept short: some clients heartbeat over their fetch connection, and apply a fetch's throttle time to both. */
 const FETCH_THROTTLE_MAX_MS = 2_000
 
 type Response = ReturnType<KafkaHandler<KafkaApi>>
@@ -37,7 +37,7 @@ export class KafkaThrottler {
     this.#quotas = quotas
   }
 
-  /** Calls the handler, in this turn unless the client is in debt. @throws VltavaError SERVER_BUSY when it cannot wait */
+  /** Calls the handler, synchronously unless over quota. @throws VltavaError SERVER_BUSY if it cannot be delayed */
   serve(throttled: ThrottledCall): Response {
     const { api, call, handler } = throttled
     if (!this.#quotas.isOn) return handler(call)
@@ -77,14 +77,14 @@ export class KafkaThrottler {
     })
   }
 
-  /** No client repeats records with acks=0. As in the native protocol they get twice the room, and then go in on debt. */
+  /** acks=0 produces are never retried, so they may use twice the memory, and are then served over quota. */
   #hasMemory(bytes: number, isOneWay: boolean): boolean {
     const { room, heldMaxBytes } = this.#quotas
     if (isOneWay) return room.bytes < 2 * heldMaxBytes
     return bytes <= THROTTLED_LINE_MIN_BYTES || room.bytes < heldMaxBytes
   }
 
-  /** Each request has a client id of its own, and a login changes the principal once. */
+  /** The client id can differ per request, and authentication changes the principal. */
   #clientState({ connection, clientId }: KafkaCall<KafkaApi>): ClientState {
     const { principal } = connection.login
     const known = this.#clients.get(connection)
@@ -115,8 +115,8 @@ async function serveAndCharge(
 
 function serveOverQuota(throttled: ThrottledCall, account: QuotaAccount): Response {
   if (kafkaQuotaClass(throttled.api) !== 'fetch') return serveAndCharge(throttled, account, 0)
-  // Java accepts an answer without its partitions only with a throttle time. With half of the debt the client is back in line in
-  // time, or the others who share its budget would always come first.
+  // Java accepts a response without the requested partitions only if it has a throttle time. Report half the debt, so that the
+  // client is queued again in time; otherwise others that share its quota would starve it.
   return {
     responses: [],
     throttleTimeMs: Math.min(1 + Math.floor(account.throttleMs('fetch') / 2), FETCH_THROTTLE_MAX_MS),

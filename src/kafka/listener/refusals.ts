@@ -1,11 +1,11 @@
-// The reasons for closing a connection. Its client sees only the end, so the log must name the cause and the remedy.
+// Reasons for closing a connection. The client only sees the disconnect, so the log must give the cause and the fix.
 import { AssertionError } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_FRAME_MAX_BYTES, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
 import { guessProtocol } from '../../net/protocol-guess.ts'
 
 export interface CloseReason {
-  /** One of a few fixed texts; the log limits the rate of each. */
+  /** A fixed category string; logging is rate-limited per category. */
   readonly looksLike: string
   readonly reason: string
   readonly error?: unknown
@@ -17,7 +17,7 @@ const REMEDIES = {
   'a native client': "This port speaks Kafka's protocol. Give the client the ws:// address (listener.port).",
 } as const
 
-/** @param bytes begin with a size that no request may have */
+/** @param bytes start with the invalid frame size */
 export function badSizeReason(
   bytes: Uint8Array,
   isBeforeLogin = false,
@@ -42,7 +42,7 @@ export function truncatedReason(sizeBytes: number): CloseReason {
   }
 }
 
-/** @throws AssertionError as it came: a broken invariant ends the process. */
+/** Rethrows an AssertionError, which must end the process. */
 export function errorReason(error: unknown): CloseReason {
   if (error instanceof AssertionError) throw error
   if (!(error instanceof VltavaError))

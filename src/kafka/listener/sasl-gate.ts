@@ -1,4 +1,4 @@
-// Stands between a connection and the handlers, and lets only ApiVersions and SASL pass until the client is known.
+// Sits between a connection and the handlers, and allows only ApiVersions and SASL until the client is authenticated.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import { viewOf } from '../../base/bytes.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
@@ -21,10 +21,10 @@ export class SaslAuthenticator {
   readonly #broker: Broker
   readonly #connection: KafkaConnection
   readonly #handlers: Pick<Dispatcher, 'serve'>
-  /** Rules and quotas do not apply to a login. */
+  /** A separate dispatcher, because ACLs and quotas do not apply to SASL requests. */
   readonly #sasl = new Dispatcher()
   readonly #session: LoginSession
-  /** Set from a handshake to the end of its exchange. After version 0, the messages have no Kafka header. */
+  /** Set from SaslHandshake until the exchange ends. After a v0 handshake, SASL messages are raw, without a Kafka header. */
   #exchange: { readonly mechanism: string; readonly isRaw: boolean } | null = null
   #isAdmitted = false
 
@@ -45,13 +45,13 @@ export class SaslAuthenticator {
     if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrict()
   }
 
-  /** As `Dispatch.serve`. The connection begins no request beside one of a login. */
+  /** Like `Dispatcher.serve`. The connection never runs a SASL request concurrently with another request. */
   serve(frame: Uint8Array): Promise<readonly Uint8Array[]> {
     if (this.#exchange?.isRaw) return this.#rawStep(frame)
     const key = (frame[0]! << 8) | frame[1]!
     if (key === saslHandshakeApi.key || key === saslAuthenticateApi.key)
       return this.#sasl.serve(frame, this.#connection)
-    // A renewal holds nothing up: the former login is valid until it ends.
+    // Re-authentication blocks no requests: the previous login stays valid until it expires.
     if (!this.#isAdmitted && key !== apiVersionsApi.key) {
       if (this.#exchange !== null)
         throw this.#session.reject(this.#exchange.mechanism, 'A request came before the end of the login.')
@@ -62,7 +62,6 @@ export class SaslAuthenticator {
     return key === alterUserScramCredentialsApi.key ? this.#session.whileChangingUsers(response) : response
   }
 
-  /** @throws VltavaError SERVER_BUSY: the user has too many connections */
   #admit(): void {
     if (this.#isAdmitted) return
     const { host, login } = this.#connection
@@ -71,7 +70,7 @@ export class SaslAuthenticator {
     this.#isAdmitted = true
   }
 
-  /** A stranger gets little memory and little time (SEC-01, SEC-07). */
+  /** Limits the memory and time of an unauthenticated client (SEC-01, SEC-07). */
   #restrict(): void {
     this.#connection.restrictUntilLogin()
     const timer = setTimerAfterIo(this.#broker.environment.clock, HELLO_TIMEOUT_MS, () => {
@@ -115,7 +114,7 @@ export class SaslAuthenticator {
         sessionLifetimeMs: lifetimeMs ?? 0,
       }
     } catch (error) {
-      // Clients take every error code here as final, but try again after a connection that just closes.
+      // Clients treat any error code here as fatal, but retry if the connection just closes.
       if (!(error instanceof VltavaError) || error.retriable) throw error
       return {
         errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED,
@@ -148,7 +147,7 @@ export class SaslAuthenticator {
     return reply
   }
 
-  /** @returns the text for the last answer */
+  /** @returns the error message for the final response */
   #closeAfterResponse({ message }: VltavaError): string {
     this.#connection.endAfterResponse({ looksLike: 'a refused login', reason: message })
     return message

@@ -1,4 +1,3 @@
-// The rows of the APIs that administer topics, settings and the cluster.
 import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
 import type { Permissions } from '../../guard/rules/rights.ts'
 import {
@@ -109,7 +108,7 @@ const CONFIGS: readonly Policy[] = [
 ]
 
 const CLUSTER: readonly Policy[] = [
-  // Every client needs the brokers.
+  // Every client needs the broker list.
   policy(describeClusterApi, ACTIONS.anyone, async ({ permissions, serve }) => {
     const served = await serve()
     return {
@@ -122,7 +121,7 @@ const CLUSTER: readonly Policy[] = [
     }
   }),
   authorizeRequest(describeQuorumApi, ACTIONS.describeCluster),
-  // Before version 3, clients take an empty answer for this refusal.
+  // Before version 3 there is no error field; clients read an empty response as this denial.
   authorizeRequest(describeLogDirsApi, ACTIONS.describeCluster),
   authorizeRequest(listPartitionReassignmentsApi, ACTIONS.describeCluster),
   authorizeRequest(alterPartitionReassignmentsApi, ACTIONS.alterCluster),
@@ -145,7 +144,7 @@ const CLUSTER: readonly Policy[] = [
 
 export const ADMIN_POLICIES: readonly Policy[] = [...TOPICS, ...CONFIGS, ...CLUSTER, ...SECURITY_POLICIES]
 
-/** All but topics counts as the cluster. */
+/** Every resource type other than topic is authorized as the cluster. */
 function splitResources<Entry extends NamedResource>(
   resources: readonly Entry[],
   action: Action<string | null>,

@@ -1,5 +1,3 @@
-// The rows of the APIs with which clients find, write and read records.
-
 import { ACTIONS, type TopicAction } from '../../guard/rules/actions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
@@ -79,7 +77,7 @@ async function checkProduce({
   )
   const served = await serve({ topicData: allowed })
   if (denied.length === 0) return served
-  // A closed connection is the only way to tell this client.
+  // With acks=0, closing the connection is the only way to report the denial.
   if (acks === 0) throw new VltavaError('INVALID_REQUEST', 'The rules refused a produce with acks=0.')
   return { ...served, responses: [...(served.responses ?? []), ...denied] }
 }
@@ -104,7 +102,7 @@ async function checkFetch({
     partitions: requested.partitions.map(({ partition }) => refusedPartition(partition, errorCode)),
   }))
   const served = await serve({ topics, maxWaitMs: denied.length > 0 ? 0 : request.maxWaitMs })
-  // The fetch may have waited while a rule went (SEC-28).
+  // Check again: an ACL may have been removed while the fetch was waiting (SEC-28).
   const [kept, revoked] = splitAuthorized(served.responses ?? [], check, (result, { errorCode }) => ({
     ...result,
     partitions: result.partitions?.map(({ partitionIndex = 0 }) =>
@@ -133,7 +131,7 @@ async function checkMetadata(
   )
   const wantsAll = wantsAllTopics(call)
   const served = await serve(wantsAll ? {} : { topics: allowed })
-  // Version 0 takes an empty list for all topics.
+  // In version 0 an empty list means all topics, so drop the result if every topic was denied.
   const topics = (served.topics ?? [])
     .filter(({ name }) => (wantsAll ? permissions.may('describe', 'topic', name ?? '') : allowed.length > 0))
     .map((topic) => ({
@@ -153,7 +151,7 @@ async function checkMetadata(
   return { ...served, topics: [...topics, ...denied], clusterAuthorizedOperations }
 }
 
-/** The handler gets only visible names, since its cursor names the next topic. */
+/** Passes only visible topics to the handler, because its cursor would reveal the next topic's name. */
 async function checkDescribePartitions({
   request,
   action,

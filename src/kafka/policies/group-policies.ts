@@ -1,4 +1,3 @@
-// The rows of the APIs of groups.
 import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
 import type { Permissions } from '../../guard/rules/rights.ts'
 import {
@@ -97,7 +96,7 @@ const ADMINISTRATION: readonly Policy[] = [
       groups: served.groups?.filter(({ groupId = '' }) => permissions.mayListGroup(groupId)),
     }
   }),
-  // As in Kafka, the bytes of classic members pass unread, with the names of their topics.
+  // As in Kafka, classic members' metadata is not filtered, although it contains topic names.
   policy(describeGroupsApi, ACTIONS.describeGroup, async ({ request, action, permissions, serve }) => {
     const [allowed, denied] = splitGroups(request.groups, action, permissions)
     const { groups = [] } = await serve({ groups: allowed })
@@ -175,7 +174,7 @@ async function checkOffsetFetch({
       const served = await serve()
       return { ...served, topics: visibleOffsets(permissions, request.topics, served.topics) }
     }
-    // Version 1 has errors only for partitions.
+    // Version 1 has only per-partition error codes.
     const topics = request.topics?.map(({ name, partitionIndexes }) =>
       noOffsets(name, partitionIndexes, denial.code),
     )
@@ -191,7 +190,7 @@ async function checkOffsetFetch({
   return { groups: [...visible, ...denied] }
 }
 
-/** A hidden topic is left out of the list of all, and refused where the request names it. */
+/** An unauthorized topic is omitted if all topics were requested, and gets an error if it was named. */
 function visibleOffsets(
   permissions: Permissions,
   named: RequestOf<Fetch>['topics'],

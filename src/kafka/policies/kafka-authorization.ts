@@ -1,4 +1,4 @@
-// Puts the rows in front of every handler of the listener. An API without a row is refused (SEC-29).
+// Wraps every Kafka handler in its authorization policy. An API without one is denied (SEC-29).
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { ACTIONS, type QuotaClass } from '../../guard/rules/actions.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'

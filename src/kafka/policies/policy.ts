@@ -1,5 +1,4 @@
-// This room stands in front of the handlers. A row takes out of a request what its caller may not do, and adds the refusals to the
-// answer. The operations are those that Kafka's KafkaApis and ControllerApis ask for.
+// A policy removes unauthorized entries from a request, calls the handler, and adds their errors to the response.
 import { BITS } from '../../access/operations.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { Action } from '../../guard/rules/actions.ts'
@@ -17,7 +16,7 @@ export interface PolicyCall<A extends KafkaApi, Act = Action<string>> {
   readonly action: Act
   readonly permissions: Permissions
   readonly broker: BrokerFlows
-  /** Calls the handler with these fields replaced. A row calls it before its first `await`, so produces keep their order. */
+  /** Calls the handler with these fields replaced. Call it before the first `await`, to keep produces in order. */
   readonly serve: (changes?: Partial<RequestOf<A>>) => Served<A>
 }
 
@@ -36,7 +35,7 @@ export function policy<A extends KafkaApi, Act extends Action<never>>(
   return { api, action, authorize } as unknown as Policy
 }
 
-/** All refusals have Kafka's numbers. */
+/** Authorization errors already have Kafka's error codes. */
 export function toErrorFields({ code, detail }: WireError): KafkaError {
   return { errorCode: code, errorMessage: detail }
 }
@@ -53,10 +52,9 @@ export function authorizeRequest<A extends KafkaApi>(
   })
 }
 
-/** An entry may have two bytes, so only the first refusals of a request carry their text. */
+/** Only this many denials per request carry a message, or two-byte entries could cause a huge response. */
 export const MESSAGES_MAX = 100
 
-/** @returns the allowed entries, and the answers for the others */
 export function splitAuthorized<Entry, Denied>(
   entries: Iterable<Entry>,
   check: (entry: Entry) => WireError | null,
@@ -88,7 +86,7 @@ export function byName(
   return ({ name }) => action.check(permissions, name)
 }
 
-/** The usual answer for a refused topic: each of its partitions has the code. */
+/** The response for a denied topic, with the error code on each partition. */
 export function partitionErrors(
   {
     name,
@@ -99,7 +97,7 @@ export function partitionErrors(
   return { name, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })) }
 }
 
-/** Narrows a field of authorized operations, if the handler filled it. */
+/** Computes an authorized-operations bit field, if the handler filled it in. */
 export function authorizedOperations(
   result: number | undefined,
   permissions: Permissions,

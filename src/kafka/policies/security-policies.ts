@@ -1,4 +1,4 @@
-// The rights for the APIs about rules, users and quotas. Their changes have no error for the whole request.
+// The ACL, SCRAM and quota APIs. Their alter responses have no top-level error code.
 import { ACTIONS } from '../../guard/rules/actions.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {

@@ -1,4 +1,3 @@
-// The brokers as Kafka's clients see them. Every address that this listener sends comes from here.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'
@@ -13,7 +12,7 @@ export interface KafkaBroker extends KafkaAddress {
 type Broker = Pick<BrokerFlows, 'nodeId' | 'image'>
 type Caller = Pick<KafkaCaller, 'brokerAddress'>
 
-/** null for a broker that is unknown or has no Kafka listener. */
+/** null if the broker is unknown or has no Kafka listener. */
 export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId): KafkaBroker | null {
   const found = broker.image.brokers.get(nodeId)
   if (found === undefined) return null
@@ -22,7 +21,7 @@ export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId):
   return kafkaAddress === null ? null : { nodeId, ...parseKafkaAddress(kafkaAddress), rack, isFenced }
 }
 
-/** The answering broker is always among them: it names itself as the controller, and clients mishandle an empty list. */
+/** Always includes this broker: it reports itself as the controller, and clients mishandle an empty list. */
 export function kafkaBrokers(
   broker: Broker,
   connection: Caller,

@@ -1,5 +1,4 @@
-// This room has what all handlers of Kafka's APIs share. A handler translates a request, calls a flow of the broker, and
-// translates the result.
+// The interfaces of Kafka request handlers, which translate to and from the broker's protocol-neutral handlers.
 
 import type { Permissions } from '../../guard/rules/rights.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -8,23 +7,20 @@ import type { Login } from '../../model/login.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 
-/** The connection of a request. */
 export interface KafkaCaller {
-  /** The IP address of the client. */
   readonly host: string
-  /** null without TLS. */
   readonly tls: TlsInfo | null
-  /** Where this client reaches this broker. */
+  /** This broker's address as advertised to this client. */
   readonly brokerAddress: KafkaAddress
   readonly login: Login
   readonly isOpen: boolean
-  /** Calls back at once if it is closed already. @returns a function that takes the callback back. */
+  /** Calls back immediately if already closed. @returns a function that unsubscribes */
   onClose(callback: () => void): () => void
-  /** The response to the request in progress. Not for produces, several of which can be in progress. */
+  /** The response to the in-flight request. Not valid for produces, which can overlap. */
   readonly currentResponse?: PendingResponse | undefined
-  /** Bytes of its requests in memory. */
+  /** Memory held by this connection's requests. */
   readonly heldBytes?: number
-  /** Neither reads nor begins further requests. Meanwhile the caller must count `heldBytes`. @returns a function that ends this. */
+  /** Stops reading and starting requests; meanwhile the caller accounts for `heldBytes`. @returns a function that unmutes */
   mute?(): () => void
 }
 
@@ -33,11 +29,11 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly version: number
   readonly clientId: string
   readonly connection: KafkaCaller
-  /** For names that the handler finds itself; those of the request are checked. Absent: nothing binds the caller. */
+  /** For resources that the handler discovers itself; those in the request are already checked. Absent if unrestricted. */
   readonly permissions?: Permissions
 }
 
-/** Answers a request; null sends nothing. Kafka has no general error frame, so a handler that throws closes its connection. */
+/** null sends no response. Kafka has no generic error response, so a handler that throws closes the connection. */
 export type KafkaHandler<A extends KafkaApi> = (
   call: KafkaCall<A>,
 ) => ResponseOf<A> | null | Promise<ResponseOf<A> | null>

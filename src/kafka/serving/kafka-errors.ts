@@ -1,17 +1,17 @@
-// Translates errors for Kafka's clients. They take an unknown number as final, and Java's throw on a number that they do not
-// expect of the API. So a passing trouble must become a code that clients retry in that kind of request.
+// Maps errors to Kafka's codes. Clients treat an unknown code as fatal, and Java throws on one that it does not expect from the
+// API. So each transient error must become a code that clients retry for that kind of request.
 import { partitionErrorOf } from '../../broker/common/partition-error.ts'
 import { ERRORS, type ErrorName, errorNameOf } from '../../model/error-codes.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 
-/** Native errors below this number have Kafka's number. */
+/** Native error codes below this equal Kafka's. */
 const OWN_CODES_FROM = 1_000
 
 const NATIVE_CODES = Object.fromEntries(
   Object.entries(ERRORS).map(([name, { code }]) => [name, code < OWN_CODES_FROM ? code : -1]),
 ) as Readonly<Record<ErrorName, number>>
 
-/** Kafka's numbers: of the native errors, and of errors that only this listener sends. */
+/** Kafka error codes by name. */
 export const KAFKA_ERRORS = {
   ...NATIVE_CODES,
   NONE: 0,
@@ -30,9 +30,9 @@ export const KAFKA_ERRORS = {
 } as const
 
 interface Translation {
-  /** The retriable errors that clients know in this kind of request. */
+  /** The retriable errors that clients expect for this kind of request. */
   readonly known: readonly ErrorName[]
-  /** Stands for every other retriable error. */
+  /** Replaces every other retriable error. */
   readonly retry: ErrorName
   readonly except?: Readonly<Partial<Record<ErrorName, ErrorName>>>
 }
@@ -41,7 +41,7 @@ const TRANSLATIONS = {
   produce: {
     known: ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'],
     retry: 'NOT_LEADER_OR_FOLLOWER',
-    // Like these, 19 says that nothing was appended, and it costs no request for metadata.
+    // NOT_ENOUGH_REPLICAS also means that nothing was appended, and triggers no metadata refresh.
     except: { SERVER_BUSY: 'NOT_ENOUGH_REPLICAS', DISK_FULL: 'NOT_ENOUGH_REPLICAS' },
   },
   read: {
@@ -69,10 +69,7 @@ export interface KafkaError {
   readonly errorMessage: string
 }
 
-/**
- * @param failure a thrown value, or the error in the result of a flow
- * @throws AssertionError as it came.
- */
+/** @param failure a thrown value or a native wire error. An AssertionError is rethrown. */
 export function kafkaErrorOf(failure: unknown, kind: RequestKind): KafkaError {
   const { code, detail } = isWireError(failure) ? failure : partitionErrorOf(failure)
   return { errorCode: KAFKA_ERRORS[translate(errorNameOf(code), TRANSLATIONS[kind])], errorMessage: detail }
@@ -80,7 +77,7 @@ export function kafkaErrorOf(failure: unknown, kind: RequestKind): KafkaError {
 
 function translate(name: ErrorName, { known, retry, except }: Translation): ErrorName {
   if (name === 'INVALID_ARGUMENT' || name === 'PROTOCOL_VIOLATION') return 'INVALID_REQUEST'
-  // A log or a link is CLOSED when its partition moves away or the broker stops.
+  // CLOSED means that the partition moved away or the broker is stopping.
   const isTransient = ERRORS[name].retriable || name === 'CLOSED'
   return except?.[name] ?? (isTransient && !known.includes(name) ? retry : name)
 }

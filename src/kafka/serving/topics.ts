@@ -1,9 +1,8 @@
-// Topics and partitions as Kafka's clients see them.
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { KAFKA_ERRORS } from './kafka-errors.ts'
 
-/** Bit n stands for operation n of Kafka's access rules. Without such rules everybody may do everything. */
+/** Authorized-operations bit fields for an unrestricted client. Bit n is Kafka's ACL operation n. */
 export const ALL_OPERATIONS = { topic: 0x0df8, cluster: 0x1fa0, group: 0x0d48 } as const
 
 export interface PartitionMetadata {
