@@ -102,9 +102,9 @@ export class Group {
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
     if (this.#classic !== null && this.#classic.size > 0)
       throw this.#protocolConflict(`Kafka's classic protocol (type ${this.#classic.protocolType})`)
-    const answer = this.#members.heartbeat(request, ctx)
+    const result = this.#members.heartbeat(request, ctx)
     this.#dropClassic(ctx)
-    return answer
+    return result
   }
 
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {

@@ -31,6 +31,11 @@ export interface Heartbeat extends ReportedState {
   readonly metadata: MemberMetadata
 }
 
+export interface Leave {
+  readonly memberId: string
+  readonly willReturn: boolean
+}
+
 export interface HeartbeatResult {
   readonly memberEpoch: number
   readonly assignment: readonly AssignedTopic[]
@@ -162,10 +167,7 @@ export class Membership {
     }
   }
 
-  leave(
-    { memberId, willReturn }: { readonly memberId: string; readonly willReturn: boolean },
-    ctx: CoordinatorContext,
-  ): void {
+  leave({ memberId, willReturn }: Leave, ctx: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     if (willReturn && member.metadata.instanceId !== null) {
@@ -218,7 +220,7 @@ export class Membership {
 
   /** Whether a join with this identity would replace a member instead of adding one. */
   includes({ memberId, instanceId }: MemberIdentity): boolean {
-    return this.#members.has(memberId) || this.#findSameInstance(memberId, { instanceId }) !== undefined
+    return this.#members.has(memberId) || this.#findSameInstance(memberId, instanceId) !== undefined
   }
 
   /** Whether the member owns exactly its target assignment. */
@@ -231,19 +233,8 @@ export class Membership {
     return this.#all.map(({ memberId, metadata, current, isConnected, assignedAtMs }) => {
       const { instanceId, clientId, host, rack, topics } = metadata
       const assignment = byNamedTopic(ownedKeys(current), catalog)
-      const memberEpoch = Math.max(0, current.epoch)
-      return {
-        memberId,
-        memberEpoch,
-        instanceId,
-        clientId,
-        host,
-        rack,
-        topics,
-        isConnected,
-        assignedAtMs,
-        assignment,
-      }
+      const state = { memberEpoch: Math.max(0, current.epoch), isConnected, assignedAtMs, assignment }
+      return { memberId, instanceId, clientId, host, rack, topics, ...state }
     })
   }
 
@@ -254,7 +245,7 @@ export class Membership {
   #join({ memberId, owned }: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
     if (owned.some(({ partitions }) => partitions.length > 0))
       throw new VltavaError('INVALID_REQUEST', 'A member that joins owns no partitions; drop them first.')
-    const duplicate = this.#findSameInstance(memberId, metadata)
+    const duplicate = this.#findSameInstance(memberId, metadata.instanceId)
     if (duplicate?.isConnected) throw this.#instanceTaken('UNRELEASED_INSTANCE_ID', duplicate)
     const known = this.#members.get(memberId)
     if (known === undefined && duplicate === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
@@ -277,7 +268,7 @@ export class Membership {
   #resume(request: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
     const duplicate = this.#members.has(request.memberId)
       ? undefined
-      : this.#findSameInstance(request.memberId, metadata)
+      : this.#findSameInstance(request.memberId, metadata.instanceId)
     if (duplicate !== undefined) throw this.#instanceTaken('FENCED_INSTANCE_ID', duplicate)
     const member = this.#require(request.memberId)
     if (!isAcceptableEpoch(member.current, request)) throw this.#fenced(member, request.memberEpoch)
@@ -304,10 +295,7 @@ export class Membership {
     checkSubscription(this.#groupId, new Set([...others, ...topics]), catalog)
   }
 
-  #findSameInstance(
-    memberId: string,
-    { instanceId }: Pick<MemberMetadata, 'instanceId'>,
-  ): Member | undefined {
+  #findSameInstance(memberId: string, instanceId: string | null): Member | undefined {
     if (instanceId === null) return undefined
     return this.#all.find((other) => other.metadata.instanceId === instanceId && other.memberId !== memberId)
   }

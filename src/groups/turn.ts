@@ -47,22 +47,8 @@ export interface CoordinatorContext {
   readonly replies: Reply[]
 }
 
-export function newContext({
-  nowMs,
-  wallMs,
-  catalog,
-  timeouts,
-  freeOffsetBytes = Number.POSITIVE_INFINITY,
-}: Omit<CoordinatorContext, 'records' | 'notified' | 'removed' | 'replies'>): CoordinatorContext {
-  return {
-    nowMs,
-    wallMs,
-    catalog,
-    timeouts,
-    freeOffsetBytes,
-    records: [],
-    notified: [],
-    removed: [],
-    replies: [],
-  }
+export function newContext(
+  inputs: Omit<CoordinatorContext, 'records' | 'notified' | 'removed' | 'replies'>,
+): CoordinatorContext {
+  return { records: [], notified: [], removed: [], replies: [], ...inputs }
 }

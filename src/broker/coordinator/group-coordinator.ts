@@ -11,7 +11,7 @@ import type {
 } from '../../groups/classic-requests.ts'
 import type { Commit, CommitError, Group } from '../../groups/group.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
-import type { Heartbeat, HeartbeatResult, MemberState } from '../../groups/membership.ts'
+import type { Heartbeat, HeartbeatResult, Leave, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
 import { partitionForGroup } from '../../groups/record-format.ts'
 import type { TopicCatalog } from '../../groups/turn.ts'
@@ -22,7 +22,7 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 import { CoordinatorFinder, type CoordinatorFinderOptions, findOffsetsTopic } from './coordinator-finder.ts'
 import { GroupMemory } from './group-memory.ts'
-import { type GroupCounts, GroupShard, type Leave, type ListedGroup } from './group-shard.ts'
+import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup, type LogEndLookupOptions } from './log-end-lookup.ts'
 import { type MemberLink, memberKey } from './member-links.ts'
@@ -149,8 +149,8 @@ export class GroupCoordinator {
   }
 
   /** @returns whether the member must rejoin */
-  classicHeartbeat(groupId: string, claim: MemberGeneration, link: MemberLink): Promise<boolean> {
-    return this.#shardFor(groupId).classicHeartbeat(groupId, claim, link)
+  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberLink): Promise<boolean> {
+    return this.#shardFor(groupId).classicHeartbeat(groupId, request, link)
   }
 
   removeMembers(groupId: string, names: readonly MemberIdentity[]): Promise<readonly (VltavaError | null)[]> {

@@ -13,7 +13,7 @@ import type {
 } from '../../groups/classic-requests.ts'
 import { type Commit, type CommitError, Group, type LogEnds } from '../../groups/group.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
-import type { Heartbeat, HeartbeatResult } from '../../groups/membership.ts'
+import type { Heartbeat, HeartbeatResult, Leave } from '../../groups/membership.ts'
 import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/turn.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
@@ -41,11 +41,6 @@ export interface ListedGroup {
   readonly kind: GroupKind
   readonly state: GroupState
   readonly members: number
-}
-
-export interface Leave {
-  readonly memberId: string
-  readonly willReturn: boolean
 }
 
 export interface GroupShardOptions extends GroupWriterOptions {
@@ -161,9 +156,9 @@ export class GroupShard {
     )
   }
 
-  classicHeartbeat(groupId: string, claim: MemberGeneration, link: MemberLink): Promise<boolean> {
-    const mustJoin = this.apply(groupId, (group, ctx) => group.requireClassic().heartbeat(claim, ctx))
-    this.#attachClassic(groupId, claim, link)
+  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberLink): Promise<boolean> {
+    const mustJoin = this.apply(groupId, (group, ctx) => group.requireClassic().heartbeat(request, ctx))
+    this.#attachClassic(groupId, request, link)
     return mustJoin
   }
 
@@ -247,19 +242,15 @@ export class GroupShard {
   }
 
   #newContext(): CoordinatorContext {
-    const {
-      environment: { clock },
-      catalog,
-      settings,
-      memory: { freeOffsetBytes },
-    } = this.#options
-    const wallMs = Math.max(0, Math.floor(clock.wallMs()))
+    const { environment, catalog, settings: timeouts, memory } = this.#options
+    const nowMs = environment.clock.monotonicMs()
+    const wallMs = Math.max(0, Math.floor(environment.clock.wallMs()))
     return newContext({
-      nowMs: clock.monotonicMs(),
+      nowMs,
       wallMs,
       catalog: catalog(),
-      timeouts: settings,
-      freeOffsetBytes,
+      timeouts,
+      freeOffsetBytes: memory.freeOffsetBytes,
     })
   }
 

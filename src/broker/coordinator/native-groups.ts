@@ -24,27 +24,8 @@ export function addGroupHandlers(
   router.handle(findCoordinator, async ({ body }) => ({ body: await groups.finder.find(body) }))
   router.handle(groupHeartbeat, async ({ body, connection }) => {
     if (!links.has(connection)) links.set(connection, toMemberLink(connection))
-    const {
-      groupId,
-      memberId,
-      memberEpoch,
-      owned,
-      instanceId,
-      rack,
-      clientId,
-      topics,
-      rebalanceTimeoutMs,
-      assignor,
-    } = body
-    const metadata = {
-      instanceId,
-      rack,
-      clientId,
-      host: connection.remoteAddress,
-      topics,
-      rebalanceTimeoutMs,
-      assignor,
-    }
+    const { groupId, memberId, memberEpoch, owned, ...fields } = body
+    const metadata = { ...fields, host: connection.remoteAddress }
     const result = await groups.heartbeat(
       groupId,
       { memberId, memberEpoch, owned, metadata },

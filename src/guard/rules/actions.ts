@@ -18,9 +18,11 @@ export interface Action<Target = void> {
   readonly check: (permissions: Permissions, target: Target) => WireError | null
 }
 
-export interface TopicAction extends Action<string> {
-  readonly checkById: (permissions: Permissions, topicId: TopicId) => WireError | null
-}
+/** A topic, by name or by id. */
+export type TopicRef = string | { readonly topicId: TopicId }
+
+/** `Action.check`, bound to the permissions of one request. */
+export type Check<Target = TopicRef> = (target: Target) => WireError | null
 
 export const ACTIONS = {
   authenticate: unrestricted('exempt'),
@@ -37,11 +39,11 @@ export const ACTIONS = {
   createTopic: onTopic('create'),
   alterTopic: onTopic('alter'),
   deleteRecords: onTopic('delete'),
-  deleteTopic: {
-    quota: 'request',
-    check: (permissions, name) => permissions.checkDeleteTopic(name),
-    checkById: (permissions, topicId) => permissions.checkDeleteTopicById(topicId),
-  } satisfies TopicAction,
+  deleteTopic: custom<TopicRef>((permissions, topic) =>
+    typeof topic === 'string'
+      ? permissions.checkDeleteTopic(topic)
+      : permissions.checkDeleteTopicById(topic.topicId),
+  ),
   describeConfigs: onTopicOrCluster('describe-configs'),
   alterConfigs: onTopicOrCluster('alter-configs'),
 
@@ -62,7 +64,7 @@ export const ACTIONS = {
   ),
 } as const
 
-function custom(check: Action['check']): Action {
+function custom<Target = void>(check: Action<Target>['check']): Action<Target> {
   return { quota: 'request', check }
 }
 
@@ -70,11 +72,13 @@ function unrestricted(quota: QuotaClass): Action {
   return { quota, check: () => null }
 }
 
-function onTopic(operation: Operation, quota: QuotaClass = 'request'): TopicAction {
+function onTopic(operation: Operation, quota: QuotaClass = 'request'): Action<TopicRef> {
   return {
     quota,
-    check: (permissions, name) => permissions.refusal(operation, 'topic', name),
-    checkById: (permissions, topicId) => permissions.checkById(operation, topicId),
+    check: (permissions, topic) =>
+      typeof topic === 'string'
+        ? permissions.refusal(operation, 'topic', topic)
+        : permissions.checkById(operation, topic.topicId),
   }
 }
 
@@ -88,9 +92,9 @@ function onCluster(operation: Operation, quota: QuotaClass = 'request'): Action 
 
 /** The target is a topic name, or null for the cluster. */
 function onTopicOrCluster(operation: Operation): Action<string | null> {
-  const check: Action<string | null>['check'] = (permissions, topic) =>
+  return custom((permissions, topic) =>
     topic === null
       ? permissions.refusal(operation, 'cluster')
-      : permissions.refusal(operation, 'topic', topic)
-  return { quota: 'request', check }
+      : permissions.refusal(operation, 'topic', topic),
+  )
 }

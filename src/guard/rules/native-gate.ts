@@ -19,7 +19,7 @@ export function nativeGate(authorizer: Authorizer): Gate {
         return policy.authorize({
           body: call.body,
           payload: call.payload,
-          action: policy.action,
+          check: (target) => policy.action.check(permissions, target),
           permissions,
           serve: (body = call.body, payload = call.payload) =>
             handler({ ...call, body, payload }) as Outgoing<unknown> | Promise<Outgoing<unknown>>,

@@ -2,15 +2,16 @@ import type { TopicId } from '../../model/ids.ts'
 import type { Outgoing } from '../../net/connection.ts'
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { errorOfWire, type WireError } from '../../protocol/error-schema.ts'
-import type { Action, TopicAction } from './actions.ts'
+import type { Action, Check, TopicRef } from './actions.ts'
 import type { Permissions } from './rights.ts'
 
 type Served<A extends AnyApi> = Outgoing<ResponseOf<A>> | Promise<Outgoing<ResponseOf<A>>>
 
-interface PolicyCall<A extends AnyApi, Act> {
+interface PolicyCall<A extends AnyApi, Target> {
   readonly body: RequestOf<A>
   readonly payload: Uint8Array
-  readonly action: Act
+  /** Checks the API's action on one resource. */
+  readonly check: Check<Target>
   readonly permissions: Permissions
   /** Calls the handler, by default with the whole request. Call it before the first `await`, to keep requests in order. */
   readonly serve: (body?: RequestOf<A>, payload?: Uint8Array) => Served<A>
@@ -19,14 +20,14 @@ interface PolicyCall<A extends AnyApi, Act> {
 export interface Policy {
   readonly api: AnyApi
   readonly action: Action<never>
-  readonly authorize: (call: PolicyCall<AnyApi, Action<never>>) => Served<AnyApi>
+  readonly authorize: (call: PolicyCall<AnyApi, never>) => Served<AnyApi>
 }
 
 /** Declares the action of an API. `authorize` applies it to the resources that the request names. */
-export function policy<A extends AnyApi, Act extends Action<never>>(
+export function policy<A extends AnyApi, Target>(
   api: A,
-  action: Act,
-  authorize: (call: PolicyCall<A, Act>) => Served<A>,
+  action: Action<Target>,
+  authorize: (call: PolicyCall<A, Target>) => Served<A>,
 ): Policy {
   return { api, action, authorize } as unknown as Policy
 }
@@ -41,8 +42,8 @@ export function authorizeRequest<A extends AnyApi, Target>(
   action: Action<Target>,
   target: (body: RequestOf<A>) => Target,
 ): Policy {
-  return policy(api, action, ({ body, permissions, serve }) => {
-    throwIf(action.check(permissions, target(body)))
+  return policy(api, action, ({ body, check, serve }) => {
+    throwIf(check(target(body)))
     return serve()
   })
 }
@@ -60,13 +61,12 @@ interface Split<Entry> {
 
 /** Checks (and audits) each topic only once. */
 export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
-  action: TopicAction,
-  permissions: Permissions,
+  check: Check,
   entries: readonly Entry[],
 ): Split<Entry> {
   const known = new Map<TopicId, WireError | null>()
   const denials = entries.map(({ topicId }) => {
-    if (!known.has(topicId)) known.set(topicId, action.checkById(permissions, topicId))
+    if (!known.has(topicId)) known.set(topicId, check({ topicId }))
     return known.get(topicId) ?? null
   })
   return {
@@ -85,11 +85,11 @@ export function authorizePartitions<
   Result,
 >(
   api: Api<Request, { readonly partitions: readonly Result[] }>,
-  action: TopicAction,
+  action: Action<TopicRef>,
   blank: Omit<NoInfer<Result>, 'error'>,
 ): Policy {
-  return policy(api as AnyApi, action, async ({ body, permissions, serve }) => {
-    const { allowed, merge } = splitByTopic(action, permissions, body.partitions)
+  return policy(api as AnyApi, action, async ({ body, check, serve }) => {
+    const { allowed, merge } = splitByTopic(check, body.partitions)
     const served = await serve({ ...body, partitions: allowed })
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   })

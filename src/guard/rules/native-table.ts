@@ -59,8 +59,8 @@ export interface GuardedSurvey {
 const PUBLIC_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
 
 const RECORDS: readonly Policy[] = [
-  policy(produce, ACTIONS.produce, async ({ body, payload, action, permissions, serve }) => {
-    const { denials, allowed, merge } = splitByTopic(action, permissions, body.partitions)
+  policy(produce, ACTIONS.produce, async ({ body, payload, check, serve }) => {
+    const { denials, allowed, merge } = splitByTopic(check, body.partitions)
     if (allowed.length === denials.length) return await serve()
     let end = 0
     const batches = body.partitions.flatMap(({ batchesBytes }, i) => {
@@ -72,18 +72,19 @@ const RECORDS: readonly Policy[] = [
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
   ...authorizeAll(ACTIONS.initProducerId, [initProducerId]),
-  policy(fetch, ACTIONS.fetch, ({ body, action, permissions, serve }) => {
+  policy(fetch, ACTIONS.fetch, ({ body, permissions, serve }) => {
     const partitions = body.partitions.map((entry): typeof entry & GuardedPosition => ({
       ...entry,
-      refusal: () => action.checkById(permissions, entry.topicId),
+      // Not `check`: that closure would keep the whole request alive in the fetch session.
+      refusal: () => ACTIONS.fetch.check(permissions, entry),
     }))
     return serve({ ...body, partitions })
   }),
-  policy(read, ACTIONS.pointRead, async ({ body, action, permissions, serve }) => {
-    throwIf(action.checkById(permissions, body.topicId))
+  policy(read, ACTIONS.pointRead, async ({ body, check, serve }) => {
+    throwIf(check(body))
     const served = await serve()
     // Check again: an ACL may have been removed while the read was waiting.
-    throwIf(action.checkById(permissions, body.topicId))
+    throwIf(check(body))
     return served
   }),
   authorizePartitions(listOffsets, ACTIONS.describeTopic, {
@@ -95,15 +96,15 @@ const RECORDS: readonly Policy[] = [
   }),
   authorizePartitions(describeReplicas, ACTIONS.describeTopic, { leaderEpoch: 0, replicas: [] }),
   authorizePartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
-  policy(measureLag, ACTIONS.describeTopic, async ({ body, action, permissions, serve }) => {
-    const { allowed, merge } = splitByTopic(action, permissions, body.positions)
+  policy(measureLag, ACTIONS.describeTopic, async ({ body, check, serve }) => {
+    const { allowed, merge } = splitByTopic(check, body.positions)
     const served = await serve({ ...body, positions: allowed })
     return { body: { lags: merge(served.body.lags, () => null) } }
   }),
 ]
 
 const TOPICS: readonly Policy[] = [
-  policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, action, permissions, serve }) => {
+  policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
     const served = (await serve()).body
     const listed = served.topics.filter(
       ({ name }) => body.topics !== null || permissions.may('describe', 'topic', name),
@@ -111,13 +112,7 @@ const TOPICS: readonly Policy[] = [
     const topics = listed.map((topic) => {
       const { name, configs } = topic
       if (!permissions.mayKnowLeaders(name))
-        return {
-          error: action.check(permissions, name),
-          name,
-          topicId: null,
-          configs: [],
-          partitions: [],
-        }
+        return { error: check(name), name, topicId: null, configs: [], partitions: [] }
       if (permissions.may('describe-configs', 'topic', name)) return topic
       return { ...topic, configs: configs.filter((config) => PUBLIC_CONFIGS.includes(config.name)) }
     })
@@ -137,22 +132,25 @@ const TOPICS: readonly Policy[] = [
 
 const GROUPS: readonly Policy[] = [
   authorizeRequest(findCoordinator, ACTIONS.findCoordinator, ({ groupId }) => groupId),
-  policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, action, permissions, serve }) => {
-    throwIf(action.check(permissions, body.groupId))
+  policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
+    throwIf(check(body.groupId))
     // A member that cannot read a topic would take its partitions from members that can.
     for (const topic of body.topics) throwIf(permissions.refusal('read', 'topic', topic))
     return serve()
   }),
   authorizeRequest(leaveGroup, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
   authorizeRequest(deleteGroup, ACTIONS.deleteGroup, ({ groupId }) => groupId),
-  policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, action, permissions, serve }) => {
-    throwIf(action.check(permissions, body.groupId))
-    const { allowed, merge } = splitByTopic(ACTIONS.readTopic, permissions, body.positions)
+  policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, check, permissions, serve }) => {
+    throwIf(check(body.groupId))
+    const { allowed, merge } = splitByTopic(
+      (topic) => ACTIONS.readTopic.check(permissions, topic),
+      body.positions,
+    )
     const served = await serve({ ...body, positions: allowed })
     return { body: { positions: merge(served.body.positions, (error) => ({ error })) } }
   }),
-  policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, action, permissions, serve }) => {
-    throwIf(action.check(permissions, body.groupId))
+  policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, check, permissions, serve }) => {
+    throwIf(check(body.groupId))
     const { positions } = (await serve()).body
     // Fail instead of filtering: a member would treat a hidden offset as missing, and reset it.
     if (body.topics !== null)
@@ -164,8 +162,8 @@ const GROUPS: readonly Policy[] = [
   policy(listGroups, ACTIONS.anyone, async ({ permissions, serve }) => ({
     body: { groups: (await serve()).body.groups.filter(({ groupId }) => permissions.mayListGroup(groupId)) },
   })),
-  policy(describeGroup, ACTIONS.describeGroup, async ({ body, action, permissions, serve }) => {
-    throwIf(action.check(permissions, body.groupId))
+  policy(describeGroup, ACTIONS.describeGroup, async ({ body, check, permissions, serve }) => {
+    throwIf(check(body.groupId))
     const group = (await serve()).body
     const isVisible = (topic: string): boolean => permissions.may('describe', 'topic', topic)
     const members = group.members.map((member) => ({

@@ -67,6 +67,11 @@ export class Permissions {
     return OPERATIONS_OF[resource].filter((operation) => this.may(operation, resource, name))
   }
 
+  /** The value of Kafka's authorized-operations fields. */
+  operationBits(resource: AclResource, name?: string): number {
+    return this.allowedOperations(resource, name).reduce((bits, operation) => bits | BITS[operation], 0)
+  }
+
   /** As in Kafka, `describe` on the cluster lists all groups. */
   mayListGroup(groupId: string): boolean {
     return this.may('describe', 'group', groupId) || this.may('describe', 'cluster')
@@ -152,14 +157,7 @@ export class Permissions {
   #audit(operation: Operation, resource: AclResource, resourceName: string): void {
     const { caller, host: remoteAddress, protocol, api } = this.#request
     const { principal } = caller.login
-    this.#source.audit.operationDenied({
-      protocol,
-      remoteAddress,
-      principal,
-      api,
-      operation,
-      resource,
-      resourceName,
-    })
+    const event = { protocol, remoteAddress, principal, api, operation, resource, resourceName }
+    this.#source.audit.operationDenied(event)
   }
 }

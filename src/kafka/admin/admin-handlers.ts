@@ -28,7 +28,8 @@ import {
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
 } from '../../kafka-wire/apis/users.ts'
-import type { KafkaRouter } from '../serving/call.ts'
+import type { KafkaApi, RequestOf } from '../../kafka-wire/codec/api.ts'
+import type { KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { handleCreateAcls, handleDeleteAcls, handleDescribeAcls } from './acls.ts'
 import { handleDescribeCluster, handleDescribeQuorum, handleDescribeTopicPartitions } from './cluster.ts'
 import { handleAlterConfigs, handleDescribeConfigs, handleIncrementalAlterConfigs } from './configs.ts'
@@ -44,27 +45,31 @@ import {
 import { handleAlterUsers, handleDescribeUsers } from './users.ts'
 
 export function addAdminHandlers(router: KafkaRouter, broker: BrokerFlows): void {
-  router.handle(createTopicsApi, ({ request }) => handleCreateTopics(broker, request))
-  router.handle(deleteTopicsApi, ({ request }) => handleDeleteTopics(broker, request))
-  router.handle(createPartitionsApi, ({ request }) => handleCreatePartitions(broker, request))
-  router.handle(deleteRecordsApi, ({ request }) => handleDeleteRecords(broker, request))
-  router.handle(describeConfigsApi, ({ request }) => handleDescribeConfigs(broker, request))
-  router.handle(alterConfigsApi, ({ request }) => handleAlterConfigs(broker, request))
-  router.handle(incrementalAlterConfigsApi, ({ request }) => handleIncrementalAlterConfigs(broker, request))
-  router.handle(electLeadersApi, ({ request }) => handleElectLeaders(broker, request))
-  router.handle(alterPartitionReassignmentsApi, ({ request }) => handleAlterReassignments(broker, request))
-  router.handle(listPartitionReassignmentsApi, ({ request }) => handleListReassignments(broker, request))
-  router.handle(alterReplicaLogDirsApi, ({ request }) => handleAlterLogDirs(broker, request))
-  router.handle(describeLogDirsApi, ({ request }) => handleDescribeLogDirs(broker, request))
-  router.handle(describeProducersApi, ({ request }) => handleDescribeProducers(broker, request))
+  const add = <A extends KafkaApi>(
+    api: A,
+    handle: (broker: BrokerFlows, request: RequestOf<A>) => ReturnType<KafkaHandler<A>>,
+  ): void => router.handle(api, ({ request }) => handle(broker, request))
+  add(createTopicsApi, handleCreateTopics)
+  add(deleteTopicsApi, handleDeleteTopics)
+  add(createPartitionsApi, handleCreatePartitions)
+  add(deleteRecordsApi, handleDeleteRecords)
+  add(describeConfigsApi, handleDescribeConfigs)
+  add(alterConfigsApi, handleAlterConfigs)
+  add(incrementalAlterConfigsApi, handleIncrementalAlterConfigs)
+  add(electLeadersApi, handleElectLeaders)
+  add(alterPartitionReassignmentsApi, handleAlterReassignments)
+  add(listPartitionReassignmentsApi, handleListReassignments)
+  add(alterReplicaLogDirsApi, handleAlterLogDirs)
+  add(describeLogDirsApi, handleDescribeLogDirs)
+  add(describeProducersApi, handleDescribeProducers)
   router.handle(describeClusterApi, (call) => handleDescribeCluster(broker, call))
-  router.handle(describeTopicPartitionsApi, ({ request }) => handleDescribeTopicPartitions(broker, request))
-  router.handle(describeQuorumApi, ({ request }) => handleDescribeQuorum(broker, request))
-  router.handle(describeAclsApi, ({ request }) => handleDescribeAcls(broker, request))
-  router.handle(createAclsApi, ({ request }) => handleCreateAcls(broker, request))
-  router.handle(deleteAclsApi, ({ request }) => handleDeleteAcls(broker, request))
-  router.handle(describeClientQuotasApi, ({ request }) => handleDescribeQuotas(broker, request))
-  router.handle(alterClientQuotasApi, ({ request }) => handleAlterQuotas(broker, request))
-  router.handle(describeUserScramCredentialsApi, ({ request }) => handleDescribeUsers(broker, request))
-  router.handle(alterUserScramCredentialsApi, ({ request }) => handleAlterUsers(broker, request))
+  add(describeTopicPartitionsApi, handleDescribeTopicPartitions)
+  add(describeQuorumApi, handleDescribeQuorum)
+  add(describeAclsApi, handleDescribeAcls)
+  add(createAclsApi, handleCreateAcls)
+  add(deleteAclsApi, handleDeleteAcls)
+  add(describeClientQuotasApi, handleDescribeQuotas)
+  add(alterClientQuotasApi, handleAlterQuotas)
+  add(describeUserScramCredentialsApi, handleDescribeUsers)
+  add(alterUserScramCredentialsApi, handleAlterUsers)
 }

@@ -47,10 +47,10 @@ export async function handleDescribeConfigs(
         entries.some(({ configurationKeys: keys }) => !keys?.length || keys.includes(name))
       const configs = currentConfigs(broker, entries[0]!)
         .filter(isWanted)
-        .map((setting) => ({
-          ...setting,
-          synonyms: includeSynonyms ? setting.synonyms : [],
-          documentation: includeDocumentation ? setting.documentation : null,
+        .map((config) => ({
+          ...config,
+          synonyms: includeSynonyms ? config.synonyms : [],
+          documentation: includeDocumentation ? config.documentation : null,
         }))
       return { configs }
     },
@@ -112,10 +112,10 @@ function toConfigChange(
       `The operation must be 0 (set), 1 (delete), 2 (append) or 3 (subtract), got ${operation}.`,
     )
   }
-  const setting = currentConfigs(broker, resource).find((known) => known.name === name)
-  if (setting === undefined || !isList(setting))
+  const current = currentConfigs(broker, resource).find((known) => known.name === name)
+  if (current === undefined || !isList(current))
     throw new VltavaError('INVALID_CONFIG', `${name} is no list; set its whole value.`)
-  const entries = new Set(listEntries(setting.value ?? ''))
+  const entries = new Set(listEntries(current.value ?? ''))
   for (const entry of listEntries(withValue(config).value.toLowerCase())) {
     if (operation === OPERATIONS.append) entries.add(entry)
     else entries.delete(entry)

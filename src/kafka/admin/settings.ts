@@ -118,19 +118,19 @@ export function isList({ configType }: KafkaConfig): boolean {
 }
 
 function configTypeName(resource: Resource, name: string): keyof typeof TYPES {
-  const row = NATIVE_CONFIGS[resource][name]
-  if (row === undefined) return FIXED_CONFIGS[resource][name]!.type
-  switch (row.type) {
+  const spec = NATIVE_CONFIGS[resource][name]
+  if (spec === undefined) return FIXED_CONFIGS[resource][name]!.type
+  switch (spec.type) {
     case 'integer':
-      return row.max < 2 ** 31 ? 'int' : 'long'
+      return spec.max < 2 ** 31 ? 'int' : 'long'
     case 'ratio':
       return 'double'
     case 'choice':
-      if (row.values.includes('true')) return 'boolean'
-      return row.values.some((value) => value.includes(',')) ? 'list' : 'string'
+      if (spec.values.includes('true')) return 'boolean'
+      return spec.values.some((value) => value.includes(',')) ? 'list' : 'string'
     case 'text':
       if (name === 'cluster.secret') return 'password'
-      return row.isList ? 'list' : 'string'
+      return spec.isList ? 'list' : 'string'
   }
 }
 

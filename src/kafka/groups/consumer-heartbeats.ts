@@ -57,8 +57,8 @@ export class ConsumerHeartbeats {
     const { groupId, memberEpoch } = request
     groups.requireCoordinator(groupId)
     const { metadata: known, current } = this.#knownMember(request) ?? {}
-    const held = current === undefined ? [] : ownedKeys(current)
-    const owned = request.topicPartitions ?? byTopic(held)
+    const ownedBefore = current === undefined ? [] : ownedKeys(current)
+    const owned = request.topicPartitions ?? byTopic(ownedBefore)
     const result = await groups.heartbeat(
       groupId,
       { memberId, memberEpoch, owned, metadata: this.#mergeMetadata(call, known) },
@@ -67,8 +67,8 @@ export class ConsumerHeartbeats {
     const assigned = toKeys(result.assignment)
     const isUnchanged =
       isIncremental(request, result) &&
-      held.length === assigned.size &&
-      held.every((key) => assigned.has(key))
+      ownedBefore.length === assigned.size &&
+      ownedBefore.every((key) => assigned.has(key))
     const { nextHeartbeatMs } = groups
     const isReconciled = groups.isReconciled(groupId, memberId)
     return {

@@ -1,5 +1,4 @@
-import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
-import type { Permissions } from '../../guard/rules/rights.ts'
+import { ACTIONS, type Check } from '../../guard/rules/actions.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
@@ -24,9 +23,8 @@ import {
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import { type NamedResource, RESOURCE_TYPES } from '../admin/configs.ts'
 import {
-  authorizedOperations,
   authorizeRequest,
-  byName,
+  authorizeTopics,
   type Policy,
   partitionErrors,
   policy,
@@ -35,75 +33,44 @@ import {
 import { SECURITY_POLICIES } from './security-policies.ts'
 
 const TOPICS: readonly Policy[] = [
-  policy(createTopicsApi, ACTIONS.createTopic, async ({ request, action, permissions, serve }) => {
-    const [allowed, denied] = splitAuthorized(
-      request.topics,
-      byName(action, permissions),
-      ({ name }, error) => ({
-        name,
-        ...error,
-      }),
-    )
-    const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...denied] }
-  }),
-  policy(createPartitionsApi, ACTIONS.alterTopic, async ({ request, action, permissions, serve }) => {
+  authorizeTopics(createTopicsApi, ACTIONS.createTopic, ({ name }, error) => ({ name, ...error })),
+  policy(createPartitionsApi, ACTIONS.alterTopic, async ({ request, check, serve }) => {
     const [topics, denied] = splitAuthorized(
       request.topics,
-      byName(action, permissions),
-      ({ name }, error) => ({
-        name,
-        ...error,
-      }),
+      ({ name }) => check(name),
+      ({ name }, error) => ({ name, ...error }),
     )
     const { results = [] } = await serve({ topics })
     return { results: [...results, ...denied] }
   }),
-  policy(deleteTopicsApi, ACTIONS.deleteTopic, async ({ request, action, permissions, serve }) => {
+  policy(deleteTopicsApi, ACTIONS.deleteTopic, async ({ request, check, serve }) => {
     const [topics, denied] = splitAuthorized(
       [...request.topics, ...request.topicNames.map((name) => ({ name, topicId: NO_UUID }))],
-      ({ name, topicId }) =>
-        name === null ? action.checkById(permissions, topicId) : action.check(permissions, name),
+      ({ name, topicId }) => check(name ?? { topicId }),
       (entry, error) => ({ ...entry, ...error }),
     )
     const { responses = [] } = await serve({ topics, topicNames: [] })
     return { responses: [...responses, ...denied] }
   }),
-  policy(deleteRecordsApi, ACTIONS.deleteRecords, async ({ request, action, permissions, serve }) => {
-    const [allowed, denied] = splitAuthorized(request.topics, byName(action, permissions), partitionErrors)
-    const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...denied] }
-  }),
-  policy(describeProducersApi, ACTIONS.readTopic, async ({ request, action, permissions, serve }) => {
-    const [allowed, denied] = splitAuthorized(
-      request.topics,
-      byName(action, permissions),
-      ({ name, partitionIndexes }, { errorCode }) => ({
-        name,
-        partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode })),
-      }),
-    )
-    const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...denied] }
-  }),
+  authorizeTopics(deleteRecordsApi, ACTIONS.deleteRecords, partitionErrors),
+  authorizeTopics(describeProducersApi, ACTIONS.readTopic, ({ name, partitionIndexes }, { errorCode }) => ({
+    name,
+    partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode })),
+  })),
 ]
 
 const CONFIGS: readonly Policy[] = [
-  policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, action, permissions, serve }) => {
-    const [resources, denied] = splitResources(request.resources, action, permissions)
+  policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, check, serve }) => {
+    const [resources, denied] = splitResources(request.resources, check)
     const { results = [] } = await serve({ resources })
     return { results: [...results, ...denied] }
   }),
   ...[alterConfigsApi, incrementalAlterConfigsApi].map((api) =>
-    policy(
-      api as typeof alterConfigsApi,
-      ACTIONS.alterConfigs,
-      async ({ request, action, permissions, serve }) => {
-        const [resources, denied] = splitResources(request.resources, action, permissions)
-        const { responses = [] } = await serve({ resources })
-        return { responses: [...responses, ...denied] }
-      },
-    ),
+    policy(api as typeof alterConfigsApi, ACTIONS.alterConfigs, async ({ request, check, serve }) => {
+      const [resources, denied] = splitResources(request.resources, check)
+      const { responses = [] } = await serve({ resources })
+      return { responses: [...responses, ...denied] }
+    }),
   ),
 ]
 
@@ -113,11 +80,7 @@ const CLUSTER: readonly Policy[] = [
     const served = await serve()
     return {
       ...served,
-      clusterAuthorizedOperations: authorizedOperations(
-        served.clusterAuthorizedOperations,
-        permissions,
-        'cluster',
-      ),
+      clusterAuthorizedOperations: served.clusterAuthorizedOperations && permissions.operationBits('cluster'),
     }
   }),
   authorizeRequest(describeQuorumApi, ACTIONS.describeCluster),
@@ -147,13 +110,11 @@ export const ADMIN_POLICIES: readonly Policy[] = [...TOPICS, ...CONFIGS, ...CLUS
 /** Every resource type other than topic is authorized as the cluster. */
 function splitResources<Entry extends NamedResource>(
   resources: readonly Entry[],
-  action: Action<string | null>,
-  permissions: Permissions,
+  check: Check<string | null>,
 ): readonly [allowed: Entry[], denied: NamedResource[]] {
   return splitAuthorized(
     resources,
-    ({ resourceType, resourceName }) =>
-      action.check(permissions, resourceType === RESOURCE_TYPES.topic ? resourceName : null),
+    ({ resourceType, resourceName }) => check(resourceType === RESOURCE_TYPES.topic ? resourceName : null),
     ({ resourceType, resourceName }, error) => ({ resourceType, resourceName, ...error }),
   )
 }

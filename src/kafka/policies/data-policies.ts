@@ -1,18 +1,16 @@
-import { ACTIONS, type TopicAction } from '../../guard/rules/actions.ts'
+import { ACTIONS, type Check } from '../../guard/rules/actions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'
 import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
 import { refusedPartition, TOPIC_IDS_FROM_VERSION } from '../data/fetch.ts'
 import { errorIfMissing, requestedName, wantsAllTopics } from '../data/metadata.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import {
-  authorizedOperations,
-  byName,
+  authorizeTopics,
   type Policy,
   type PolicyCall,
   partitionErrors,
@@ -28,24 +26,20 @@ export const DATA_POLICIES: readonly Policy[] = [
   policy(
     initProducerIdApi,
     ACTIONS.initProducerId,
-    ({ request: { transactionalId }, action, permissions, serve }) => {
+    ({ request: { transactionalId }, check, permissions, serve }) => {
       const denial = transactionalId
         ? permissions.refusal('write', 'transactional-id', transactionalId)
-        : action.check(permissions)
+        : check()
       if (denial === null) return serve()
       const errorCode = transactionalId ? denial.code : KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
       return { errorCode, producerEpoch: -1 }
     },
   ),
-  policy(listOffsetsApi, ACTIONS.describeTopic, async ({ request, action, permissions, serve }) => {
-    const [allowed, denied] = splitAuthorized(request.topics, byName(action, permissions), partitionErrors)
-    const { topics = [] } = await serve({ topics: allowed })
-    return { topics: [...topics, ...denied] }
-  }),
-  policy(offsetForLeaderEpochApi, ACTIONS.describeTopic, async ({ request, action, permissions, serve }) => {
+  authorizeTopics(listOffsetsApi, ACTIONS.describeTopic, partitionErrors),
+  policy(offsetForLeaderEpochApi, ACTIONS.describeTopic, async ({ request, check, serve }) => {
     const [allowed, denied] = splitAuthorized(
       request.topics,
-      ({ topic }) => action.check(permissions, topic),
+      ({ topic }) => check(topic),
       ({ topic, partitions }, { errorCode }) => ({
         topic,
         partitions: partitions.map(({ partition }) => ({ partition, errorCode })),
@@ -58,7 +52,7 @@ export const DATA_POLICIES: readonly Policy[] = [
 
 async function checkProduce({
   request,
-  action,
+  check,
   permissions,
   serve,
 }: PolicyCall<typeof produceApi>): Promise<ResponseOf<typeof produceApi>> {
@@ -69,7 +63,7 @@ async function checkProduce({
     : null
   const [allowed, denied] = splitAuthorized(
     topicData,
-    ({ name }) => transactionDenial ?? action.check(permissions, name),
+    ({ name }) => transactionDenial ?? check(name),
     ({ name, partitionData }, error) => ({
       name,
       partitionResponses: partitionData.map(({ index }) => ({ index, baseOffset: -1, ...error })),
@@ -85,25 +79,21 @@ async function checkProduce({
 async function checkFetch({
   request,
   version,
-  action,
-  permissions,
+  check,
   serve,
-}: PolicyCall<typeof fetchApi, TopicAction>): Promise<ResponseOf<typeof fetchApi>> {
+}: PolicyCall<typeof fetchApi>): Promise<ResponseOf<typeof fetchApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
-  const check = ({
+  const checkTopic: Check<Partial<Record<'topic' | 'topicId', string | undefined>>> = ({
     topic = '',
     topicId = '',
-  }: Partial<Record<'topic' | 'topicId', string | undefined>>): WireError | null =>
-    version >= TOPIC_IDS_FROM_VERSION
-      ? action.checkById(permissions, topicId)
-      : action.check(permissions, topic)
-  const [topics, denied] = splitAuthorized(request.topics, check, (requested, { errorCode }) => ({
+  }) => check(version >= TOPIC_IDS_FROM_VERSION ? { topicId } : topic)
+  const [topics, denied] = splitAuthorized(request.topics, checkTopic, (requested, { errorCode }) => ({
     ...requested,
     partitions: requested.partitions.map(({ partition }) => refusedPartition(partition, errorCode)),
   }))
   const served = await serve({ topics, maxWaitMs: denied.length > 0 ? 0 : request.maxWaitMs })
   // Check again: an ACL may have been removed while the fetch was waiting (SEC-28).
-  const [kept, revoked] = splitAuthorized(served.responses ?? [], check, (result, { errorCode }) => ({
+  const [kept, revoked] = splitAuthorized(served.responses ?? [], checkTopic, (result, { errorCode }) => ({
     ...result,
     partitions: result.partitions?.map(({ partitionIndex = 0 }) =>
       refusedPartition(partitionIndex, errorCode),
@@ -112,20 +102,16 @@ async function checkFetch({
   return { ...served, responses: [...kept, ...revoked, ...denied] }
 }
 
-async function checkMetadata(
-  call: PolicyCall<typeof metadataApi, TopicAction>,
-): Promise<ResponseOf<typeof metadataApi>> {
-  const { request, action, permissions, broker, serve } = call
+async function checkMetadata(call: PolicyCall<typeof metadataApi>): Promise<ResponseOf<typeof metadataApi>> {
+  const { request, check, permissions, broker, serve } = call
   const mayCreate = broker.settings.autoCreatesTopics && request.allowAutoTopicCreation
   const [allowed, denied] = splitAuthorized(
     request.topics ?? [],
     (requested) => {
       const name = requestedName(requested)
-      if (name === null) return action.checkById(permissions, requested.topicId)
+      if (name === null) return check({ topicId: requested.topicId })
       const willCreate = errorIfMissing(broker, name, mayCreate) === null
-      return (
-        action.check(permissions, name) ?? (willCreate ? permissions.refusal('create', 'topic', name) : null)
-      )
+      return check(name) ?? (willCreate ? permissions.refusal('create', 'topic', name) : null)
     },
     (requested, { errorCode }) => ({ name: requestedName(requested), topicId: requested.topicId, errorCode }),
   )
@@ -136,25 +122,18 @@ async function checkMetadata(
     .filter(({ name }) => (wantsAll ? permissions.may('describe', 'topic', name ?? '') : allowed.length > 0))
     .map((topic) => ({
       ...topic,
-      topicAuthorizedOperations: authorizedOperations(
-        topic.topicAuthorizedOperations,
-        permissions,
-        'topic',
-        topic.name ?? '',
-      ),
+      topicAuthorizedOperations:
+        topic.topicAuthorizedOperations && permissions.operationBits('topic', topic.name ?? ''),
     }))
-  const clusterAuthorizedOperations = authorizedOperations(
-    served.clusterAuthorizedOperations,
-    permissions,
-    'cluster',
-  )
+  const clusterAuthorizedOperations =
+    served.clusterAuthorizedOperations && permissions.operationBits('cluster')
   return { ...served, topics: [...topics, ...denied], clusterAuthorizedOperations }
 }
 
 /** Passes only visible topics to the handler, because its cursor would reveal the next topic's name. */
 async function checkDescribePartitions({
   request,
-  action,
+  check,
   permissions,
   broker,
   serve,
@@ -167,22 +146,15 @@ async function checkDescribePartitions({
           .map((name) => ({ name }))
   const [allowed, denied] = splitAuthorized(
     requested,
-    byName(action, permissions),
-    ({ name }, { errorCode }) => ({
-      name,
-      errorCode,
-    }),
+    ({ name }) => check(name),
+    ({ name }, { errorCode }) => ({ name, errorCode }),
   )
   if (allowed.length === 0) return { topics: denied }
   const served = await serve({ topics: allowed })
   const topics = (served.topics ?? []).map((topic) => ({
     ...topic,
-    topicAuthorizedOperations: authorizedOperations(
-      topic.topicAuthorizedOperations,
-      permissions,
-      'topic',
-      topic.name ?? '',
-    ),
+    topicAuthorizedOperations:
+      topic.topicAuthorizedOperations && permissions.operationBits('topic', topic.name ?? ''),
   }))
   return { ...served, topics: [...topics, ...denied] }
 }

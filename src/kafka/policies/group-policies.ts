@@ -1,4 +1,4 @@
-import { ACTIONS, type Action } from '../../guard/rules/actions.ts'
+import { ACTIONS, type Check } from '../../guard/rules/actions.ts'
 import type { Permissions } from '../../guard/rules/rights.ts'
 import {
   findCoordinatorApi,
@@ -14,8 +14,6 @@ import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import { GROUP_KEY_TYPE } from '../groups/find-coordinator.ts'
 import {
-  authorizedOperations,
-  byName,
   type Policy,
   type PolicyCall,
   partitionErrors,
@@ -33,12 +31,11 @@ const MEMBERS: readonly Policy[] = [
   policy(
     findCoordinatorApi,
     ACTIONS.findCoordinator,
-    async ({ request, version, action, permissions, serve }) => {
+    async ({ request, version, check, permissions, serve }) => {
       const isGroup = request.keyType === GROUP_KEY_TYPE
       const [coordinatorKeys, denied] = splitAuthorized(
         version < 4 ? [request.key] : new Set(request.coordinatorKeys),
-        (key) =>
-          isGroup ? action.check(permissions, key) : permissions.refusal('describe', 'transactional-id', key),
+        (key) => (isGroup ? check(key) : permissions.refusal('describe', 'transactional-id', key)),
         (key, error) => ({ key, ...NO_NODE, ...error }),
       )
       if (version < 4) return denied[0] ?? (await serve())
@@ -47,40 +44,38 @@ const MEMBERS: readonly Policy[] = [
     },
   ),
   ...[joinGroupApi, syncGroupApi, heartbeatApi, leaveGroupApi].map((api) =>
-    policy(api, ACTIONS.consumeInGroup, ({ request, action, permissions, serve }) => {
-      const denial = action.check(permissions, request.groupId)
+    policy(api, ACTIONS.consumeInGroup, ({ request, check, serve }) => {
+      const denial = check(request.groupId)
       return denial === null ? serve() : toErrorFields(denial)
     }),
   ),
   // The handler itself filters the topics that a subscription pattern matches.
-  policy(consumerGroupHeartbeatApi, ACTIONS.consumeInGroup, ({ request, action, permissions, serve }) => {
-    const denial =
-      action.check(permissions, request.groupId) ??
-      checkDescribable(permissions, request.subscribedTopicNames ?? [])
+  policy(consumerGroupHeartbeatApi, ACTIONS.consumeInGroup, ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId) ?? checkDescribable(permissions, request.subscribedTopicNames ?? [])
     return denial === null ? serve() : toErrorFields(denial)
   }),
 ]
 
 const OFFSETS: readonly Policy[] = [
   policy(offsetFetchApi, ACTIONS.fetchOffsets, checkOffsetFetch),
-  policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, action, permissions, serve }) => {
-    const denial = action.check(permissions, request.groupId)
+  policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId)
     if (denial !== null)
       return { topics: request.topics.map((topic) => partitionErrors(topic, toErrorFields(denial))) }
     const [allowed, denied] = splitAuthorized(
       request.topics,
-      byName(ACTIONS.readTopic, permissions),
+      ({ name }) => permissions.refusal('read', 'topic', name),
       partitionErrors,
     )
     const { topics = [] } = await serve({ topics: allowed })
     return { topics: [...topics, ...denied] }
   }),
-  policy(offsetDeleteApi, ACTIONS.deleteGroup, async ({ request, action, permissions, serve }) => {
-    const denial = action.check(permissions, request.groupId)
+  policy(offsetDeleteApi, ACTIONS.deleteGroup, async ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId)
     if (denial !== null) return toErrorFields(denial)
     const [topics, denied] = splitAuthorized(
       request.topics,
-      byName(ACTIONS.readTopic, permissions),
+      ({ name }) => permissions.refusal('read', 'topic', name),
       partitionErrors,
     )
     const served = await serve({ topics })
@@ -97,13 +92,13 @@ const ADMINISTRATION: readonly Policy[] = [
     }
   }),
   // As in Kafka, classic members' metadata is not filtered, although it contains topic names.
-  policy(describeGroupsApi, ACTIONS.describeGroup, async ({ request, action, permissions, serve }) => {
-    const [allowed, denied] = splitGroups(request.groups, action, permissions)
+  policy(describeGroupsApi, ACTIONS.describeGroup, async ({ request, check, permissions, serve }) => {
+    const [allowed, denied] = splitGroups(request.groups, check)
     const { groups = [] } = await serve({ groups: allowed })
     return { groups: [...groups.map((group) => withOperations(group, permissions)), ...denied] }
   }),
-  policy(consumerGroupDescribeApi, ACTIONS.describeGroup, async ({ request, action, permissions, serve }) => {
-    const [groupIds, denied] = splitGroups(request.groupIds, action, permissions)
+  policy(consumerGroupDescribeApi, ACTIONS.describeGroup, async ({ request, check, permissions, serve }) => {
+    const [groupIds, denied] = splitGroups(request.groupIds, check)
     const { groups = [] } = await serve({ groupIds })
     const isVisible = (name = ''): boolean => permissions.may('describe', 'topic', name)
     const visible = groups.map((group) => ({
@@ -121,8 +116,8 @@ const ADMINISTRATION: readonly Policy[] = [
     }))
     return { groups: [...visible, ...denied] }
   }),
-  policy(deleteGroupsApi, ACTIONS.deleteGroup, async ({ request, action, permissions, serve }) => {
-    const [groupsNames, denied] = splitGroups(request.groupsNames, action, permissions)
+  policy(deleteGroupsApi, ACTIONS.deleteGroup, async ({ request, check, serve }) => {
+    const [groupsNames, denied] = splitGroups(request.groupsNames, check)
     const { results = [] } = await serve({ groupsNames })
     return { results: [...results, ...denied] }
   }),
@@ -137,14 +132,9 @@ function checkDescribable(permissions: Permissions, topics: readonly string[]): 
 
 function splitGroups(
   groupIds: readonly string[],
-  action: Action<string>,
-  permissions: Permissions,
+  check: Check<string>,
 ): readonly [allowed: string[], denied: { readonly groupId: string }[]] {
-  return splitAuthorized(
-    new Set(groupIds),
-    (groupId) => action.check(permissions, groupId),
-    (groupId, error) => ({ groupId, ...error }),
-  )
+  return splitAuthorized(new Set(groupIds), check, (groupId, error) => ({ groupId, ...error }))
 }
 
 function withOperations<
@@ -152,24 +142,19 @@ function withOperations<
 >(group: Group, permissions: Permissions): Group {
   return {
     ...group,
-    authorizedOperations: authorizedOperations(
-      group.authorizedOperations,
-      permissions,
-      'group',
-      group.groupId,
-    ),
+    authorizedOperations: group.authorizedOperations && permissions.operationBits('group', group.groupId),
   }
 }
 
 async function checkOffsetFetch({
   request,
   version,
-  action,
+  check,
   permissions,
   serve,
-}: PolicyCall<Fetch>): Promise<ResponseOf<Fetch>> {
+}: PolicyCall<Fetch, string>): Promise<ResponseOf<Fetch>> {
   if (version < 8) {
-    const denial = action.check(permissions, request.groupId)
+    const denial = check(request.groupId)
     if (denial === null) {
       const served = await serve()
       return { ...served, topics: visibleOffsets(permissions, request.topics, served.topics) }
@@ -181,7 +166,7 @@ async function checkOffsetFetch({
     return { errorCode: denial.code, topics: version < 2 ? topics : [] }
   }
   const requested = new Map(request.groups.map((group) => [group.groupId, group]))
-  const [allowed, denied] = splitGroups([...requested.keys()], action, permissions)
+  const [allowed, denied] = splitGroups([...requested.keys()], check)
   const { groups = [] } = await serve({ groups: allowed.map((groupId) => requested.get(groupId)!) })
   const visible = groups.map((group) => ({
     ...group,

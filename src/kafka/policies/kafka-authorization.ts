@@ -39,7 +39,14 @@ export function kafkaAuthorization(broker: BrokerFlows): KafkaAuthorization {
       if (policy === undefined) throw errorOfWire(permissions.denyApi())
       const serve = (changes?: object): unknown =>
         handler({ ...call, permissions, request: { ...(request as object), ...changes } })
-      return policy.authorize({ request, version, action: policy.action, permissions, broker, serve })
+      return policy.authorize({
+        request,
+        version,
+        check: (target) => policy.action.check(permissions, target),
+        permissions,
+        broker,
+        serve,
+      })
     }
   }
 }

@@ -1,19 +1,20 @@
 // A policy removes unauthorized entries from a request, calls the handler, and adds their errors to the response.
-import { BITS } from '../../access/operations.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import type { Action } from '../../guard/rules/actions.ts'
+import type { Action, Check, TopicRef } from '../../guard/rules/actions.ts'
 import type { Permissions } from '../../guard/rules/rights.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { AclResource } from '../../model/acls.ts'
+import type { Field } from '../../kafka-wire/codec/types.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
+import type { Outcome } from '../admin/entries.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
 
 type Served<A extends KafkaApi> = ResponseOf<A> | Promise<ResponseOf<A>>
 
-export interface PolicyCall<A extends KafkaApi, Act = Action<string>> {
+export interface PolicyCall<A extends KafkaApi, Target = TopicRef> {
   readonly request: RequestOf<A>
   readonly version: number
-  readonly action: Act
+  /** Checks the API's action on one resource. */
+  readonly check: Check<Target>
   readonly permissions: Permissions
   readonly broker: BrokerFlows
   /** Calls the handler with these fields replaced. Call it before the first `await`, to keep produces in order. */
@@ -23,14 +24,14 @@ export interface PolicyCall<A extends KafkaApi, Act = Action<string>> {
 export interface Policy {
   readonly api: KafkaApi
   readonly action: Action<never>
-  readonly authorize: (call: PolicyCall<KafkaApi, Action<never>>) => unknown
+  readonly authorize: (call: PolicyCall<KafkaApi, never>) => unknown
 }
 
 /** Declares the action of an API. `authorize` applies it to the resources that the request names. */
-export function policy<A extends KafkaApi, Act extends Action<never>>(
+export function policy<A extends KafkaApi, Target>(
   api: A,
-  action: Act,
-  authorize: (call: PolicyCall<A, Act>) => Served<A>,
+  action: Action<Target>,
+  authorize: (call: PolicyCall<A, Target>) => Served<A>,
 ): Policy {
   return { api, action, authorize } as unknown as Policy
 }
@@ -46,8 +47,8 @@ export function authorizeRequest<A extends KafkaApi>(
   action: Action,
   denied: (error: KafkaError, request: RequestOf<A>) => ResponseOf<A> = (error) => error,
 ): Policy {
-  return policy(api, action, ({ request, permissions, serve }) => {
-    const denial = action.check(permissions)
+  return policy(api, action, ({ request, check, serve }) => {
+    const denial = check()
     return denial === null ? serve() : denied(toErrorFields(denial), request)
   })
 }
@@ -57,33 +58,34 @@ export const MESSAGES_MAX = 100
 
 export function splitAuthorized<Entry, Denied>(
   entries: Iterable<Entry>,
-  check: (entry: Entry) => WireError | null,
-  denied: (
-    entry: Entry,
-    error: { readonly errorCode: number; readonly errorMessage: string | null },
-  ) => Denied,
+  check: Check<Entry>,
+  deny: (entry: Entry, error: Outcome) => Denied,
 ): readonly [allowed: Entry[], denied: Denied[]] {
   const allowed: Entry[] = []
-  const result: Denied[] = []
+  const denied: Denied[] = []
   for (const entry of entries) {
-    const denial = check(entry)
-    if (denial === null) allowed.push(entry)
-    else
-      result.push(
-        denied(entry, {
-          errorCode: denial.code,
-          errorMessage: result.length < MESSAGES_MAX ? denial.detail : null,
-        }),
-      )
+    const error = check(entry)
+    const hasMessage = denied.length < MESSAGES_MAX
+    if (error === null) allowed.push(entry)
+    else denied.push(deny(entry, { errorCode: error.code, errorMessage: hasMessage ? error.detail : null }))
   }
-  return [allowed, result]
+  return [allowed, denied]
 }
 
-export function byName(
-  action: Action<string>,
-  permissions: Permissions,
-): (topic: { readonly name: string }) => WireError | null {
-  return ({ name }) => action.check(permissions, name)
+/** For APIs whose request and response both have a `topics` list, with named request entries. */
+export function authorizeTopics<Topic extends { readonly name: string }, Result>(
+  api: KafkaApi<
+    Field<{ readonly topics: readonly Topic[] }, unknown>,
+    Field<unknown, { readonly topics?: readonly Result[] | undefined }>
+  >,
+  action: Action<TopicRef>,
+  deny: (topic: Topic, error: Outcome) => NoInfer<Result>,
+): Policy {
+  return policy(api, action, async ({ request, check, serve }) => {
+    const [allowed, denied] = splitAuthorized(request.topics, ({ name }) => check(name), deny)
+    const { topics = [] } = await serve({ topics: allowed })
+    return { topics: [...topics, ...denied] }
+  })
 }
 
 /** The response for a denied topic, with the error code on each partition. */
@@ -95,15 +97,4 @@ export function partitionErrors(
   { errorCode }: { readonly errorCode: number },
 ): { readonly name: string; readonly partitions: readonly Record<'partitionIndex' | 'errorCode', number>[] } {
   return { name, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })) }
-}
-
-/** Computes an authorized-operations bit field, if the handler filled it in. */
-export function authorizedOperations(
-  result: number | undefined,
-  permissions: Permissions,
-  resource: AclResource,
-  name?: string,
-): number | undefined {
-  if (result === undefined) return undefined
-  return permissions.allowedOperations(resource, name).reduce((bits, operation) => bits | BITS[operation], 0)
 }

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { OPERATIONS_OF } from '../../../src/access/operations.ts'
-import { KAFKA_APIS } from '../../../src/kafka-wire/apis/api-table.ts'
 import { ERRORS } from '../../../src/model/error-codes.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { describeQuorum } from '../../../src/protocol/quorum-admin.ts'
 import { APIS } from '../../../src/protocol/wire/api-table.ts'
+import { KAFKA_APIS } from '../../kafka-wire/api-table.ts'
 import { type Case, kafkaCases, LOGIN_APIS, type Need, nativeCases } from './api-cases.ts'
 import { type Doors, PATIENT, RuledCluster, ruleOf } from './ruled-cluster.ts'
 

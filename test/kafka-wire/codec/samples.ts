@@ -1,10 +1,10 @@
 // Seeded messages for every version of every API.
 import fc from 'fast-check'
 import { toBase64Url } from '../../../src/base/bytes.ts'
-import { KAFKA_APIS } from '../../../src/kafka-wire/apis/api-table.ts'
 import type { KafkaApi } from '../../../src/kafka-wire/codec/api.ts'
 import { Encoder } from '../../../src/kafka-wire/codec/encode.ts'
 import { type Field, isInVersion } from '../../../src/kafka-wire/codec/types.ts'
+import { KAFKA_APIS } from '../api-table.ts'
 
 export type Message = Record<string, unknown>
 export type Direction = 'request' | 'response'

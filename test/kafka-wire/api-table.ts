@@ -1,22 +1,34 @@
 // All Kafka APIs that the codec supports. Field names, order and versions match Apache Kafka 4.4.
-import type { KafkaApi } from '../codec/api.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from './acls.ts'
+
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../src/kafka-wire/apis/acls.ts'
 import {
   findCoordinatorApi,
   heartbeatApi,
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from './classic-groups.ts'
-import { alterConfigsApi, describeConfigsApi, incrementalAlterConfigsApi } from './configs.ts'
-import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from './consumer-groups.ts'
-import { fetchApi } from './fetch.ts'
-import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from './group-admin.ts'
-import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from './group-offsets.ts'
-import { listOffsetsApi, offsetForLeaderEpochApi } from './log-offsets.ts'
-import { apiVersionsApi, describeClusterApi, describeTopicPartitionsApi, metadataApi } from './metadata.ts'
-import { initProducerIdApi, produceApi } from './produce.ts'
-import { describeQuorumApi } from './quorum.ts'
+} from '../../src/kafka-wire/apis/classic-groups.ts'
+import {
+  alterConfigsApi,
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../src/kafka-wire/apis/configs.ts'
+import {
+  consumerGroupDescribeApi,
+  consumerGroupHeartbeatApi,
+} from '../../src/kafka-wire/apis/consumer-groups.ts'
+import { fetchApi } from '../../src/kafka-wire/apis/fetch.ts'
+import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../src/kafka-wire/apis/group-admin.ts'
+import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../src/kafka-wire/apis/group-offsets.ts'
+import { listOffsetsApi, offsetForLeaderEpochApi } from '../../src/kafka-wire/apis/log-offsets.ts'
+import {
+  apiVersionsApi,
+  describeClusterApi,
+  describeTopicPartitionsApi,
+  metadataApi,
+} from '../../src/kafka-wire/apis/metadata.ts'
+import { initProducerIdApi, produceApi } from '../../src/kafka-wire/apis/produce.ts'
+import { describeQuorumApi } from '../../src/kafka-wire/apis/quorum.ts'
 import {
   alterPartitionReassignmentsApi,
   alterReplicaLogDirsApi,
@@ -24,15 +36,21 @@ import {
   describeProducersApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from './replicas.ts'
-import { saslAuthenticateApi, saslHandshakeApi } from './sasl.ts'
-import { createPartitionsApi, createTopicsApi, deleteRecordsApi, deleteTopicsApi } from './topics.ts'
+} from '../../src/kafka-wire/apis/replicas.ts'
+import { saslAuthenticateApi, saslHandshakeApi } from '../../src/kafka-wire/apis/sasl.ts'
+import {
+  createPartitionsApi,
+  createTopicsApi,
+  deleteRecordsApi,
+  deleteTopicsApi,
+} from '../../src/kafka-wire/apis/topics.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from './users.ts'
+} from '../../src/kafka-wire/apis/users.ts'
+import type { KafkaApi } from '../../src/kafka-wire/codec/api.ts'
 
 const APIS: readonly KafkaApi[] = [
   produceApi,
