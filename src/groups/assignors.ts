@@ -5,7 +5,7 @@
 // topics with equal subscribers and partition counts (co-partitioning).
 import type { AssignorName } from '../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../model/ids.ts'
-import type { PartitionInfo, TopicCatalog, TopicInfo } from './turn.ts'
+import type { PartitionInfo, TopicCatalog, TopicInfo } from './context.ts'
 
 export interface Subscriber {
   readonly memberId: string

@@ -25,10 +25,10 @@ import type {
   SyncRequest,
   SyncResult,
 } from './classic-requests.ts'
+import type { CoordinatorContext, TopicCatalog } from './context.ts'
 import type { ClassicMemberInfo, Generation, GenerationMember } from './group-records.ts'
 import type { MemberView } from './group-view.ts'
 import { BUFFER_BYTES, MEMBER_BYTES } from './memory-sizes.ts'
-import type { CoordinatorContext, TopicCatalog } from './turn.ts'
 
 export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
 

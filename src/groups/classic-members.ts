@@ -6,10 +6,10 @@ import { VltavaError } from '../model/errors.ts'
 import type { TopicName } from '../model/ids.ts'
 import { CLASSIC_GROUP_MAX_BYTES, TOPIC_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import type { Protocol } from './classic-requests.ts'
+import type { TopicCatalog } from './context.ts'
 import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 import type { AssignedTopic } from './group-view.ts'
 import { byNamedTopic } from './partition-sets.ts'
-import type { TopicCatalog } from './turn.ts'
 
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 const MEMBER_FIXED_BYTES = 24

@@ -14,12 +14,12 @@ import type {
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
 import { ClassicGroup, unknownMember } from './classic-group.ts'
 import type { JoinRequest, MemberIdentity, RequestId } from './classic-requests.ts'
+import { CommittedOffsets } from './committed-offsets.ts'
+import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
 import { StoredGroup } from './group-records.ts'
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, GROUP_BYTES } from './memory-sizes.ts'
-import { CommittedOffsets } from './positions.ts'
-import type { CoordinatorContext, TopicCatalog, TopicInfo } from './turn.ts'
 
 export interface OffsetToCommit extends TopicPartition {
   readonly offset: Offset

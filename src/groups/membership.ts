@@ -7,6 +7,7 @@ import type { PartitionKey, TopicName } from '../model/ids.ts'
 import { MEMBERS_PER_GROUP_MAX } from '../model/limits.ts'
 import { assign } from './assignors.ts'
 import type { MemberIdentity } from './classic-requests.ts'
+import type { CoordinatorContext, TopicCatalog } from './context.ts'
 import {
   type CurrentAssignment,
   type MemberMetadata,
@@ -24,7 +25,6 @@ import {
   subscribedTopics,
   topicsFingerprint,
 } from './subscriptions.ts'
-import type { CoordinatorContext, TopicCatalog } from './turn.ts'
 
 export interface Heartbeat extends ReportedState {
   readonly memberId: string

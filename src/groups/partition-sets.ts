@@ -6,8 +6,8 @@ import {
   partitionOfKey,
   type TopicId,
 } from '../model/ids.ts'
+import type { TopicCatalog } from './context.ts'
 import type { AssignedTopic } from './group-view.ts'
-import type { TopicCatalog } from './turn.ts'
 
 export type PartitionSet = readonly {
   readonly topicId: TopicId

@@ -3,8 +3,8 @@ import type { AssignorName } from '../model/group-names.ts'
 import type { TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import { checkExistingTopicName } from '../model/topic-name.ts'
+import type { TopicCatalog } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'
-import type { TopicCatalog } from './turn.ts'
 
 type Members = readonly { readonly metadata: MemberMetadata }[]
 

@@ -8,9 +8,9 @@ import type {
   SyncRequest,
   SyncResult,
 } from '../../src/groups/classic-requests.ts'
+import type { CoordinatorContext } from '../../src/groups/context.ts'
 import type { ClassicMemberInfo } from '../../src/groups/group-records.ts'
 import { encodeRecord } from '../../src/groups/record-format.ts'
-import type { CoordinatorContext } from '../../src/groups/turn.ts'
 import { encodeAssignment, encodeSubscription } from '../../src/kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { MAX_MESSAGE_BYTES_DEFAULT, MEMBERS_PER_GROUP_MAX } from '../../src/model/limits.ts'

@@ -1,17 +1,17 @@
 // The core of one group with a log in memory.
 import { toBase64Url } from '../../src/base/bytes.ts'
 import type { Reply } from '../../src/groups/classic-requests.ts'
-import { type Commit, Group, type LogEnds } from '../../src/groups/group.ts'
-import { type GroupRecord, type MemberMetadata, StoredGroup } from '../../src/groups/group-records.ts'
-import type { HeartbeatResult } from '../../src/groups/membership.ts'
-import type { ReportedState } from '../../src/groups/reconcile.ts'
-import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
 import {
   type CoordinatorContext,
   newContext,
   type TopicCatalog,
   type TopicInfo,
-} from '../../src/groups/turn.ts'
+} from '../../src/groups/context.ts'
+import { type Commit, Group, type LogEnds } from '../../src/groups/group.ts'
+import { type GroupRecord, type MemberMetadata, StoredGroup } from '../../src/groups/group-records.ts'
+import type { HeartbeatResult } from '../../src/groups/membership.ts'
+import type { ReportedState } from '../../src/groups/reconcile.ts'
+import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
 import { partitionKey } from '../../src/model/ids.ts'
 
 const TIMEOUTS = {

@@ -9,12 +9,12 @@ import type {
   SyncRequest,
   SyncResult,
 } from '../../groups/classic-requests.ts'
+import type { TopicCatalog } from '../../groups/context.ts'
 import type { Commit, CommitError, Group } from '../../groups/group.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, Leave, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
 import { partitionForGroup } from '../../groups/record-format.ts'
-import type { TopicCatalog } from '../../groups/turn.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type PartitionIndex, partitionKey, type TopicName } from '../../model/ids.ts'

@@ -11,10 +11,10 @@ import type {
   SyncRequest,
   SyncResult,
 } from '../../groups/classic-requests.ts'
+import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/context.ts'
 import { type Commit, type CommitError, Group, type LogEnds } from '../../groups/group.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
 import type { Heartbeat, HeartbeatResult, Leave } from '../../groups/membership.ts'
-import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/turn.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'

@@ -1,4 +1,4 @@
-import type { TopicCatalog, TopicInfo } from '../../groups/turn.ts'
+import type { TopicCatalog, TopicInfo } from '../../groups/context.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 

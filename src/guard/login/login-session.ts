@@ -4,7 +4,7 @@ import type { Login } from '../../model/login.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { Attempt, Authenticator } from './authenticator.ts'
 import { certificateRefusal, type Grant, grantOfCertificate, type SaslExchange } from './grant.ts'
-import type { Lifetime } from './lifetimes.ts'
+import type { Lifetime } from './grant-expiry.ts'
 
 export interface LoginSessionOptions {
   readonly protocol: 'native' | 'kafka'

@@ -10,8 +10,8 @@ import { FRAME_KIND, type Frame } from '../../protocol/wire/frame.ts'
 import type { QuotaClass } from '../rules/actions.ts'
 import { nativeQuotaClass } from '../rules/native-table.ts'
 import { type FetchBounds, type QuotaAccount, quotaUsage, type Usage } from './account.ts'
+import { DelayQueue } from './delayed-requests.ts'
 import { maxDelayMs, type QuotaKeeper } from './quota-keeper.ts'
-import { DelayQueue } from './waiting-room.ts'
 
 /** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
 const REQUEST_BYTES = 1_024

@@ -6,7 +6,7 @@ import { LimitedLog } from '../../base/limited-log.ts'
 import type { QuotaClass } from '../rules/actions.ts'
 import { type FetchBounds, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
-import { type DelayedRequest, DelayedRequests, type DelayQueue } from './waiting-room.ts'
+import { type DelayedRequest, DelayedRequests, type DelayQueue } from './delayed-requests.ts'
 
 /** Slows down a tight loop of priority requests without expiring any session. */
 const PRIORITY_DELAY_MS = 100

@@ -18,10 +18,9 @@ export interface Action<Target = void> {
   readonly check: (permissions: Permissions, target: Target) => WireError | null
 }
 
-/** A topic, by name or by id. */
 export type TopicRef = string | { readonly topicId: TopicId }
 
-/** `Action.check`, bound to the permissions of one request. */
+/** Checks an API's action on one resource, for the current caller. */
 export type Check<Target = TopicRef> = (target: Target) => WireError | null
 
 export const ACTIONS = {

@@ -10,7 +10,6 @@ type Served<A extends AnyApi> = Outgoing<ResponseOf<A>> | Promise<Outgoing<Respo
 interface PolicyCall<A extends AnyApi, Target> {
   readonly body: RequestOf<A>
   readonly payload: Uint8Array
-  /** Checks the API's action on one resource. */
   readonly check: Check<Target>
   readonly permissions: Permissions
   /** Calls the handler, by default with the whole request. Call it before the first `await`, to keep requests in order. */

@@ -106,9 +106,7 @@ const RECORDS: readonly Policy[] = [
 const TOPICS: readonly Policy[] = [
   policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
     const served = (await serve()).body
-    const listed = served.topics.filter(
-      ({ name }) => body.topics !== null || permissions.may('describe', 'topic', name),
-    )
+    const listed = served.topics.filter(({ name }) => body.topics !== null || permissions.mayDescribe(name))
     const topics = listed.map((topic) => {
       const { name, configs } = topic
       if (!permissions.mayKnowLeaders(name))
@@ -155,9 +153,7 @@ const GROUPS: readonly Policy[] = [
     // Fail instead of filtering: a member would treat a hidden offset as missing, and reset it.
     if (body.topics !== null)
       for (const { topicId } of positions) throwIf(permissions.checkById('describe', topicId))
-    return {
-      body: { positions: positions.filter(({ topic }) => permissions.may('describe', 'topic', topic)) },
-    }
+    return { body: { positions: positions.filter(({ topic }) => permissions.mayDescribe(topic)) } }
   }),
   policy(listGroups, ACTIONS.anyone, async ({ permissions, serve }) => ({
     body: { groups: (await serve()).body.groups.filter(({ groupId }) => permissions.mayListGroup(groupId)) },
@@ -165,7 +161,7 @@ const GROUPS: readonly Policy[] = [
   policy(describeGroup, ACTIONS.describeGroup, async ({ body, check, permissions, serve }) => {
     throwIf(check(body.groupId))
     const group = (await serve()).body
-    const isVisible = (topic: string): boolean => permissions.may('describe', 'topic', topic)
+    const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
     const members = group.members.map((member) => ({
       ...member,
       topics: member.topics.filter(isVisible),
@@ -194,16 +190,11 @@ const SURVEYS: readonly Policy[] = [
   policy(surveyTopics, ACTIONS.anyone, async ({ permissions, serve }) => {
     const { body } = await serve()
     return {
-      body: {
-        ...body,
-        topics: body.topics?.filter(({ name }) => permissions.may('describe', 'topic', name)) ?? null,
-      },
+      body: { ...body, topics: body.topics?.filter(({ name }) => permissions.mayDescribe(name)) ?? null },
     }
   }),
   policy(surveyLogs, ACTIONS.anyone, async ({ permissions, serve }) => ({
-    body: {
-      logs: (await serve()).body.logs.filter(({ topic }) => permissions.may('describe', 'topic', topic)),
-    },
+    body: { logs: (await serve()).body.logs.filter(({ topic }) => permissions.mayDescribe(topic)) },
   })),
   policy(surveyLags, ACTIONS.anyone, async ({ permissions, serve }) => {
     const survey: GuardedSurvey = {
@@ -215,7 +206,7 @@ const SURVEYS: readonly Policy[] = [
       .filter(({ groupId }) => permissions.may('describe', 'group', groupId))
       .map((group) => ({
         ...group,
-        topics: group.topics.filter(({ topic }) => permissions.may('describe', 'topic', topic)),
+        topics: group.topics.filter(({ topic }) => permissions.mayDescribe(topic)),
       }))
     return { body: { ...body, groups } }
   }),

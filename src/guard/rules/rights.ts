@@ -72,6 +72,10 @@ export class Permissions {
     return this.allowedOperations(resource, name).reduce((bits, operation) => bits | BITS[operation], 0)
   }
 
+  mayDescribe(topic: string): boolean {
+    return this.may('describe', 'topic', topic)
+  }
+
   /** As in Kafka, `describe` on the cluster lists all groups. */
   mayListGroup(groupId: string): boolean {
     return this.may('describe', 'group', groupId) || this.may('describe', 'cluster')
@@ -79,7 +83,7 @@ export class Permissions {
 
   /** Native clients locate group coordinators through the leaders of the offsets topic. */
   mayKnowLeaders(topic: string): boolean {
-    if (this.may('describe', 'topic', topic)) return true
+    if (this.mayDescribe(topic)) return true
     return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.mayOnAny('describe', 'group'))
   }
 
@@ -105,7 +109,7 @@ export class Permissions {
     if (name === undefined)
       return wireError('UNKNOWN_TOPIC_ID', `This node knows no topic with the id ${topicId}.`)
     if (this.may(operation, 'topic', name)) return null
-    if (this.may('describe', 'topic', name)) return this.refusal(operation, 'topic', name)
+    if (this.mayDescribe(name)) return this.refusal(operation, 'topic', name)
     return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
   }
 

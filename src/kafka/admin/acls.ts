@@ -20,9 +20,9 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
-import { controllerForwarder } from './ask-controller.ts'
+import { describeAccess } from './describe-access.ts'
 import { groupBy, type Outcome, SUCCESS, TOO_MANY, toOutcome } from './entries.ts'
-import { describeAccess } from './loaded-access.ts'
+import { controllerForwarder } from './forward.ts'
 
 type Filter = RequestOf<typeof describeAclsApi>
 type Creation = RequestOf<typeof createAclsApi>['creations'][number]

@@ -9,8 +9,8 @@ import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { ALL_OPERATIONS, partitionMetadata, topicNamed } from '../serving/topics.ts'
-import { controllerForwarder } from './ask-controller.ts'
 import { toOutcome } from './entries.ts'
+import { controllerForwarder } from './forward.ts'
 
 const BROKER_ENDPOINTS = 1
 const METADATA_TOPIC = '__cluster_metadata'

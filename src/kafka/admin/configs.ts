@@ -13,8 +13,6 @@ import { LIVE_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
-import { controllerForwarder } from './ask-controller.ts'
-import { groupBy, processEach } from './entries.ts'
 import {
   isList,
   type KafkaConfig,
@@ -23,7 +21,9 @@ import {
   SOURCES,
   toKafkaConfigs,
   withValue,
-} from './settings.ts'
+} from './config-mapping.ts'
+import { groupBy, processEach } from './entries.ts'
+import { controllerForwarder } from './forward.ts'
 
 export const RESOURCE_TYPES = { topic: 2, broker: 4 } as const
 const OPERATIONS = { set: 0, delete: 1, append: 2, subtract: 3 } as const

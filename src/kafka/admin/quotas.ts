@@ -15,9 +15,9 @@ import {
   quotaMatcher,
 } from '../../model/quotas.ts'
 import { alterQuotas } from '../../protocol/security/access-admin.ts'
-import { controllerForwarder } from './ask-controller.ts'
+import { describeAccess } from './describe-access.ts'
 import { processEach, SUCCESS } from './entries.ts'
-import { describeAccess } from './loaded-access.ts'
+import { controllerForwarder } from './forward.ts'
 
 type Describe = typeof describeClientQuotasApi
 type Alter = typeof alterClientQuotasApi

@@ -11,7 +11,6 @@ import { REPLICAS_MAX } from '../../model/limits.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { controllerForwarder } from './ask-controller.ts'
 import {
   byTopic,
   type Outcome,
@@ -21,6 +20,7 @@ import {
   requirePartition,
   toOutcome,
 } from './entries.ts'
+import { controllerForwarder } from './forward.ts'
 
 const ELECTIONS = ['preferred', 'unclean'] as const
 

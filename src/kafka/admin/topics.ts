@@ -13,9 +13,9 @@ import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { errorOfWire } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
-import { controllerForwarder, effectiveTimeout } from './ask-controller.ts'
+import { nativeChanges, toKafkaConfigs, withValue } from './config-mapping.ts'
 import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
-import { nativeChanges, toKafkaConfigs, withValue } from './settings.ts'
+import { controllerForwarder, effectiveTimeout } from './forward.ts'
 
 /** The default for a partition count or replication factor; the high watermark for an offset. */
 const UNSET = -1

@@ -17,9 +17,9 @@ import {
 import { keysOfSalted, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { controllerForwarder } from './ask-controller.ts'
+import { describeAccess } from './describe-access.ts'
 import { groupBy, type Outcome, processEach, SUCCESS } from './entries.ts'
-import { describeAccess } from './loaded-access.ts'
+import { controllerForwarder } from './forward.ts'
 
 type Describe = typeof describeUserScramCredentialsApi
 type Alter = typeof alterUserScramCredentialsApi

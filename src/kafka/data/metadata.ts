@@ -9,7 +9,7 @@ import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { ALL_OPERATIONS, partitionMetadata, topicNamed } from '../serving/topics.ts'
-import { AutoTopicCreator } from './topic-maker.ts'
+import { AutoTopicCreator } from './auto-topic-creator.ts'
 
 const LISTENER_NOT_FOUND_FROM_VERSION = 6
 const TOPIC_IDS_FROM_VERSION = 12

@@ -19,7 +19,7 @@ import type { KafkaCall, KafkaCaller, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, kafkaErrorOf } from '../serving/kafka-errors.ts'
 import { topicNamed } from '../serving/topics.ts'
 import { LeaderHints } from './leader-hints.ts'
-import { PendingSequences } from './open-sequences.ts'
+import { PendingSequences } from './pending-sequences.ts'
 import { checkPartitionsCount, within } from './request-bounds.ts'
 
 const ZSTD_FROM_VERSION = 7

@@ -97,7 +97,7 @@ export class ConsumerHeartbeats {
       rack: checkName('client.rack', request.rackId || null) ?? known?.rack ?? null,
       clientId: sanitize(clientId),
       host: connection.host,
-      topics: [...names, ...matches.filter((name) => permissions?.may('describe', 'topic', name) ?? true)],
+      topics: [...names, ...matches.filter((name) => permissions?.mayDescribe(name) ?? true)],
       pattern,
       rebalanceTimeoutMs: request.rebalanceTimeoutMs < 0 ? rebalanceTimeoutMs : request.rebalanceTimeoutMs,
       assignor: parseAssignor(request.serverAssignor) ?? known?.assignor ?? null,

@@ -2,10 +2,10 @@
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { ClassicGroup } from '../../groups/classic-group.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../../groups/classic-members.ts'
+import type { TopicCatalog } from '../../groups/context.ts'
 import type { Group } from '../../groups/group.ts'
 import type { AssignedTopic } from '../../groups/group-view.ts'
 import { byNamedTopic } from '../../groups/partition-sets.ts'
-import type { TopicCatalog } from '../../groups/turn.ts'
 import type { consumerGroupDescribeApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../kafka-wire/apis/consumer-protocol.ts'
 import type { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
@@ -50,7 +50,7 @@ export async function describeGroups(
   { request, version, permissions }: KafkaCall<Describe>,
 ): Promise<ResponseOf<Describe>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
-  const isVisible = (topic: string): boolean => permissions?.may('describe', 'topic', topic) ?? true
+  const isVisible = (topic: string): boolean => permissions?.mayDescribe(topic) ?? true
   const describe = (group: Group, catalog: TopicCatalog): Description => {
     if (!group.exists && version < 6) return { groupState: 'Dead', authorizedOperations }
     const { classic } = group.requireExists()

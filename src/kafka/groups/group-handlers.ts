@@ -11,7 +11,7 @@ import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka
 import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
 import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
 import type { KafkaRouter } from '../serving/call.ts'
-import { ClassicGroupHandlers } from './classic-calls.ts'
+import { ClassicGroupHandlers } from './classic-handlers.ts'
 import { ConsumerHeartbeats } from './consumer-heartbeats.ts'
 import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from './group-admin.ts'

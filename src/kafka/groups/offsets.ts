@@ -1,6 +1,6 @@
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { CommittedOffsets } from '../../groups/committed-offsets.ts'
 import type { OffsetToCommit } from '../../groups/group.ts'
-import type { CommittedOffsets } from '../../groups/positions.ts'
 import type { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'

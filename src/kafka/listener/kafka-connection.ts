@@ -16,8 +16,8 @@ import type { FrameStream } from '../../net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { KafkaCaller } from '../serving/call.ts'
+import { badSizeReason, type CloseReason, errorReason, truncatedReason } from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
-import { badSizeReason, type CloseReason, errorReason, truncatedReason } from './refusals.ts'
 
 /** Smaller non-produce requests are exempt from the shared request memory, so consumers never wait for it. */
 const COUNTED_FROM_BYTES = 4 * 1024

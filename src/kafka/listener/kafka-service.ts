@@ -7,10 +7,10 @@ import { canonicalIp } from '../../model/ip-address.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
 import { allHandlers } from './all-handlers.ts'
+import type { CloseReason } from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
 import { KafkaConnection } from './kafka-connection.ts'
 import { KafkaThrottler } from './kafka-throttler.ts'
-import type { CloseReason } from './refusals.ts'
 import { SaslAuthenticator } from './sasl-gate.ts'
 
 /** How long a new connection is held while the broker starts, because kcat gives up on a closed one. */

@@ -2,8 +2,8 @@
 // that time is over mutes the connection. Kafka has no quota error, so if no memory is left to delay a request, the connection is
 // closed and the client retries.
 import { type QuotaAccount, quotaUsage } from '../../guard/quotas/account.ts'
+import { DelayQueue } from '../../guard/quotas/delayed-requests.ts'
 import { maxDelayMs, type QuotaKeeper } from '../../guard/quotas/quota-keeper.ts'
-import { DelayQueue } from '../../guard/quotas/waiting-room.ts'
 import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import type { produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'

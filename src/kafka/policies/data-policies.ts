@@ -119,7 +119,7 @@ async function checkMetadata(call: PolicyCall<typeof metadataApi>): Promise<Resp
   const served = await serve(wantsAll ? {} : { topics: allowed })
   // In version 0 an empty list means all topics, so drop the result if every topic was denied.
   const topics = (served.topics ?? [])
-    .filter(({ name }) => (wantsAll ? permissions.may('describe', 'topic', name ?? '') : allowed.length > 0))
+    .filter(({ name }) => (wantsAll ? permissions.mayDescribe(name ?? '') : allowed.length > 0))
     .map((topic) => ({
       ...topic,
       topicAuthorizedOperations:
@@ -142,7 +142,7 @@ async function checkDescribePartitions({
     request.topics.length > 0
       ? request.topics.filter(({ name }) => name >= (request.cursor?.topicName ?? ''))
       : [...broker.newestImage.topicIds.keys()]
-          .filter((name) => permissions.may('describe', 'topic', name))
+          .filter((name) => permissions.mayDescribe(name))
           .map((name) => ({ name }))
   const [allowed, denied] = splitAuthorized(
     requested,

@@ -100,7 +100,7 @@ const ADMINISTRATION: readonly Policy[] = [
   policy(consumerGroupDescribeApi, ACTIONS.describeGroup, async ({ request, check, permissions, serve }) => {
     const [groupIds, denied] = splitGroups(request.groupIds, check)
     const { groups = [] } = await serve({ groupIds })
-    const isVisible = (name = ''): boolean => permissions.may('describe', 'topic', name)
+    const isVisible = (name = ''): boolean => permissions.mayDescribe(name)
     const visible = groups.map((group) => ({
       ...withOperations(group, permissions),
       members: group.members?.map(({ assignment, targetAssignment, ...member }) => ({
@@ -126,7 +126,7 @@ const ADMINISTRATION: readonly Policy[] = [
 export const GROUP_POLICIES: readonly Policy[] = [...MEMBERS, ...OFFSETS, ...ADMINISTRATION]
 
 function checkDescribable(permissions: Permissions, topics: readonly string[]): WireError | null {
-  const hidden = topics.find((name) => !permissions.may('describe', 'topic', name))
+  const hidden = topics.find((name) => !permissions.mayDescribe(name))
   return hidden === undefined ? null : permissions.refusal('describe', 'topic', hidden)
 }
 
@@ -181,7 +181,7 @@ function visibleOffsets(
   named: RequestOf<Fetch>['topics'],
   served: Offsets = [],
 ): Offsets {
-  if (named === null) return served.filter(({ name = '' }) => permissions.may('describe', 'topic', name))
+  if (named === null) return served.filter(({ name = '' }) => permissions.mayDescribe(name))
   return served.map(({ name = '', partitions = [] }) => {
     const denial = permissions.refusal('describe', 'topic', name)
     if (denial === null) return { name, partitions }

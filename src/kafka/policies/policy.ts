@@ -13,7 +13,6 @@ type Served<A extends KafkaApi> = ResponseOf<A> | Promise<ResponseOf<A>>
 export interface PolicyCall<A extends KafkaApi, Target = TopicRef> {
   readonly request: RequestOf<A>
   readonly version: number
-  /** Checks the API's action on one resource. */
   readonly check: Check<Target>
   readonly permissions: Permissions
   readonly broker: BrokerFlows

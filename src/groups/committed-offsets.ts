@@ -7,11 +7,11 @@
 //   committed offset. Native members see none, and start at the log start offset.
 import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
+import type { CoordinatorContext, TopicInfo } from './context.ts'
 import type { CommittedOffset, StoredGroup } from './group-records.ts'
 import type { OffsetView } from './group-view.ts'
 import { COMMITTED_TOPIC_BYTES, committedOffsetBytes } from './memory-sizes.ts'
 import type { PartitionSet } from './partition-sets.ts'
-import type { CoordinatorContext, TopicInfo } from './turn.ts'
 
 export class CommittedOffsets {
   readonly #groupId: string
