@@ -141,7 +141,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     },
     findings: [
       'src/cli/topics.ts:1 import-table: cli may not import testing here: only chaos runs and stories drive testing',
-      'src/server/c.ts:1 import-table: server may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, history, access, storage, net, platform, guard, broker, controller, client, kafka/listener; not testing',
+      'src/server/c.ts:1 import-table: server may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, history, access, storage, net, platform, guard, broker, controller, client, kafka; not testing',
     ],
   },
   {
