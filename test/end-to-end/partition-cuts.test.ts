@@ -76,7 +76,7 @@ describe('three real brokers and their network', () => {
         clock: createNodeEnvironment(silentLog).clock,
       })
       const probe = new RecordedProducer({
-        ...{ client, recorder, nowMs, nextProcess: () => recorder.newProcess() },
+        ...{ client, recorder, nowMs },
         codec: paddedCodec(seededRandom(SEED), 1),
         producer: { deliveryTimeoutMs: STEP_TIMEOUT_MS },
       })

@@ -1,6 +1,6 @@
 // Injects the faults of a schedule.
 import { type ChaosCluster, pause } from './chaos-cluster.ts'
-import { describeFault, type Fault, type FaultName, type ScheduledFault } from './chaos-schedule.ts'
+import { type ChaosFaultName, describeFault, type Fault, type ScheduledFault } from './chaos-schedule.ts'
 
 export interface FaultsOptions {
   readonly cluster: ChaosCluster
@@ -16,9 +16,9 @@ export interface FaultsOptions {
  * must heal the faults that remain.
  * @returns the number of injected faults of each kind
  */
-export async function injectFaults(options: FaultsOptions): Promise<ReadonlyMap<FaultName, number>> {
+export async function injectFaults(options: FaultsOptions): Promise<ReadonlyMap<ChaosFaultName, number>> {
   const { schedule, signal, onFault } = options
-  const injected = new Map<FaultName, number>()
+  const injected = new Map<ChaosFaultName, number>()
   const startMs = performance.now()
   const running: Promise<void>[] = []
   for (const { atMs, fault } of schedule) {

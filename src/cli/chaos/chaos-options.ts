@@ -1,10 +1,12 @@
 // The options of `vltava chaos run`, checked.
+
 import { listEntries } from '../../base/text-list.ts'
 import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
 import { unknownSetting } from '../../server/setting-names.ts'
+import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseDuration, parseInteger, parsePair } from '../terminal/text-options.ts'
-import { FAULT_NAMES, type FaultName } from './chaos-schedule.ts'
+import { type ChaosFaultName, FAULT_NAMES } from './chaos-schedule.ts'
 
 export interface GivenChaosOptions {
   readonly duration: string
@@ -25,7 +27,7 @@ export interface GivenChaosOptions {
 export interface ChaosOptions {
   readonly durationMs: number
   readonly intervalMs: number
-  readonly faults: readonly FaultName[]
+  readonly faults: readonly ChaosFaultName[]
   /** null to draw one. */
   readonly seed: number | null
   readonly brokers: number
@@ -74,8 +76,9 @@ export function parseChaosOptions(given: GivenChaosOptions): ChaosOptions {
  * Parses names separated by commas. `all` stands for all names.
  * @throws UsageError that lists the names there are.
  */
-export function parseFaults(text: string): readonly FaultName[] {
-  const names = new Set(listEntries(text))
+export function parseFaults(text: string): readonly ChaosFaultName[] {
+  const aliases = new Map<string, string>(Object.entries(FAULT_ALIASES))
+  const names = new Set(listEntries(text).map((name) => aliases.get(name) ?? name))
   if (names.has('all')) return FAULT_NAMES
   for (const name of names.size === 0 ? [''] : names) {
     if ((FAULT_NAMES as readonly string[]).includes(name)) continue

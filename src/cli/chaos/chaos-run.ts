@@ -15,7 +15,7 @@ import { injectFaults } from './chaos-faults.ts'
 import { scanLogs } from './chaos-logs.ts'
 import type { ChaosOptions } from './chaos-options.ts'
 import { whenEqual, whenInSync } from './chaos-replicas.ts'
-import { drawSchedule, type FaultName } from './chaos-schedule.ts'
+import { type ChaosFaultName, drawSchedule } from './chaos-schedule.ts'
 import type { ChaosStatistics } from './chaos-statistics.ts'
 import type { ChaosReport } from './chaos-verdict.ts'
 import { ChaosWorkload } from './chaos-workload.ts'
@@ -64,7 +64,7 @@ class ChaosRun {
   readonly #recorder: HistoryRecorder
   readonly #startMs = performance.now()
   readonly #problems: string[] = []
-  #faults: ReadonlyMap<FaultName, number> = new Map()
+  #faults: ReadonlyMap<ChaosFaultName, number> = new Map()
 
   constructor(run: ChaosRunOptions, parts: { readonly cluster: ChaosCluster; readonly file: number }) {
     this.#run = run

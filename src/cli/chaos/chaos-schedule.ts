@@ -1,6 +1,9 @@
 // The schedule of faults in a chaos run. It is drawn from a seed before the run, so the same seed gives the same schedule. The
 // timing of the cluster itself still varies.
+
 import { type Random, seededRandom } from '../../base/random.ts'
+import type { FaultAlias, FaultName } from '../../testing/cluster/faults.ts'
+import { oneOf, shuffled } from '../../testing/process/random-choices.ts'
 import type { Dialled, Direction, Place } from './chaos-network.ts'
 
 /** The faults by name, with a description of their effect. */
@@ -13,10 +16,10 @@ export const FAULTS = {
   reset: 'resets connections, at once or in the middle of a message, and refuses new ones for a while',
   slow: 'delays links and narrows them',
   restart: 'SIGTERM to a node, which is started again when it has stopped',
-} as const
+} as const satisfies Partial<Record<FaultName | FaultAlias, string>>
 
-export type FaultName = keyof typeof FAULTS
-export const FAULT_NAMES = Object.keys(FAULTS) as readonly FaultName[]
+export type ChaosFaultName = keyof typeof FAULTS
+export const FAULT_NAMES = Object.keys(FAULTS) as readonly ChaosFaultName[]
 
 export type Fault =
   | { readonly kind: 'kill' | 'restart'; readonly node: number; readonly downMs: number }
@@ -61,7 +64,7 @@ export interface ScheduledFault {
 
 export interface ScheduleOptions {
   readonly seed: number
-  readonly faults: readonly FaultName[]
+  readonly faults: readonly ChaosFaultName[]
   readonly nodes: readonly number[]
   readonly durationMs: number
   /** The mean time between the starts of two faults. */
@@ -76,11 +79,12 @@ const MAJORITY_HIT_ONE_IN = 4
 /** Draws the schedule. Faults overlap, but each process and the network have only one fault at a time. */
 export function drawSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
   const { seed, faults, durationMs, intervalMs } = options
-  const drawing = new Drawing(seededRandom(seed), options.nodes)
+  const random = seededRandom(seed)
+  const drawing = new Drawing(random, options.nodes)
   const schedule: ScheduledFault[] = []
   let atMs = drawing.gapMs(intervalMs)
   while (atMs < durationMs) {
-    const fault = drawing.fault(drawing.pick(faults), atMs)
+    const fault = drawing.fault(oneOf(random, faults), atMs)
     if (fault !== null) schedule.push({ atMs, fault })
     atMs += drawing.gapMs(intervalMs)
   }
@@ -98,23 +102,21 @@ class Drawing {
     this.#nodes = nodes
   }
 
-  pick<T>(choices: readonly T[]): T {
-    return choices[this.#random.below(choices.length)]!
-  }
-
   /** Between half and one and a half times the mean. */
   gapMs(meanMs: number): number {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }
 
   /** null when every possible target already has a fault, or the fault would take away a majority. */
-  fault(kind: FaultName, atMs: number): Fault | null {
+  fault(kind: ChaosFaultName, atMs: number): Fault | null {
     const free = this.#nodes.filter((node) => (this.#busyUntilMs.get(node) ?? 0) <= atMs)
     switch (kind) {
       case 'kill':
       case 'restart':
       case 'pause':
-        return this.#mayHitOneMore(free) ? this.#processFault(kind, { node: this.pick(free), atMs }) : null
+        return this.#mayHitOneMore(free)
+          ? this.#processFault(kind, { node: oneOf(this.#random, free), atMs })
+          : null
       case 'kill-all': {
         if (free.length < this.#nodes.length) return null
         const downMs = this.#durationMs()
@@ -158,7 +160,7 @@ class Drawing {
   }
 
   #pauseKill(free: readonly number[], atMs: number): Fault {
-    const [killed, ...others] = this.#shuffled(free)
+    const [killed, ...others] = shuffled(this.#random, free)
     const paused = others.slice(0, 1 + this.#random.below(others.length)).toSorted((a, b) => a - b)
     const [beforeMs, downMs, afterMs] = [
       this.#durationMs() / 3,
@@ -172,10 +174,10 @@ class Drawing {
   #partition(atMs: number): Fault {
     const durationMs = this.#durationMs()
     this.#busyUntilMs.set('network', atMs + durationMs)
-    const nodes = this.#shuffled(this.#nodes)
+    const nodes = shuffled(this.#random, this.#nodes)
     const shapes = nodes.length < 2 ? ['clients'] : ['halves', 'alone', 'one-way', 'clients']
     if (nodes.length > 2) shapes.push('bridge')
-    const { shape, cut } = this.#shape(this.pick(shapes), nodes)
+    const { shape, cut } = this.#shape(oneOf(this.#random, shapes), nodes)
     return { kind: 'partition', shape, cut, durationMs }
   }
 
@@ -233,14 +235,14 @@ class Drawing {
         .filter((target) => target !== source)
         .map((target): Dialled => ({ from: source, to: target })),
     )
-    const node = this.pick(this.#nodes)
+    const node = oneOf(this.#random, this.#nodes)
     switch (this.#random.below(4)) {
       case 0:
         return all.filter(({ to }) => to === node)
       case 1:
         return all.filter(({ from, to }) => from === node || to === node)
       case 2:
-        return [this.pick(all)]
+        return [oneOf(this.#random, all)]
       default:
         return all
     }
@@ -261,11 +263,6 @@ class Drawing {
   /** Draws evenly over orders of magnitude, because timeouts differ by orders of magnitude too. */
   #between(least: number, most: number): number {
     return Math.round(least * (most / least) ** (this.#random.below(1_001) / 1_000))
-  }
-
-  #shuffled<T>(items: readonly T[]): T[] {
-    const left = [...items]
-    return items.map(() => left.splice(this.#random.below(left.length), 1)[0]!)
   }
 }
 

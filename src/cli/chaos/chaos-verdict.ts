@@ -2,7 +2,7 @@
 import type { CheckedHistory } from '../../history/check-history.ts'
 import { count, plural, seconds } from '../terminal/output.ts'
 import { EXIT } from '../terminal/terminal.ts'
-import { FAULT_NAMES, type FaultName } from './chaos-schedule.ts'
+import { type ChaosFaultName, FAULT_NAMES } from './chaos-schedule.ts'
 import type { ChaosStatistics } from './chaos-statistics.ts'
 
 const FINDINGS_SHOWN_MAX = 20
@@ -17,7 +17,7 @@ export interface ChaosReport {
     'operations' | 'acknowledged' | 'indefinite' | 'failed' | 'read' | 'worstGapMs'
   >
   /** The number of injected faults of each kind. */
-  readonly faults: Readonly<Partial<Record<FaultName, number>>>
+  readonly faults: Readonly<Partial<Record<ChaosFaultName, number>>>
   /** The result of the history checks; null when they did not run. */
   readonly check: CheckedHistory | null
   /** Problems besides the history: crashed nodes, different replicas, stuck partitions. */

@@ -1,5 +1,6 @@
 // The load of a chaos run (JEP-1): producers send unique values, consumers read them, and now and then a client is closed in the
 // middle of its work.
+
 import type { Clock } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
@@ -10,12 +11,12 @@ import type { HistoryRecorder } from '../../history/history-recorder.ts'
 import { type Drained, finalPhase } from '../../testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../testing/recording/recorded-consumer.ts'
 import { RecordedProducer } from '../../testing/recording/recorded-producer.ts'
+import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
 import { pause } from './chaos-cluster.ts'
 import { paddedCodec } from './chaos-values.ts'
 
 /** The mean time until a client is closed. */
 const CRASH_INTERVAL_MS = 30_000
-const REASSIGN_ONE_IN = 64
 const VALUES_PER_SEND_MAX = 4
 const PADDING_MAX = 2_000
 /** Longer sends end without an answer. Many faults last longer, so that such sends occur. */
@@ -40,12 +41,10 @@ export interface WorkloadOptions {
   readonly signal: AbortSignal
 }
 
-type Recording = Pick<WorkloadOptions, 'recorder' | 'nowMs'> & { readonly nextProcess: () => number }
-
 export class ChaosWorkload {
   readonly keys: readonly HistoryKey[]
   readonly #options: WorkloadOptions
-  readonly #recording: Recording
+  readonly #recording: Pick<WorkloadOptions, 'recorder' | 'nowMs'>
   readonly #producersEnd = new AbortController()
   readonly #consumersEnd = new AbortController()
   readonly #failures: string[] = []
@@ -56,7 +55,7 @@ export class ChaosWorkload {
   constructor(options: WorkloadOptions) {
     const { recorder, nowMs, topic, partitions, seed } = options
     this.#options = options
-    this.#recording = { recorder, nowMs, nextProcess: () => recorder.newProcess() }
+    this.#recording = { recorder, nowMs }
     this.keys = Array.from({ length: partitions }, (_, partition) => historyKey(topic, partition))
     this.#producers = Array.from({ length: options.producers }, (_, i) =>
       this.#watch(this.#produce(`p${i + 1}`, seededRandom(seed + 1_000 + i))),
@@ -138,6 +137,7 @@ export class ChaosWorkload {
   async #produce(name: string, random: Random): Promise<void> {
     const signal = AbortSignal.any([this.#producersEnd.signal, this.#options.signal])
     let sent = 0
+    const nextValue = (): string => `${name}-${++sent}`
     while (!signal.aborted) {
       const life = new ClientLife(this.#client(), { random, signal: this.#options.signal })
       const producer = new RecordedProducer({
@@ -150,15 +150,12 @@ export class ChaosWorkload {
           maxBlockMs: DELIVERY_TIMEOUT_MS,
         },
       })
-      while (!signal.aborted && !life.isOver) {
-        const key = this.keys[random.below(this.keys.length)]!
-        const values = Array.from(
-          { length: 1 + random.below(VALUES_PER_SEND_MAX) },
-          () => `${name}-${++sent}`,
-        )
+      const isRunning = (): boolean => !signal.aborted && !life.isOver
+      const loop = { random, keys: this.keys, isRunning, valuesMax: VALUES_PER_SEND_MAX, nextValue }
+      await produceLoop(producer, loop, async (key, values) => {
         const { type } = await producer.send(key, values)
         if (type !== 'ok') await pause(PAUSE_AFTER_FAILURE_MS, signal)
-      }
+      })
       await (life.isOver ? producer.crash() : producer.close())
       await life.end()
     }
@@ -169,22 +166,14 @@ export class ChaosWorkload {
     while (!signal.aborted) {
       const life = new ClientLife(this.#client(), { random, signal: this.#options.signal })
       const consumer = this.#consumer(life.client, random)
-      await consumer.assign(this.#someKeys(random))
-      while (!signal.aborted && !life.isOver) {
-        if (random.below(REASSIGN_ONE_IN) === 0) await consumer.assign(this.#someKeys(random))
+      const isRunning = (): boolean => !signal.aborted && !life.isOver
+      await consumeLoop(consumer, { random, keys: this.keys, isRunning, from: ['last'] }, async () => {
         const { type } = await consumer.poll({ timeoutMs: POLL_TIMEOUT_MS })
         if (type !== 'ok') await pause(PAUSE_AFTER_FAILURE_MS, signal)
-      }
+      })
       await (life.isOver ? consumer.crash() : consumer.close())
       await life.end()
     }
-  }
-
-  /** All keys, or in half of the cases about half of them. */
-  #someKeys(random: Random): readonly HistoryKey[] {
-    if (random.below(2) === 0) return this.keys
-    const some = this.keys.filter(() => random.below(2) === 0)
-    return some.length === 0 ? this.keys : some
   }
 }
 

@@ -48,6 +48,7 @@ function helpText(): string {
   const faults = columns(Object.entries(FAULTS).map(([name, what]) => [`  ${name}`, what]))
   return `Faults:
 ${faults}
+--faults also takes the names of vltava/testing: break for reset, slow-link for slow.
 
 The exit code is 0 only if the run was clean: nothing acknowledged was lost, nothing was read that was not written, order
 and offsets were kept, all replicas came back with the same bytes, all partitions took records again, and no node

@@ -1,11 +1,11 @@
 // A test cluster: real brokers and controllers in one process, on real or in-memory sockets, and on in-memory disks or a
 // temporary directory. This room has the parts that let a test kill nodes, cut links and take away power.
+
 import type { Clock } from '../../base/clock.ts'
 import { type Log, silentLog } from '../../base/log.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
-import { Client } from '../../client/client.ts'
+import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
-import { type CreateClientOptions, resolveEntryOptions } from '../../client/common/client-options.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { MemoryNetwork } from '../../net/memory-transport.ts'
@@ -13,9 +13,7 @@ import { WsListenerFactory } from '../../net/node/ws-listener.ts'
 import { WsTransport } from '../../net/node/ws-transport.ts'
 import type { ListenerFactory, Transport } from '../../net/transport.ts'
 import { createNodeClock } from '../../platform/node/node-clock.ts'
-import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeRandom } from '../../platform/node/node-crypto.ts'
-import { createThreadlessHashing } from '../../platform/node/node-hashing.ts'
 import { makeTemporaryDirectory, removeTemporaryDirectory } from '../../platform/node/temporary-directory.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
@@ -23,12 +21,14 @@ import { originsIn } from '../../server/setting-readers.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { MemoryFileSystemOptions, PowerLoss } from '../../storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../storage/files/node-file-system.ts'
-import { ClusterNode, nodeName } from './cluster-node.ts'
+import { ClusterNode } from './cluster-node.ts'
 import { ControlledNetwork } from './controlled-network.ts'
 import { KafkaPort } from './kafka-port.ts'
+import { nodeName } from './node-lifecycle.ts'
 import { NodePort } from './node-port.ts'
 import { DirectoryStorage, MemoryStorage, type NodeStorage } from './node-storage.ts'
-import { authOf, operatorAuth } from './operator-auth.ts'
+import { operatorAuth } from './operator-auth.ts'
+import { createTestClient, type TestClientOptions } from './test-client.ts'
 
 const READY_POLL_MS = 2
 const READY_TIMEOUT_MS = 30_000
@@ -61,9 +61,6 @@ export interface TestClusterParts {
   /** The disk faults in the first run of a node. Only for storage in memory. Default: none. */
   readonly disk?: (id: NodeId) => MemoryFileSystemOptions
 }
-
-/** The options of a client, without addresses. */
-export type TestClientOptions = Omit<CreateClientOptions, 'bootstrap'>
 
 /** A cluster for tests, made by `startCluster()`. */
 export class TestCluster {
@@ -155,17 +152,14 @@ export class TestCluster {
    */
   client(options: TestClientOptions = {}): Client {
     this.#checkOpen()
-    const auth = authOf(options.auth, this.operator, this.#parts.settings)
-    const { bootstrap, settings, log } = resolveEntryOptions({ ...options, auth, bootstrap: this.bootstrap })
-    const environment = {
+    const client = createTestClient(options, {
+      bootstrap: this.bootstrap,
+      nodeSettings: this.#parts.settings,
+      defaultAuth: this.operator,
       clock: this.clock,
       random: this.#random,
-      log,
-      cpu: createNodeCpu(),
-      hashing: createThreadlessHashing(),
-      transport: this.#network.endpoint(CLIENTS),
-    }
-    const client = new Client({ bootstrap, environment, settings })
+      transport: () => this.#network.endpoint(CLIENTS),
+    })
     this.#clients.push(client)
     return client
   }

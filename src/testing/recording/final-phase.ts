@@ -73,8 +73,8 @@ export interface FinalPhaseOptions extends DrainOptions, RecordedProcessOptions 
  * in flight. @returns the result of each consumer.
  */
 export async function finalPhase(options: FinalPhaseOptions): Promise<readonly Drained[]> {
-  const { consumers, recorder, nowMs, nextProcess } = options
-  recorder.record({ process: nextProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })
+  const { consumers, recorder, nowMs } = options
+  recorder.record({ process: recorder.newProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })
   return Promise.all(consumers.map((consumer) => drain(consumer, options)))
 }
 

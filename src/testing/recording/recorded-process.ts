@@ -9,8 +9,6 @@ export interface RecordedProcessOptions {
   readonly recorder: HistoryRecorder
   /** Milliseconds on a monotonic clock that all processes of the history share. */
   readonly nowMs: () => number
-  /** Returns an unused process number: `() => recorder.newProcess()`. */
-  readonly nextProcess: () => number
 }
 
 /** The recorded outcome of an operation. */
@@ -33,7 +31,7 @@ export class RecordedProcess {
 
   constructor(options: RecordedProcessOptions) {
     this.#options = options
-    this.#id = options.nextProcess()
+    this.#id = options.recorder.newProcess()
   }
 
   /** The process number of the next operation. It changes after an operation that ended as `info`. */
@@ -65,7 +63,7 @@ export class RecordedProcess {
       ...(ended.operation === undefined ? {} : { operation: ended.operation }),
       ...(error === null ? {} : { error: error.code }),
     })
-    if (type === 'info') this.#id = this.#options.nextProcess()
+    if (type === 'info') this.#id = recorder.newProcess()
     this.#isBusy = false
     if (bug !== null) throw bug
     return { type, error }

@@ -1,11 +1,13 @@
 import type { Random } from '../../base/random.ts'
-import { exponential, oneOf } from '../simulation/draw.ts'
+import { exponential, oneOf } from '../process/random-choices.ts'
+import { faultDurationMs } from '../simulation/nemesis.ts'
+import type { World } from '../simulation/world.ts'
 import type { ScenarioProcess } from './scenario-process.ts'
-import type { World } from './world.ts'
 
 export interface ProcessCrasherOptions {
   readonly world: World
   readonly processes: readonly ScenarioProcess[]
+  readonly onFault: (name: 'crash-process') => void
 }
 
 /** The fault `crash-process`: kills processes of the scenario at drawn moments, and starts them again later. */
@@ -33,16 +35,15 @@ export class ProcessCrasher {
   }
 
   #strike(): void {
-    const { world, processes } = this.#options
+    const { world, processes, onFault } = this.#options
     const running = processes.filter(({ isRunning }) => isRunning)
     if (running.length === 0) return
     const victim = oneOf(this.#random, running)
-    world.story.add(`fault crash-process ${victim.name}`)
-    world.countFault('crash-process')
+    world.log(`fault crash-process ${victim.name}`)
+    onFault('crash-process')
     victim.crash()
     const { kernel, plan } = world
-    const delayMs = this.#random.below(5) === 0 ? 0 : plan.faultLastsMs * exponential(this.#random)
-    kernel.schedule(kernel.nowMs + delayMs, () => {
+    kernel.schedule(kernel.nowMs + faultDurationMs(this.#random, plan), () => {
       if (!this.#isOver && !victim.isRunning) victim.restart()
     })
   }

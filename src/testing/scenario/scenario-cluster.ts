@@ -2,7 +2,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { checkGroups } from '../cluster/test-cluster.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
-import type { World } from './world.ts'
+import type { World } from '../simulation/world.ts'
 
 /** The party name of the clients of `sim.client()`. */
 export const SCENARIO = 'scenario'
@@ -74,13 +74,13 @@ export class ScenarioCluster {
   partition(groupA: readonly (NodeId | string)[], groupB: readonly (NodeId | string)[]): void {
     checkGroups(groupA, groupB)
     const [a, b] = [groupA.map((party) => this.#nameOf(party)), groupB.map((party) => this.#nameOf(party))]
-    this.#world.story.add(`partition ${a.join(',')} | ${b.join(',')}`)
+    this.#world.log(`partition ${a.join(',')} | ${b.join(',')}`)
     this.#world.network.partition([a, b])
   }
 
   /** Ends all partitions, including drawn ones. */
   heal(): void {
-    this.#world.story.add('heal')
+    this.#world.log('heal')
     this.#world.network.heal()
   }
 

@@ -2,10 +2,10 @@
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TestClientOptions } from '../cluster/test-cluster.ts'
+import type { TestClientOptions } from '../cluster/test-client.ts'
 import { SimulatedClock } from '../simulation/simulated-clock.ts'
+import type { World } from '../simulation/world.ts'
 import { type SimulationClock, withSleep } from './simulation-clock.ts'
-import type { World } from './world.ts'
 
 /** After an error a process restarts after this time, as under a supervisor. */
 const RESTART_MS = 500
@@ -99,7 +99,7 @@ export class ScenarioProcess {
     const { world, name, main } = this.#parts
     const run: Run = { number: ++this.#runs, clock: new SimulatedClock({ kernel: world.kernel }) }
     this.#run = run
-    world.story.add(`${name} starts run ${run.number}`)
+    world.log(`${name} starts run ${run.number}`)
     const process = this.#processOf(run)
     // Starts in a timer, because all code of a process must run in its own turns.
     run.clock.setTimer(0, () => {
@@ -122,7 +122,7 @@ export class ScenarioProcess {
       client: (options = {}) => world.cluster.client({ name, clock: run.clock, options }).client,
       sleep: (ms) => clock.sleep(ms),
       log: (text) => {
-        if (this.#run === run) world.story.add(`${name}: ${text}`)
+        if (this.#run === run) world.log(`${name}: ${text}`)
       },
     }
   }
@@ -149,7 +149,7 @@ export class ScenarioProcess {
 
   #end(how: string): void {
     const { world, name } = this.#parts
-    world.story.add(`${name} ${how}`)
+    world.log(`${name} ${how}`)
     this.#run!.clock.halt()
     this.#run = null
     world.network.killed(name)

@@ -1,13 +1,16 @@
 // One run of a scenario with one seed: starts the cluster, then the faults and the scenario, and judges the end.
+
 import { VltavaError } from '../../model/errors.ts'
 import { NodePoison, PoisonError } from '../../platform/node/node-poison.ts'
 import { whyNotWhole } from '../simulation/cluster-health.ts'
+import { RandomStreams } from '../simulation/random-streams.ts'
+import { World } from '../simulation/world.ts'
 import { ProcessCrasher } from './process-crasher.ts'
+import { scenarioPlan } from './scenario-plan.ts'
 import type { ScenarioProcess } from './scenario-process.ts'
 import type { ResolvedScenario, SimulateOptions } from './simulate-options.ts'
 import { Simulation } from './simulation.ts'
 import { placeOf, SimulationError } from './simulation-error.ts'
-import { World } from './world.ts'
 
 /** The limit in virtual milliseconds for the setup before the scenario. It has no faults. */
 const SETUP_LIMIT_MS = 120_000
@@ -54,29 +57,44 @@ export class ScenarioRun<T> {
   readonly #world: World
   readonly #processes: ScenarioProcess[] = []
   readonly #crasher: ProcessCrasher
+  readonly #faults: Record<string, number> = {}
   #isInTurn = false
   /** The first problem. It fails the run. */
   #problem: Problem | null = null
 
   constructor(options: ScenarioRunOptions<T>) {
     this.#options = options
+    const { seed, settings, onLine } = options.resolved
+    const streams = new RandomStreams(seed)
+    const onFault = (name: string): void => {
+      this.#faults[name] = (this.#faults[name] ?? 0) + 1
+    }
     this.#world = new World({
-      scenario: options.resolved,
+      streams,
+      plan: scenarioPlan(streams, options.resolved),
+      settings: settings as Readonly<Record<string, string | number>>,
+      faultHooks: { onFault },
+      onLine: onLine ?? undefined,
       onTurn: { begin: () => this.#turn(true), end: () => this.#turn(false) },
       onStray: () => this.#strayed(),
-      onProblem: (what, cause) => this.#fail(what, cause),
+      onFailure: ({ node, reason, error }) => {
+        const world = this.#world
+        if (world.hasRecentDiskFault(node)) world.nemesis.nodeEnded(world.cluster.node(node))
+        else this.#fail(`broker ${node} ended itself, which is a bug of Vltava: ${reason}`, error)
+      },
     })
-    this.#crasher = new ProcessCrasher({ world: this.#world, processes: this.#processes })
+    this.#world.log(`seed ${seed} ${JSON.stringify(this.#world.plan)}`)
+    this.#crasher = new ProcessCrasher({ world: this.#world, processes: this.#processes, onFault })
     this.#poison = new NodePoison((error) => this.#fail(this.#describe(error), error))
   }
 
   /** @throws SimulationError when anything fails; nothing real is left behind in any case. */
   async run(): Promise<SimulationReport<T>> {
-    const { kernel, story, nemesis, faults } = this.#world
+    const { kernel, trace, nemesis } = this.#world
     const { resolved, scenario } = this.#options
     try {
       await this.#setUp()
-      story.add('the scenario begins')
+      this.#world.log('the scenario begins')
       nemesis.start()
       if (resolved.faults.includes('crash-process')) this.#crasher.start()
       const sim = new Simulation({
@@ -93,10 +111,10 @@ export class ScenarioRun<T> {
       return {
         value,
         seed: resolved.seed,
-        digest: story.digest(),
+        digest: trace.digest(),
         events: kernel.events,
         virtualMs: kernel.nowMs,
-        faults: Object.fromEntries(faults),
+        faults: this.#faults,
       }
     } catch (thrown) {
       throw this.#asSimulationError(thrown)
@@ -200,15 +218,15 @@ export class ScenarioRun<T> {
   }
 
   #asSimulationError(thrown: unknown): unknown {
-    const { kernel, story } = this.#world
+    const { kernel, trace, highlights } = this.#world
     const problem = this.#problem ?? { what: showError(thrown), cause: thrown }
     return new SimulationError({
       what: problem.what,
       options: this.#options.options,
       virtualMs: kernel.nowMs,
       events: kernel.events,
-      story: story.lines,
-      trace: story.recent,
+      highlights,
+      trace: trace.recent,
       ...(problem.cause === undefined ? {} : { cause: problem.cause }),
     })
   }

@@ -10,30 +10,17 @@ import {
   showValue,
 } from '../../client/common/options.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { PUBLIC_FAULTS } from '../cluster/faults.ts'
 import { checkTestSettings, settingsOption } from '../cluster/test-settings.ts'
-import { FAULT_NAMES } from '../simulation/nemesis.ts'
 
-/** Faults of brokers that clients cannot tell from a kill or a partition. */
-const INNER_FAULTS = [
-  'wipe',
-  'bit-flip',
-  'dead-flip',
-  'stop-power-loss',
-  'foreign-files',
-  'blackout',
-] as const
-type BrokerFault = Exclude<(typeof FAULT_NAMES)[number], (typeof INNER_FAULTS)[number]>
 /** A fault of brokers, their disks or the network, or `'crash-process'`: the end of a process of the scenario. */
-export type SimulationFault = BrokerFault | 'crash-process'
+export type SimulationFault = (typeof PUBLIC_FAULTS)[number] | 'crash-process'
 
-const BROKER_FAULTS = FAULT_NAMES.filter(
-  (name): name is BrokerFault => !(INNER_FAULTS as readonly string[]).includes(name),
-)
 /**
  * All faults. The replacement of a disk is not among them: clients cannot tell it from a kill, and several replacements lose a
  * cluster.
  */
-export const SIMULATION_FAULTS: readonly SimulationFault[] = [...BROKER_FAULTS, 'crash-process']
+export const SIMULATION_FAULTS: readonly SimulationFault[] = [...PUBLIC_FAULTS, 'crash-process']
 
 /** Faults that happen in any data centre and cost a cluster only time. */
 export const DEFAULT_FAULTS: readonly SimulationFault[] = [

@@ -1,7 +1,5 @@
 import type { SimulateOptions } from './simulate-options.ts'
 
-/** The number of story lines in the message. */
-const LINES_SHOWN = 12
 const LINE_MAX = 160
 
 export interface SimulationErrorParts {
@@ -11,7 +9,7 @@ export interface SimulationErrorParts {
   readonly virtualMs: number
   readonly events: number
   /** The last lines of the trace, without network and disks. */
-  readonly story: readonly string[]
+  readonly highlights: readonly string[]
   /** The last lines of the whole trace. */
   readonly trace: readonly string[]
   readonly cause?: unknown
@@ -29,14 +27,13 @@ export class SimulationError extends Error {
   readonly trace: readonly string[]
 
   constructor(parts: SimulationErrorParts) {
-    const { what, options, virtualMs, events, story } = parts
+    const { what, options, virtualMs, events, highlights } = parts
     const repro = reproOf(options)
-    const shown = story.slice(-LINES_SHOWN)
     const lines = [
       `seed ${options.seed}, ${virtualMs.toFixed(3)} ms of virtual time, event ${events}: ${what}`,
       `run it again: ${repro}`,
       `what happened last (more of it in \`trace\`):`,
-      ...shown.map((line) => `  ${line.length > LINE_MAX ? `${line.slice(0, LINE_MAX)}...` : line}`),
+      ...highlights.map((line) => `  ${line.length > LINE_MAX ? `${line.slice(0, LINE_MAX)}...` : line}`),
     ]
     super(lines.join('\n'), parts.cause === undefined ? undefined : { cause: parts.cause })
     this.seed = options.seed

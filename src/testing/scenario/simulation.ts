@@ -2,13 +2,13 @@
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TestClientOptions } from '../cluster/test-cluster.ts'
+import type { TestClientOptions } from '../cluster/test-client.ts'
 import { whyNotWhole } from '../simulation/cluster-health.ts'
 import { SimulatedClock } from '../simulation/simulated-clock.ts'
+import type { World } from '../simulation/world.ts'
 import { SCENARIO, ScenarioCluster } from './scenario-cluster.ts'
 import { type ProcessMain, type ProcessOptions, ScenarioProcess } from './scenario-process.ts'
 import { type SimulationClock, withSleep } from './simulation-clock.ts'
-import type { World } from './world.ts'
 
 const UNTIL_POLL_MS = 20
 const UNTIL_TIMEOUT_MS = 60_000
@@ -105,7 +105,7 @@ export class Simulation {
 
   /** Adds a line to the trace. Errors show its last lines. */
   log(text: string): void {
-    this.#world.story.add(text)
+    this.#world.log(text)
   }
 
   /**
@@ -129,8 +129,8 @@ export class Simulation {
    * @throws Error when the cluster does not become whole within 180 s of virtual time
    */
   async quiesce(): Promise<void> {
-    const { story, cluster } = this.#world
-    story.add('all faults are over')
+    const { cluster } = this.#world
+    this.#world.log('all faults are over')
     this.#parts.endFaults()
     for (const process of this.#parts.processes)
       if (!process.isRunning && !process.isFinished) process.restart()

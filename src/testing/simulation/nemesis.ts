@@ -1,41 +1,17 @@
 // Injects faults into a simulated cluster at drawn moments, and ends each of them some time later.
+
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
+import type { FaultName } from '../cluster/faults.ts'
 import type { Latency } from '../network/link.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
-import { between, exponential, oneOf, shuffled } from './draw.ts'
+import { between, exponential, oneOf, shuffled } from '../process/random-choices.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import { type DiskFaults, HEALTHY_DISK } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { SimulationKernel } from './simulation-kernel.ts'
 
-/** The faults, by the names under which they are counted and switched off. */
-export const FAULT_NAMES = [
-  'kill',
-  'kill-all',
-  'power-loss',
-  'power-loss-all',
-  'restart',
-  'restart-all',
-  'pause',
-  'pause-kill',
-  'partition',
-  'cut',
-  'break',
-  'slow-link',
-  'slow-disk',
-  'short-writes',
-  'failed-sync',
-  'full-disk',
-  'clock',
-  'wipe',
-  'bit-flip',
-  'dead-flip',
-  'stop-power-loss',
-  'foreign-files',
-  'blackout',
-] as const
-export type FaultName = (typeof FAULT_NAMES)[number]
+export { FAULT_NAMES, type FaultName } from '../cluster/faults.ts'
 
 export interface FaultPlan {
   /** The faults that may strike. */
@@ -50,30 +26,34 @@ export interface FaultPlan {
   readonly bytesPerMs: number
 }
 
-export interface NemesisOptions {
+export interface NemesisOptions extends FaultHooks {
   readonly kernel: SimulationKernel
   readonly random: Random
   readonly cluster: SimulatedCluster
   readonly network: SimulatedNetwork
   readonly plan: FaultPlan
   readonly onTrace: (line: string) => void
+}
+
+/** All but `onFault` are needed only for the internal faults, which are skipped without them. */
+export interface FaultHooks {
   readonly onFault: (name: FaultName) => void
   /** Whether all committed records would survive the loss of this disk. */
-  readonly mayWipe: (id: NodeId) => boolean
-  readonly onWiped: (id: NodeId) => void
+  readonly mayWipe?: (id: NodeId) => boolean
+  readonly onWiped?: (id: NodeId) => void
   /**
    * Whether other faults may strike after the disk of this node was replaced. With min.insync.replicas=1 they must wait until the
    * node has registered again: if all other replicas were fenced before, the last member of the ISR would be the one without
    * data. With 2 the ELR remembers the replicas that have the data.
    */
-  readonly mayStrikeAfterWipe: (id: NodeId) => boolean
+  readonly mayStrikeAfterWipe?: (id: NodeId) => boolean
   /**
    * Flips a bit of a committed record on the disk of the node; `end` means one of the last batches.
    * @returns false when no record was found that other replicas can repair.
    */
-  readonly flipBit: (node: SimulatedNode, where: 'anywhere' | 'end') => boolean
+  readonly flipBit?: (node: SimulatedNode, where: 'anywhere' | 'end') => boolean
   /** Puts files of other programs into the data directory of the node. */
-  readonly addForeignFiles: (node: SimulatedNode) => boolean
+  readonly addForeignFiles?: (node: SimulatedNode) => boolean
 }
 
 /** The length of a blackout. After it, TCP with backoff retransmits only rarely. */
@@ -118,7 +98,7 @@ export class Nemesis {
     const { kernel, random, plan } = this.#options
     kernel.schedule(kernel.nowMs + plan.faultEveryMs * exponential(random), () => {
       if (this.#isOver) return
-      if (this.#wiped === null || this.#options.mayStrikeAfterWipe(this.#wiped))
+      if (this.#wiped === null || this.#options.mayStrikeAfterWipe?.(this.#wiped) !== false)
         this.#strike(oneOf(random, plan.faults))
       this.#scheduleNext()
     })
@@ -169,7 +149,7 @@ export class Nemesis {
       case 'wipe':
         return this.#wipe(node)
       case 'bit-flip':
-        return this.#options.flipBit(node, 'anywhere')
+        return this.#options.flipBit?.(node, 'anywhere') ?? false
       case 'dead-flip':
         return this.#flipDead(node)
       case 'stop-power-loss':
@@ -177,13 +157,13 @@ export class Nemesis {
       case 'blackout':
         return this.#blackOut()
       case 'foreign-files':
-        return this.#options.addForeignFiles(node)
+        return this.#options.addForeignFiles?.(node) ?? false
     }
   }
 
   /** Damages the last fsynced records and kills the node, so that recovery finds the damage and not the scrub. */
   #flipDead(node: SimulatedNode): boolean {
-    if (!this.#options.flipBit(node, 'end')) return false
+    if (!this.#options.flipBit?.(node, 'end')) return false
     this.#kill(node)
     return true
   }
@@ -214,7 +194,7 @@ export class Nemesis {
   }
 
   #restart(node: SimulatedNode): boolean {
-    if (node.run?.server === undefined || node.run.server === null) return false
+    if (node.server === null) return false
     node.stop()
     this.#startLater(node)
     return true
@@ -245,7 +225,7 @@ export class Nemesis {
 
   #disturbNetwork(name: 'partition' | 'cut' | 'break' | 'slow-link', node: SimulatedNode): boolean {
     const { network, random, cluster } = this.#options
-    const parties = this.#parties()
+    const { parties } = cluster
     const other = oneOf(
       random,
       parties.filter((party) => party !== node.name),
@@ -318,11 +298,11 @@ export class Nemesis {
   }
 
   #wipe(node: SimulatedNode): boolean {
-    if (!this.#options.mayWipe(node.id)) return false
+    if (!this.#options.mayWipe?.(node.id)) return false
     this.#wiped = node.id
     if (node.run !== null) node.kill()
     node.wipe()
-    this.#options.onWiped(node.id)
+    this.#options.onWiped?.(node.id)
     this.#startLater(node)
     return true
   }
@@ -337,25 +317,25 @@ export class Nemesis {
 
   #later(act: () => void): void {
     const { kernel, random, plan } = this.#options
-    const delayMs = random.below(5) === 0 ? 0 : plan.faultLastsMs * exponential(random)
-    kernel.schedule(kernel.nowMs + delayMs, () => {
+    kernel.schedule(kernel.nowMs + faultDurationMs(random, plan), () => {
       if (!this.#isOver) act()
     })
   }
 
   #resetLinks(node: SimulatedNode): void {
-    const { network, plan } = this.#options
+    const { network, plan, cluster } = this.#options
     const { latency, bytesPerMs } = plan
-    for (const party of this.#parties()) {
+    for (const party of cluster.parties) {
       if (party === node.name) continue
       network.setLink(node.name, party, { latency, bytesPerMs })
       network.setLink(party, node.name, { latency, bytesPerMs })
     }
   }
+}
 
-  #parties(): readonly string[] {
-    return this.#options.cluster.parties
-  }
+/** One fault in five ends immediately. */
+export function faultDurationMs(random: Random, plan: FaultPlan): number {
+  return random.below(5) === 0 ? 0 : plan.faultLastsMs * exponential(random)
 }
 
 /** Cuts every link. @returns the virtual milliseconds until the caller must heal them. */

@@ -1,31 +1,23 @@
 // This room simulates whole clusters: virtual time, clocks, disks, nodes and faults. The cluster itself has the nodes and
 // clients.
 
-import { Client } from '../../client/client.ts'
+import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
-import { type CreateClientOptions, resolveEntryOptions } from '../../client/common/client-options.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { createNodeCpu } from '../../platform/node/node-cpu.ts'
-import { createThreadlessHashing } from '../../platform/node/node-hashing.ts'
+import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import type { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
-import { nodeName } from '../cluster/cluster-node.ts'
-import { authOf, operatorAuth } from '../cluster/operator-auth.ts'
-import type { SimulatedNetwork } from '../network/simulated-network.ts'
+import { nodeName } from '../cluster/node-lifecycle.ts'
+import { operatorAuth } from '../cluster/operator-auth.ts'
+import { createTestClient, type TestClientOptions } from '../cluster/test-client.ts'
 import { HaltableClock } from '../process/haltable-clock.ts'
-import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock } from './simulated-clock.ts'
-import { SimulatedDisk, type SimulatedDiskOptions } from './simulated-disk.ts'
 import { SimulatedNode, type SimulatedNodeOptions, simulatedSecret } from './simulated-node.ts'
-import type { SimulationKernel } from './simulation-kernel.ts'
 
 export const DATA_DIR = '/data'
 const PORT = 1
 
-export interface SimulatedClusterOptions {
-  readonly kernel: SimulationKernel
-  readonly streams: RandomStreams
-  readonly network: SimulatedNetwork
+export interface SimulatedClusterOptions extends SimulatedNodeOptions {
   readonly nodes: number
   readonly voters: number
   /** The number of racks, over which the nodes are spread in turn. Default null: nodes have no rack. */
@@ -34,13 +26,6 @@ export interface SimulatedClusterOptions {
   readonly settings: Readonly<Record<string, string | number>>
   /** The login of clients that name none, where the nodes require one. Default: the operator. */
   readonly auth?: Auth | null
-  readonly diskSpeed: SimulatedDiskOptions['speed']
-  readonly onTrace: (line: string) => void
-  readonly onDiskFault: (node: NodeId, name: Parameters<SimulatedDiskOptions['onFault']>[0]) => void
-  readonly onFailure: SimulatedNodeOptions['onFailure']
-  readonly onLoggedError: SimulatedNodeOptions['onLoggedError']
-  /** Called with the name of each log event of a node. */
-  readonly onLogEvent: (event: string) => void
 }
 
 /** A running node as the checks of a simulation see it. */
@@ -70,7 +55,7 @@ export interface SimulatedClientOptions {
   readonly name?: string
   /** The clock of the process that owns the client. Default: a new clock. */
   readonly clock?: SimulatedClock
-  readonly options?: Omit<CreateClientOptions, 'bootstrap'>
+  readonly options?: TestClientOptions
 }
 
 export class SimulatedCluster {
@@ -83,7 +68,10 @@ export class SimulatedCluster {
 
   constructor(options: SimulatedClusterOptions) {
     this.#options = options
-    this.nodes = Array.from({ length: options.nodes }, (_, i) => this.#newNode(i + 1))
+    this.nodes = Array.from({ length: options.nodes }, (_, i) => i + 1).map(
+      (id) =>
+        new SimulatedNode({ ...options, id, config: this.#configOf(id), onCall: () => this.#onCall(id) }),
+    )
   }
 
   get bootstrap(): string {
@@ -136,63 +124,17 @@ export class SimulatedCluster {
       clock = new SimulatedClock({ kernel, onCall: () => this.#onCall(null) }),
     } = given
     const counted = new HaltableClock(clock)
-    const usual = this.#options.auth ?? operatorAuth(simulatedSecret(), clock)
-    const auth = authOf(given.options?.auth, usual, this.#options.settings)
-    const { bootstrap, settings, log } = resolveEntryOptions({
-      ...given.options,
-      auth,
+    const client = createTestClient(given.options ?? {}, {
       bootstrap: this.bootstrap,
-    })
-    const client = new Client({
-      bootstrap,
-      settings,
-      environment: {
-        clock: counted,
-        random: streams.stream(`client-${number}`),
-        log,
-        cpu: createNodeCpu(),
-        hashing: createThreadlessHashing(),
-        transport: network.endpoint({ name, clock }),
-      },
+      nodeSettings: this.#options.settings,
+      defaultAuth: this.#options.auth ?? operatorAuth(simulatedSecret(), clock),
+      clock: counted,
+      random: streams.stream(`client-${number}`),
+      transport: () => network.endpoint({ name, clock }),
     })
     const made = { name, client, clock, counted }
     this.clients.push(made)
     return made
-  }
-
-  #newNode(id: NodeId): SimulatedNode {
-    const {
-      kernel,
-      streams,
-      network,
-      diskSpeed,
-      onTrace,
-      onDiskFault,
-      onFailure,
-      onLoggedError,
-      onLogEvent,
-    } = this.#options
-    const name = nodeName(id)
-    const disk = new SimulatedDisk({
-      random: streams.stream(`${name}/disk`),
-      speed: diskSpeed,
-      onEvent: (text) => onTrace(`${name} ${text}`),
-      onFault: (fault) => onDiskFault(id, fault),
-    })
-    const config = this.#configOf(id)
-    return new SimulatedNode({
-      id,
-      kernel,
-      streams,
-      network,
-      disk,
-      config,
-      onTrace,
-      onFailure,
-      onLoggedError,
-      onLogEvent,
-      onCall: () => this.#onCall(id),
-    })
   }
 
   #onCall(id: NodeId | null): void {
@@ -200,7 +142,7 @@ export class SimulatedCluster {
     if (id !== null) this.#called.add(id)
   }
 
-  #configOf(id: NodeId): SimulatedNodeOptions['config'] {
+  #configOf(id: NodeId): ConfigSource {
     const { voters, settings, racks = null } = this.#options
     const listed = Array.from({ length: voters }, (_, i) => `${i + 1}@${nodeName(i + 1)}:${PORT}`)
     return {

@@ -8,7 +8,7 @@ import {
   posixError,
   randomPowerLoss,
 } from '../../storage/files/memory-file-system.ts'
-import { exponential } from './draw.ts'
+import { exponential } from '../process/random-choices.ts'
 
 /** The current faults of a disk. Chances are per thousand operations of the kind. */
 export interface DiskFaults {
@@ -38,11 +38,13 @@ export interface DiskSpeed {
   readonly otherMs: number
 }
 
+export type DiskFaultName = 'short-write' | 'failed-sync' | 'disk-full'
+
 export interface SimulatedDiskOptions {
   readonly random: Random
   readonly speed: DiskSpeed
   readonly onEvent: (text: string) => void
-  readonly onFault: (name: 'short-write' | 'failed-sync' | 'disk-full') => void
+  readonly onFault: (name: DiskFaultName) => void
 }
 
 const NEEDS_ROOM: ReadonlySet<FileOperation['kind']> = new Set(['write', 'makeDirectory', 'link'])
@@ -52,8 +54,8 @@ const RECORDS = /\/topics\/.*\.log$/
 const INSTANT_PERCENT = 40
 
 export class SimulatedDisk {
+  faults: DiskFaults = HEALTHY_DISK
   readonly #options: SimulatedDiskOptions
-  #faults: DiskFaults = HEALTHY_DISK
   #fileSystem: MemoryFileSystem
   /** The clock of the running process; null without one. */
   #clock: Clock | null = null
@@ -65,14 +67,6 @@ export class SimulatedDisk {
 
   get fileSystem(): MemoryFileSystem {
     return this.#fileSystem
-  }
-
-  get faults(): DiskFaults {
-    return this.#faults
-  }
-
-  set faults(faults: DiskFaults) {
-    this.#faults = faults
   }
 
   /** Attaches a new process. Its file operations complete on its clock. */
@@ -117,7 +111,7 @@ export class SimulatedDisk {
 
   #drawFault(kind: FileOperation['kind'], path: string): Fault {
     const { random, onFault } = this.#options
-    const { shortWrites, failedSyncs, full, fullForRecords } = this.#faults
+    const { shortWrites, failedSyncs, full, fullForRecords } = this.faults
     if ((full && NEEDS_ROOM.has(kind)) || (fullForRecords && kind === 'write' && RECORDS.test(path))) {
       onFault('disk-full')
       return posixError('ENOSPC', path)
@@ -137,7 +131,7 @@ export class SimulatedDisk {
     const { random, speed } = this.#options
     const isSync = kind === 'sync' || kind === 'syncDirectory'
     if (!isSync && random.below(100) < INSTANT_PERCENT) return 0
-    const meanMs = (isSync ? speed.syncMs : speed.otherMs) * this.#faults.slowness
+    const meanMs = (isSync ? speed.syncMs : speed.otherMs) * this.faults.slowness
     return meanMs * exponential(random)
   }
 }

@@ -1,19 +1,14 @@
 // One node of a simulated cluster over all its runs: a real NodeServer on a simulated network, disk and clock.
+
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { ListenerFactory, Transport } from '../../net/transport.ts'
-import { createNodeCpu } from '../../platform/node/node-cpu.ts'
-import { createNodeMac } from '../../platform/node/node-crypto.ts'
-import { createThreadlessHashing } from '../../platform/node/node-hashing.ts'
-import { readConfig } from '../../server/config.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
-import { NodeServer } from '../../server/node-server.ts'
-import { nodeName } from '../cluster/cluster-node.ts'
-import { HaltableClock } from '../process/haltable-clock.ts'
-import { MemoryMachine, MemoryProcess } from '../process/memory-process.ts'
+import type { NodeServer } from '../../server/node-server.ts'
+import { NodeLifecycle, type NodeRun, nodeName, startServer } from '../cluster/node-lifecycle.ts'
+import type { SimulatedNetwork } from '../network/simulated-network.ts'
 import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock, type SimulatedClockOptions } from './simulated-clock.ts'
-import type { SimulatedDisk } from './simulated-disk.ts'
+import { type DiskFaultName, type DiskSpeed, SimulatedDisk } from './simulated-disk.ts'
 import type { SimulationKernel } from './simulation-kernel.ts'
 import { TraceLog } from './trace-log.ts'
 
@@ -21,46 +16,34 @@ const SECRET_BYTES = 32
 
 export const simulatedSecret = (): Uint8Array => new Uint8Array(SECRET_BYTES).fill(7)
 
-/** The speed and the error of a clock. */
-type ClockSettings = Pick<SimulatedClockOptions, 'rate' | 'wallAheadMs'>
-
-/** The calls of the network that a node needs. */
-interface NodeNetwork {
-  endpoint(party: { readonly name: string; readonly clock: SimulatedClock }): Transport & ListenerFactory
-  killed(name: string): void
-  powerLost(name: string): void
-  poweredOn(name: string): void
-}
-
+/** The options that all nodes of a simulated cluster share. */
 export interface SimulatedNodeOptions {
-  readonly id: NodeId
   readonly kernel: SimulationKernel
   readonly streams: RandomStreams
-  readonly network: NodeNetwork
-  readonly disk: SimulatedDisk
-  readonly config: ConfigSource
+  readonly network: SimulatedNetwork
+  readonly diskSpeed: DiskSpeed
   readonly onTrace: (line: string) => void
-  /** Called when the process ended itself or could not start. */
+  /** Called when a node crashed by itself, or failed to start or stop. */
   readonly onFailure: (failure: {
     readonly node: NodeId
     readonly reason: string
     readonly error: unknown
   }) => void
-  readonly onLoggedError: (node: NodeId, text: string) => void
-  readonly onLogEvent: (event: string) => void
-  /** Called before each callback of the node. */
-  readonly onCall?: () => void
+  readonly onDiskFault?: (node: NodeId, name: DiskFaultName) => void
+  readonly onLoggedError?: (node: NodeId, text: string) => void
+  /** Called with the name of each log event. */
+  readonly onLogEvent?: (event: string) => void
 }
 
-/** One run of the process of a node. */
-export interface NodeRun {
-  readonly number: number
+interface Options extends SimulatedNodeOptions {
+  readonly id: NodeId
+  readonly config: ConfigSource
+  /** Called before each callback into the node. */
+  readonly onCall: () => void
+}
+
+interface RunState {
   readonly clock: SimulatedClock
-  /** The same clock, counting the timers of the node. */
-  readonly counted: HaltableClock
-  readonly process: MemoryProcess
-  /** null until the start has completed. */
-  server: NodeServer | null
   isStopping: boolean
 }
 
@@ -68,78 +51,63 @@ export class SimulatedNode {
   readonly id: NodeId
   readonly name: string
   readonly disk: SimulatedDisk
-  readonly #options: SimulatedNodeOptions
-  readonly #machine = new MemoryMachine()
-  #runs = 0
-  #run: NodeRun | null = null
-  #clockSettings: ClockSettings = {}
+  /** The drift and offset of the clock. Takes effect at the next start. */
+  clockSettings: Pick<SimulatedClockOptions, 'rate' | 'wallAheadMs'> = {}
+  readonly #options: Options
+  readonly #lifecycle = new NodeLifecycle<RunState>()
 
-  constructor(options: SimulatedNodeOptions) {
+  constructor(options: Options) {
     this.#options = options
     this.id = options.id
     this.name = nodeName(options.id)
-    this.disk = options.disk
+    this.disk = new SimulatedDisk({
+      random: options.streams.stream(`${this.name}/disk`),
+      speed: options.diskSpeed,
+      onEvent: (text) => this.#trace(text),
+      onFault: (fault) => options.onDiskFault?.(this.id, fault),
+    })
   }
 
   /** The current run; null while the node is down. */
-  get run(): NodeRun | null {
-    return this.#run
+  get run(): (NodeRun & RunState) | null {
+    return this.#lifecycle.run
   }
 
   get server(): NodeServer | null {
-    return this.#run?.server ?? null
+    return this.run?.server ?? null
   }
 
   get isReady(): boolean {
-    const run = this.#run
+    const { run } = this
     return run !== null && !run.clock.isPaused && run.server?.isReady === true
-  }
-
-  /** The settings of the clock from the next start on. */
-  set clockSettings(settings: ClockSettings) {
-    this.#clockSettings = settings
   }
 
   /** Starts the process; `run` shows the result. Does nothing when the node runs. */
   start(): void {
-    if (this.#run !== null) return
+    if (this.run !== null) return
     const { kernel, streams, network, onTrace, onLoggedError, onLogEvent, onCall, id } = this.#options
-    const number = ++this.#runs
-    const clock = new SimulatedClock({
-      kernel,
-      ...this.#clockSettings,
-      ...(onCall === undefined ? {} : { onCall }),
-    })
-    const counted = new HaltableClock(clock)
-    const process = new MemoryProcess({
-      machine: this.#machine,
-      onFail: ({ reason, error }) => this.#failed(run, reason, error),
-    })
-    const run: NodeRun = { number, clock, counted, process, server: null, isStopping: false }
-    this.#run = run
+    const clock = new SimulatedClock({ kernel, ...this.clockSettings, onCall })
+    const run = this.#lifecycle.begin({ clock, isStopping: false }, ({ reason, error }) =>
+      this.#failed(run, reason, error),
+    )
     this.disk.attach(clock)
     network.poweredOn(this.name)
     const endpoint = network.endpoint({ name: this.name, clock })
-    onTrace(`${this.name} starts run ${number}`)
-    NodeServer.start({
+    this.#trace(`starts run ${run.number}`)
+    startServer(run, {
       environment: {
-        clock: counted,
-        random: streams.stream(`${this.name}/run-${number}`),
+        random: streams.stream(`${this.name}/run-${run.number}`),
         fileSystem: this.disk.fileSystem,
         transport: endpoint,
         listeners: endpoint,
-        process,
-        cpu: createNodeCpu(),
-        hashing: createThreadlessHashing(),
-        mac: createNodeMac(),
         log: new TraceLog({
           name: this.name,
           onLine: onTrace,
-          onEvent: onLogEvent,
-          onError: (text) => onLoggedError(id, text),
+          onEvent: (event) => onLogEvent?.(event),
+          onError: (text) => onLoggedError?.(id, text),
         }),
       },
-      config: readConfig({ flags: this.#options.config, environment: {}, file: null }),
+      flags: this.#options.config,
       secret: simulatedSecret(),
       software: 'vltava-simulation',
     }).then(
@@ -152,38 +120,36 @@ export class SimulatedNode {
 
   /** Kills the process as SIGKILL does. Written data stays. */
   kill(): void {
-    if (!this.#end('is killed')) return
-    this.disk.afterKill()
-    this.#options.network.killed(this.name)
+    if (this.run !== null) this.#exit('is killed')
   }
 
   /** Takes away the power: data that was not synced is lost or kept by chance. This also works on a stopped node. */
   losePower(): void {
     this.#end('loses power')
     this.disk.afterPowerLoss()
-    this.#machine.reboot()
+    this.#lifecycle.machine.reboot()
     this.#options.network.powerLost(this.name)
   }
 
   /** Pauses the process as SIGSTOP does. */
   pause(): void {
-    if (this.#run === null) return
-    this.#options.onTrace(`${this.name} is paused`)
-    this.#run.clock.pause()
+    if (this.run === null) return
+    this.#trace('is paused')
+    this.run.clock.pause()
   }
 
   /** Continues the process as SIGCONT does. */
   resume(): void {
-    if (this.#run?.clock.isPaused !== true) return
-    this.#options.onTrace(`${this.name} is resumed`)
-    this.#run.clock.resume()
+    if (this.run?.clock.isPaused !== true) return
+    this.#trace('is resumed')
+    this.run.clock.resume()
   }
 
   /** Stops the node as SIGTERM does, which takes time. `run` is null once it has stopped. */
   stop(): void {
-    const run = this.#run
+    const { run } = this
     if (run === null || run.server === null || run.isStopping) return
-    this.#options.onTrace(`${this.name} is told to stop`)
+    this.#trace('is told to stop')
     run.isStopping = true
     run.server.stop().then(
       () => this.#stopped(run),
@@ -193,39 +159,43 @@ export class SimulatedNode {
 
   /** Replaces the disk of a stopped node by an empty one. */
   wipe(): void {
-    if (this.#run !== null) throw new VltavaError('INVALID_ARGUMENT', `${this.name} runs`)
-    this.#options.onTrace(`${this.name} gets an empty disk`)
+    if (this.run !== null) throw new VltavaError('INVALID_ARGUMENT', `${this.name} runs`)
+    this.#trace('gets an empty disk')
     this.disk.replace()
   }
 
   #stopped(run: NodeRun): void {
-    if (this.#run !== run) return
-    if (run.counted.pendingTimers > 0) {
-      const left = new Error(`${run.counted.pendingTimers} of its timers wait (SIM-14)`)
+    if (this.run !== run) return
+    if (run.timers.pendingTimers > 0) {
+      const left = new Error(`${run.timers.pendingTimers} of its timers wait (SIM-14)`)
       this.#failed(run, 'the node has stopped in order, but', left)
       return
     }
-    this.#end('has stopped')
-    this.disk.afterKill()
-    this.#options.network.killed(this.name)
+    this.#exit('has stopped')
   }
 
   #failed(run: NodeRun, reason: string, error: unknown): void {
-    if (this.#run !== run) return
-    this.#options.onTrace(`${this.name} fails: ${reason}: ${String(error)}`)
-    this.#end('has ended itself')
-    this.disk.afterKill()
-    this.#options.network.killed(this.name)
+    if (this.run !== run) return
+    this.#trace(`fails: ${reason}: ${String(error)}`)
+    this.#exit('has ended itself')
     this.#options.onFailure({ node: this.id, reason, error })
   }
 
-  #end(how: string): boolean {
-    const run = this.#run
-    if (run === null) return false
-    this.#options.onTrace(`${this.name} ${how}`)
-    this.#run = null
-    run.clock.halt()
-    this.#machine.stop(run.process.identity)
-    return true
+  /** Ends the process while its machine stays up. */
+  #exit(how: string): void {
+    this.#end(how)
+    this.disk.afterKill()
+    this.#options.network.killed(this.name)
+  }
+
+  #end(how: string): void {
+    if (this.run === null) return
+    this.#trace(how)
+    this.run.clock.halt()
+    this.#lifecycle.end()
+  }
+
+  #trace(text: string): void {
+    this.#options.onTrace(`${this.name} ${text}`)
   }
 }

@@ -15,9 +15,9 @@ export interface SimulationKernelOptions {
   readonly random: Random
   readonly fence: Fence
   /** Called before and after every turn in which simulated code runs (see `NodePoison`). */
-  readonly onTurn?: { begin(): void; end(): void }
+  readonly onTurn?: { begin(): void; end(): void } | undefined
   /** Called when an event is scheduled between two turns: something real has called simulated code. */
-  readonly onStray?: () => void
+  readonly onStray?: (() => void) | undefined
 }
 
 export interface RunOptions {

@@ -8,7 +8,7 @@ export interface TraceOptions {
   readonly digest: Digest
   readonly nowMs: () => number
   /** Called with each new line. */
-  readonly onLine?: (line: string) => void
+  readonly onLine?: ((line: string) => void) | undefined
 }
 
 /**
@@ -44,13 +44,15 @@ export class Trace {
     return [...this.#recent.slice(start), ...this.#recent.slice(0, start)]
   }
 
-  add(text: string): void {
+  /** @returns the line with its timestamp */
+  add(text: string): string {
     const line = `${this.#options.nowMs().toFixed(3)} ${text}`
     this.#recent[this.#lines % LINES_SHOWN] = line
     this.#waiting += `${line}\n`
     this.#lines++
     if (this.#lines % PREFIX_LINES === 0) this.#prefixes.push(this.digest())
     this.#options.onLine?.(line)
+    return line
   }
 
   digest(): string {

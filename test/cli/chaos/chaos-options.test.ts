@@ -88,6 +88,10 @@ describe('parseFaults', () => {
     expect(parseFaults('partition,kill, pause,,kill')).toEqual(['kill', 'pause', 'partition'])
   })
 
+  it('the names of the simulation -> the same faults under their released names', () => {
+    expect(parseFaults('slow-link,break,reset')).toEqual(['reset', 'slow'])
+  })
+
   it.each(['meteor', 'kill,meteor', '', ','])('%j -> an error that lists the names', (text) => {
     expect(() => parseFaults(text)).toThrow(UsageError)
     expect(() => parseFaults(text)).toThrow(

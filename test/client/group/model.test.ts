@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { ConsumerRecord, GroupConsumer, RunOptions, VltavaError } from '../../../src/index.ts'
-import { between, chance, oneOf } from '../../../src/testing/simulation/draw.ts'
+import { between, chance, oneOf } from '../../../src/testing/process/random-choices.ts'
 import { errorOf, logOfWarnings, type Stage, staged, textOf } from './stage.ts'
 
 const PARTITIONS = [0, 1]

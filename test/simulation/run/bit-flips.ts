@@ -11,7 +11,7 @@ import {
   HEADER_BYTES,
   nextOffsetOf,
 } from '../../../src/record/batch-format.ts'
-import { chance, oneOf } from '../../../src/testing/simulation/draw.ts'
+import { chance, oneOf } from '../../../src/testing/process/random-choices.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedDisk } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'

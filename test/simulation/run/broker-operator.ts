@@ -1,7 +1,7 @@
 // An operator who drains and unregisters brokers and lets them return, while the cluster is under load and faults.
 import { toVltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { between, chance, exponential, oneOf } from '../../../src/testing/simulation/draw.ts'
+import { between, chance, exponential, oneOf } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { askForMove, type CopiesOperatorOptions, nodesOf, repeat, sleep, TIMEOUT_MS } from './operator.ts'
 

@@ -1,7 +1,7 @@
 // Files of other programs in a data directory, such as a backup or the results of fsck. Vltava must not touch them (STO-24).
 import type { Random } from '../../../src/base/random.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { oneOf } from '../../../src/testing/simulation/draw.ts'
+import { oneOf } from '../../../src/testing/process/random-choices.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { InvariantViolation } from '../invariants/violation.ts'

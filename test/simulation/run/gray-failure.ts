@@ -7,7 +7,7 @@ import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/meta
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import { oneOf, shuffled } from '../../../src/testing/simulation/draw.ts'
+import { oneOf, shuffled } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulationPlan } from './simulation-plan.ts'

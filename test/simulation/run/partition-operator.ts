@@ -1,6 +1,6 @@
 // An operator who adds partitions to topics while the cluster is under load and faults.
 import type { PartitionIndex } from '../../../src/model/ids.ts'
-import { between, oneOf } from '../../../src/testing/simulation/draw.ts'
+import { between, oneOf } from '../../../src/testing/process/random-choices.ts'
 import { type OperatorOptions, repeat, TIMEOUT_MS } from './operator.ts'
 
 /** Enough partitions for several placements. More would only cost time. */

@@ -1,6 +1,6 @@
 // An operator who changes settings of brokers and the throttles of moves while the cluster is under load and faults.
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { chance, oneOf } from '../../../src/testing/simulation/draw.ts'
+import { chance, oneOf } from '../../../src/testing/process/random-choices.ts'
 import { nodesOf, type OperatorOptions, repeat, sleep, TIMEOUT_MS } from './operator.ts'
 
 /** Values that have an effect within a run. */

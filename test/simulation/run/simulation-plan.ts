@@ -2,9 +2,9 @@
 // another combination (swarm testing, SIM-9). A new choice draws last or from a stream of its own, so that earlier seeds keep
 // their runs.
 import type { Random } from '../../../src/base/random.ts'
-import { between, chance, oneOf } from '../../../src/testing/simulation/draw.ts'
-import { FAULT_NAMES, type FaultName, type FaultPlan } from '../../../src/testing/simulation/nemesis.ts'
-import type { DiskSpeed } from '../../../src/testing/simulation/simulated-disk.ts'
+import { FAULT_NAMES, type FaultName } from '../../../src/testing/cluster/faults.ts'
+import { between, chance, oneOf } from '../../../src/testing/process/random-choices.ts'
+import type { WorldPlan } from '../../../src/testing/simulation/world.ts'
 
 /** Faults that were added later. They are drawn last. */
 const LATER_FAULTS: readonly FaultName[] = ['dead-flip', 'stop-power-loss', 'foreign-files', 'blackout']
@@ -22,15 +22,9 @@ export interface TopicPlan {
   readonly usedBy?: 'sessions' | 'groups'
 }
 
-export interface SimulationPlan extends FaultPlan {
-  readonly nodes: number
-  /** The first nodes are controllers as well, this many. The others are brokers only. */
-  readonly voters: number
-  /** The number of racks, below the number of nodes; absent: nodes have no rack. */
-  readonly racks?: number
+export interface SimulationPlan extends WorldPlan {
   readonly settings: Readonly<Record<string, number>>
   readonly topics: readonly TopicPlan[]
-  readonly disk: DiskSpeed
   /** Virtual milliseconds with faults. */
   readonly safetyMs: number
   /** Whether one node may stay away for good in the end, when the others could go on without it. */

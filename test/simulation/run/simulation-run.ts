@@ -6,19 +6,17 @@ import type { HistoryKey } from '../../../src/history/history.ts'
 import { historyKey, parseHistoryKey } from '../../../src/history/history-key.ts'
 import type { NodeId, Offset } from '../../../src/model/ids.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { createNodeDigest } from '../../../src/platform/node/node-crypto.ts'
-import { createNodeFence } from '../../../src/platform/node/node-fence.ts'
-import { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import { chance } from '../../../src/testing/simulation/draw.ts'
-import { blackOut, type FaultName, Nemesis } from '../../../src/testing/simulation/nemesis.ts'
+import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
+import { chance } from '../../../src/testing/process/random-choices.ts'
+import { blackOut, type FaultHooks, type FaultName } from '../../../src/testing/simulation/nemesis.ts'
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
-import { type ObservedNode, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
-import {
-  type RunEnd,
+import type { ObservedNode, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type {
+  RunEnd,
   SimulationKernel,
-  type SimulationKernelOptions,
+  SimulationKernelOptions,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
-import { Trace } from '../../../src/testing/simulation/trace.ts'
+import { World } from '../../../src/testing/simulation/world.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
@@ -45,8 +43,6 @@ const BACK_MAX_MS = 2_000
 /** The number of successive messages and syncs until a record is acknowledged over new connections. */
 const BACK_MESSAGES = 20
 const BACK_SYNCS = 10
-/** After a disk fault, the end of the process that uses the disk is no error for this virtual time. */
-const EXCUSE_MS = 60_000
 /** Scrubs often enough to find damage in unread records within a run. */
 const QUICK_SCRUB = {
   'log.scrub.interval.ms': 3_000,
@@ -97,18 +93,16 @@ class SimulationRun {
   readonly #streams: RandomStreams
   readonly #plan: SimulationPlan
   readonly #kernel: SimulationKernel
-  readonly #trace: Trace
+  readonly #world: World
   readonly #network: SimulatedNetwork
   readonly #cluster: SimulatedCluster
   readonly #copies: KeptCopies
   readonly #spareNodes: SpareNodes
   readonly #bitFlips: BitFlips
   readonly #foreignFiles: ForeignFiles
-  readonly #nemesis: Nemesis
   readonly #workload: Workload
   readonly #invariants = new ClusterInvariants()
   readonly #marks = new Map<string, number>()
-  readonly #lastDiskFaultMs = new Map<NodeId, number>()
   /** The largest log start offset of any replica of each key. */
   readonly #logStarts = new Map<HistoryKey, number>()
   #acknowledged = 0
@@ -119,27 +113,10 @@ class SimulationRun {
     this.#options = options
     this.#streams = new RandomStreams(options.seed)
     this.#plan = planOf(this.#streams, options.faults)
-    this.#kernel = new SimulationKernel({
-      random: this.#streams.stream('order'),
-      fence: createNodeFence(),
-      onStray: () => this.#fail(new Error('SIM-5: something real has woken simulated code')),
-      ...(options.onTurn === undefined ? {} : { onTurn: options.onTurn }),
-    })
-    this.#trace = new Trace({
-      digest: createNodeDigest(),
-      nowMs: () => this.#kernel.nowMs,
-      ...(options.onLine === undefined ? {} : { onLine: options.onLine }),
-    })
-    const { latency, bytesPerMs } = this.#plan
-    const cpu = createNodeCpu()
-    this.#network = new SimulatedNetwork({
-      random: this.#streams.stream('network'),
-      onEvent: (event) => this.#trace.add(event),
-      crc32c: (bytes) => cpu.crc32c(bytes),
-      link: { latency, bytesPerMs },
-      backsOff: this.#plan.faults.includes('blackout'),
-    })
-    this.#cluster = this.#newCluster()
+    this.#world = this.#newWorld()
+    this.#kernel = this.#world.kernel
+    this.#network = this.#world.network
+    this.#cluster = this.#world.cluster
     this.#copies = new KeptCopies({
       newestMetadata: () => this.#invariants.newestMetadata,
       spoilt: ({ topic, partition }) => [
@@ -157,7 +134,7 @@ class SimulationRun {
     })
     this.#bitFlips = new BitFlips({
       ...this.#common(),
-      cpu,
+      cpu: createNodeCpu(),
       random: this.#streams.stream('bit-flips'),
       newestMetadata: () => this.#invariants.newestMetadata,
       committedEnd: (key) => this.#invariants.committedEnd(key),
@@ -168,7 +145,6 @@ class SimulationRun {
       ...this.#common(),
       random: this.#streams.stream('foreign-files'),
     })
-    this.#nemesis = this.#newNemesis()
     this.#workload = new Workload({
       ...this.#common(),
       copies: this.#copies,
@@ -186,7 +162,7 @@ class SimulationRun {
   async run(): Promise<SimulationResult> {
     let failure: SimulationResult['failure'] = null
     try {
-      this.#trace.add(`seed ${this.#options.seed} ${JSON.stringify(this.#plan)}`)
+      this.#world.log(`seed ${this.#options.seed} ${JSON.stringify(this.#plan)}`)
       await this.#safetyPhase()
       await this.#livenessPhase()
       await this.#finalPhase()
@@ -203,14 +179,14 @@ class SimulationRun {
       seed: this.#options.seed,
       plan: this.#plan,
       failure,
-      digest: this.#trace.digest(),
-      prefixes: this.#trace.prefixes,
+      digest: this.#world.trace.digest(),
+      prefixes: this.#world.trace.prefixes,
       events: this.#kernel.events,
       virtualMs: this.#kernel.nowMs,
       marks: this.#marks,
       operations: this.#workload.recorder.events.length / 2,
       acknowledged: this.#acknowledged,
-      recent: this.#trace.recent,
+      recent: this.#world.trace.recent,
     }
   }
 
@@ -223,18 +199,18 @@ class SimulationRun {
     this.#inTurn(() => this.#workload.start())
     // Most clusters form without faults. The others must survive faults during their formation.
     if (chance(random, 70)) await this.#advance(3_000)
-    this.#inTurn(() => this.#nemesis.start())
+    this.#inTurn(() => this.#world.nemesis.start())
     await this.#advance(this.#plan.safetyMs)
   }
 
   async #livenessPhase(): Promise<void> {
-    this.#trace.add('all faults are over')
+    this.#world.log('all faults are over')
     const rest = new ClusterAtRest(this.#cluster, {
       dead: this.#spareNodes.chooseDead(this.#streams.stream('dead')),
       plan: this.#plan,
     })
     this.#inTurn(() => {
-      this.#nemesis.stop()
+      this.#world.nemesis.stop()
       this.#workload.calm()
       if (rest.dead !== null) this.#cluster.node(rest.dead).kill()
     })
@@ -272,7 +248,7 @@ class SimulationRun {
     if (failure === null) return
     const { kind, key, leader } = failure.target
     this.#mark(`gray ${kind}`)
-    this.#trace.add(`gray failure of ${key}, led by ${leader}: ${kind}`)
+    this.#world.log(`gray failure of ${key}, led by ${leader}: ${kind}`)
     // A replica with a flipped bit is a second failure: it leaves the ISR until it is repaired.
     const { topic, partition } = parseHistoryKey(key)
     const isDamaged = this.#bitFlips.nodesLeft(topic, partition).length > 0
@@ -482,50 +458,42 @@ class SimulationRun {
       streams: this.#streams,
       cluster: this.#cluster,
       plan: this.#plan,
-      onTrace: (line) => this.#trace.add(line),
+      onTrace: (line) => this.#world.log(line),
     }
   }
 
-  #newCluster(): SimulatedCluster {
-    return new SimulatedCluster({
-      kernel: this.#kernel,
+  #newWorld(): World {
+    return new World({
       streams: this.#streams,
-      network: this.#network,
-      nodes: this.#plan.nodes,
-      voters: this.#plan.voters,
-      racks: this.#plan.racks ?? null,
+      plan: this.#plan,
+      faultHooks: this.#faultHooks(),
+      onLine: this.#options.onLine,
+      onTurn: this.#options.onTurn,
+      onStray: () => this.#fail(new Error('SIM-5: something real has woken simulated code')),
       settings: { ...this.#plan.settings, ...QUICK_SCRUB, ...accessSettings(this.#plan) },
       ...loginOf(this.#plan, 'admin'),
-      diskSpeed: this.#plan.disk,
-      onTrace: (line) => this.#trace.add(line),
       onLogEvent: (event) => this.#noteLogged(event),
-      onDiskFault: (node, name) => {
-        if (name !== 'short-write') this.#lastDiskFaultMs.set(node, this.#kernel.nowMs)
-        this.#mark(`disk ${name}`)
-      },
+      onDiskFault: (_, name) => this.#mark(`disk ${name}`),
       onFailure: ({ node, reason, error }) => {
         this.#mark(`node-ended-itself`)
         const isUnregistered =
           reason === UNREGISTERED && this.#invariants.newestMetadata?.brokers.has(node) === false
         if (isUnregistered) this.#mark('unregistered broker ended')
-        else if (!this.#isExcused(node))
+        else if (!this.#world.hasRecentDiskFault(node))
           this.#fail(new Error(`JEP-4: node ${node}: ${reason}: ${describeError(error)}`))
-        this.#nemesis.nodeEnded(this.#cluster.node(node))
+        this.#world.nemesis.nodeEnded(this.#cluster.node(node))
       },
       onLoggedError: (node, text) => {
         const hasFlips = this.#marks.has('fault bit-flip') || this.#marks.has('fault dead-flip')
         const isFound = hasFlips && /^log-damaged|^compaction-failed .*CorruptLogError/.test(text)
-        if (!isFound && !this.#isExcused(node))
+        if (!isFound && !this.#world.hasRecentDiskFault(node))
           this.#fail(new Error(`JEP-4: node ${node} logged an error: ${text}`))
       },
     })
   }
 
-  #newNemesis(): Nemesis {
-    return new Nemesis({
-      ...this.#common(),
-      network: this.#network,
-      random: this.#streams.stream('nemesis'),
+  #faultHooks(): FaultHooks {
+    return {
       onFault: (name) => this.#mark(`fault ${name}`),
       mayWipe: (id) => this.#spareNodes.mayWipe(id),
       onWiped: (id) => {
@@ -536,12 +504,7 @@ class SimulationRun {
       flipBit: (node, where) => this.#bitFlips.strike(node, where),
       addForeignFiles: (node) => this.#foreignFiles.add(node),
       mayStrikeAfterWipe: (id) => this.#spareNodes.mayStrikeAfterWipe(id),
-    })
-  }
-
-  #isExcused(node: NodeId): boolean {
-    const { nowMs } = this.#kernel
-    return nowMs - (this.#lastDiskFaultMs.get(node) ?? Number.NEGATIVE_INFINITY) < EXCUSE_MS
+    }
   }
 
   #noteLogged(event: string): void {

@@ -11,11 +11,13 @@ import { HistoryRecorder } from '../../../src/history/history-recorder.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
+import { between, chance, exponential, oneOf } from '../../../src/testing/process/random-choices.ts'
 import { finalPhase } from '../../../src/testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../../src/testing/recording/recorded-consumer.ts'
+import type { RecordedProcessOptions } from '../../../src/testing/recording/recorded-process.ts'
 import { RecordedProducer, type SendOutcome } from '../../../src/testing/recording/recorded-producer.ts'
 import type { ValueCodec } from '../../../src/testing/recording/value-codec.ts'
-import { between, chance, exponential, oneOf, shuffled } from '../../../src/testing/simulation/draw.ts'
+import { consumeLoop, produceLoop } from '../../../src/testing/recording/workload.ts'
 import type { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import type { SimulatedClient, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
@@ -269,20 +271,22 @@ export class Workload {
       // Rarely, because padding that shrinks rolls few segments.
       compression: chance(this.#random(`compression-${number}`), 10) ? 'lz4' : 'none',
     })
-    while (!this.#isStopping && this.#values < VALUES_MAX) {
-      if (chance(random, 1)) await producer.crash()
-      const key = oneOf(random, this.#keys)
-      const values = Array.from(
-        { length: between(random, 1, plan.recordsPerSendMax) },
-        () => `v${++this.#values}`,
-      )
+    const loop = {
+      random,
+      keys: this.#keys,
+      isRunning: () => !this.#isStopping && this.#values < VALUES_MAX,
+      crashPercent: 1,
+      valuesMax: plan.recordsPerSendMax,
+      nextValue: () => `v${++this.#values}`,
+    }
+    await produceLoop(producer, loop, async (key, values) => {
       const { type, offsets, error } = await this.#send(producer, key, values)
       this.#options.onTrace(
         `producer-${number} ${type} ${key} ${values[0]}+${values.length} ${offsets.join(',')} ${error?.code ?? ''}`,
       )
       this.#options.onMark(`send ${type}`)
       await sleep(clock, Math.max(plan.thinkMs, this.#thinkMsMin) * exponential(random))
-    }
+    })
     await producer.close()
   }
 
@@ -304,13 +308,9 @@ export class Workload {
       },
       forgetsEpochs: chance(random, 25),
     })
-    await consumer.assign(this.#keys, { from: 'beginning' })
-    while (!this.#isStopping) {
-      if (chance(random, 2)) {
-        if (chance(random, 50)) await consumer.crash()
-        const keys = shuffled(random, this.#keys).slice(0, between(random, 1, this.#keys.length))
-        await consumer.assign(keys, { from: oneOf(random, ['beginning', 'last', 'last', 'last', 'last']) })
-      }
+    const from = ['beginning', 'last', 'last', 'last', 'last'] as const
+    const loop = { random, keys: this.#keys, isRunning: () => !this.#isStopping, crashPercent: 50, from }
+    await consumeLoop(consumer, loop, async () => {
       const { type, records, error } = await consumer.poll({
         timeoutMs: between(random, 10, 1_000),
         recordsMax: between(random, 1, 100),
@@ -326,7 +326,7 @@ export class Workload {
         await consumer.assign(this.#keys, { from: 'beginning' })
       }
       await sleep(clock, Math.max(this.#options.plan.thinkMs, this.#thinkMsMin) * exponential(random))
-    }
+    })
     await consumer.close()
   }
 
@@ -434,20 +434,8 @@ export class Workload {
     }
   }
 
-  #recording(): {
-    readonly recorder: HistoryRecorder
-    readonly nowMs: () => number
-    readonly nextProcess: () => number
-    readonly codec: ValueCodec
-  } {
-    const { kernel } = this.#options
-    const { recorder } = this
-    return {
-      recorder,
-      nowMs: () => kernel.nowMs,
-      nextProcess: () => recorder.newProcess(),
-      codec: this.#codec,
-    }
+  #recording(): RecordedProcessOptions & { readonly codec: ValueCodec } {
+    return { recorder: this.recorder, nowMs: () => this.#options.kernel.nowMs, codec: this.#codec }
   }
 
   #random(name: string): Random {

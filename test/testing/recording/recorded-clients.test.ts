@@ -15,7 +15,6 @@ function worldOf(sim: Simulation) {
     clock,
     recorder,
     nowMs: () => clock.monotonicMs(),
-    nextProcess: () => recorder.newProcess(),
   }
   return { ...shared, shared, cluster }
 }

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../src/base/random.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { between, chance, exponential, oneOf, shuffled } from '../../../src/testing/simulation/draw.ts'
+import { between, chance, exponential, oneOf, shuffled } from '../../../src/testing/process/random-choices.ts'
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 
 function draws(random: Random, count = 20): number[] {

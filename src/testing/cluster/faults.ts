@@ -1,0 +1,35 @@
+// The fault names shared by the simulation, `simulate` and `vltava chaos run`. Seeds pick faults by index, so keep the order.
+
+/** The faults that users of `vltava/testing` can enable. docs/testing.md describes them. */
+export const PUBLIC_FAULTS = [
+  'kill',
+  'kill-all',
+  'power-loss',
+  'power-loss-all',
+  'restart',
+  'restart-all',
+  'pause',
+  'pause-kill',
+  'partition',
+  'cut',
+  'break',
+  'slow-link',
+  'slow-disk',
+  'short-writes',
+  'failed-sync',
+  'full-disk',
+  'clock',
+] as const
+
+/** Includes the internal faults, which clients cannot distinguish from a kill or a network partition. */
+export const FAULT_NAMES = [
+  ...PUBLIC_FAULTS,
+  ...(['wipe', 'bit-flip', 'dead-flip', 'stop-power-loss', 'foreign-files', 'blackout'] as const),
+] as const
+
+export type FaultName = (typeof FAULT_NAMES)[number]
+
+/** The names under which `vltava chaos run` released two of the faults. It prints these, and accepts both. */
+export const FAULT_ALIASES = { break: 'reset', 'slow-link': 'slow' } as const
+
+export type FaultAlias = (typeof FAULT_ALIASES)[keyof typeof FAULT_ALIASES]

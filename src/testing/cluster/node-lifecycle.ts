@@ -1,0 +1,72 @@
+// The life cycle of a node that runs inside this process, shared by the test cluster and the simulation. A "run" is one process
+// lifetime, from a start to the next kill, crash or shutdown. The caller supplies the clock, disk and network of each run.
+import type { Clock } from '../../base/clock.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { createNodeCpu } from '../../platform/node/node-cpu.ts'
+import { createNodeMac } from '../../platform/node/node-crypto.ts'
+import { createThreadlessHashing } from '../../platform/node/node-hashing.ts'
+import { readConfig } from '../../server/config.ts'
+import type { ConfigSource } from '../../server/config-sources.ts'
+import type { Environment } from '../../server/node-environment.ts'
+import { NodeServer, type NodeServerOptions } from '../../server/node-server.ts'
+import { HaltableClock } from '../process/haltable-clock.ts'
+import { MemoryMachine, MemoryProcess, type ProcessFailure } from '../process/memory-process.ts'
+
+export interface NodeRun {
+  /** Counts the runs of this node, from 1. */
+  readonly number: number
+  /** The clock that the server uses. It tracks the server's pending timers, and halts when the run ends. */
+  readonly timers: HaltableClock
+  readonly process: MemoryProcess
+  /** null until startup has completed. */
+  server: NodeServer | null
+}
+
+export class NodeLifecycle<State extends { readonly clock: Clock }> {
+  readonly machine = new MemoryMachine()
+  /** null while the node is down. */
+  run: (NodeRun & State) | null = null
+  #runs = 0
+
+  /** @param onFail called if the server terminates its own process after a fatal error */
+  begin(state: State, onFail: (failure: ProcessFailure) => void): NodeRun & State {
+    const process = new MemoryProcess({ machine: this.machine, onFail })
+    const timers = new HaltableClock(state.clock)
+    this.run = { ...state, number: ++this.#runs, timers, process, server: null }
+    return this.run
+  }
+
+  /** Terminates the current run like SIGKILL. The caller then releases its files and sockets. */
+  end(): void {
+    this.run?.timers.halt()
+    this.run?.process.kill()
+    this.run = null
+  }
+}
+
+type ServerOptions = Pick<NodeServerOptions, 'secret' | 'software'> & {
+  readonly flags: ConfigSource
+  readonly environment: Omit<Environment, 'clock' | 'process' | 'cpu' | 'hashing' | 'mac'>
+}
+
+export function startServer(
+  run: NodeRun,
+  { flags, environment, ...rest }: ServerOptions,
+): Promise<NodeServer> {
+  return NodeServer.start({
+    ...rest,
+    config: readConfig({ flags, environment: {}, file: null }),
+    environment: {
+      ...environment,
+      clock: run.timers,
+      process: run.process,
+      cpu: createNodeCpu(),
+      hashing: createThreadlessHashing(),
+      mac: createNodeMac(),
+    },
+  })
+}
+
+export function nodeName(id: NodeId): string {
+  return `node-${id}`
+}

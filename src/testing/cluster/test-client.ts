@@ -1,0 +1,36 @@
+import type { Clock } from '../../base/clock.ts'
+import type { Random } from '../../base/random.ts'
+import { Client } from '../../client/client.ts'
+import type { Auth } from '../../client/common/auth.ts'
+import { type CreateClientOptions, resolveEntryOptions } from '../../client/common/client-options.ts'
+import type { Transport } from '../../net/transport.ts'
+import { createNodeCpu } from '../../platform/node/node-cpu.ts'
+import { createThreadlessHashing } from '../../platform/node/node-hashing.ts'
+
+/** The options of `createClient`, without `bootstrap`, which the cluster supplies. */
+export type TestClientOptions = Omit<CreateClientOptions, 'bootstrap'>
+
+interface TestClientContext {
+  readonly bootstrap: string
+  readonly nodeSettings: Readonly<Record<string, unknown>> | undefined
+  /** Used if the nodes require authentication and the options have no `auth`. */
+  readonly defaultAuth: Auth
+  readonly clock: Clock
+  readonly random: Random
+  /** Called once the options have been validated. */
+  readonly transport: () => Transport
+}
+
+/** Creates a client of a test cluster or a simulated cluster. @throws VltavaError INVALID_ARGUMENT naming the invalid option */
+export function createTestClient(options: TestClientOptions, context: TestClientContext): Client {
+  const { nodeSettings, defaultAuth, clock, random } = context
+  const needsAuth = String(nodeSettings?.['login']).trim().toLowerCase() === 'required'
+  const { auth = needsAuth ? defaultAuth : null } = options
+  const { bootstrap, settings, log } = resolveEntryOptions({ ...options, auth, bootstrap: context.bootstrap })
+  const platform = {
+    cpu: createNodeCpu(),
+    hashing: createThreadlessHashing(),
+    transport: context.transport(),
+  }
+  return new Client({ bootstrap, settings, environment: { ...platform, clock, random, log } })
+}
