@@ -6,7 +6,7 @@ import { eventOf, type HistoryIndex, type KeyIndex } from './history-index.ts'
 interface Consumed {
   readonly offset: number
   count: number
-  /** At most the first `EVIDENCE_MAX`. */
+  /** The first `EVIDENCE_MAX` events that consumed the value. */
   readonly events: number[]
 }
 

@@ -1,6 +1,6 @@
-// CHK-15: cycles in the order of operations, which no correct log can explain. G0 is a cycle of writes alone. G1c is a cycle in which
-// values flow from writers to readers. The suffix -process means that the proof also needs the order within a process, and
-// -realtime that it needs the clock.
+// CHK-15: finds dependency cycles between operations, which no correct log can produce. In Adya's terms, G0 is a cycle of
+// write-write edges, and G1c a cycle with write-read edges. The suffix -process means that the cycle also needs the order within
+// a process, and -realtime that it needs real-time order.
 import type { CycleEdge, CycleName, Excuse, Report, Tell } from './finding.ts'
 import { eventOf, type HistoryIndex } from './history-index.ts'
 import { EDGE, type OperationGraph, operationGraph } from './operation-graph.ts'
@@ -15,7 +15,7 @@ interface Family {
 }
 
 const G0: Family = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
-/** A cycle that needs the order of writes has an excuse. So the search without that order comes first. */
+/** Cycles that depend on write-write edges are allowed by default, so the search without those edges comes first. */
 const G1C: readonly Family[] = [
   { name: 'G1c', kinds: EDGE.wr, closing: EDGE.wr },
   { name: 'G1c', kinds: EDGE.ww | EDGE.wr, closing: EDGE.wr, excuse: 'write-order' },
@@ -26,7 +26,7 @@ const ORDERS = [0, EDGE.process, EDGE.process | EDGE.realtime] as const
 
 export function checkCycles(history: HistoryIndex, wwEdges: boolean, tell: Tell): void {
   const graph = operationGraph(history, wwEdges)
-  // Without a cycle over all edges, a subset of them has none either.
+  // If the full graph is acyclic, so is every subgraph.
   const all = EDGE.ww | EDGE.wr | EDGE.process | EDGE.realtime
   if (strongComponents(graph, all).every((component) => component === -1)) return
   for (const families of [[G0], G1C]) {
@@ -44,13 +44,13 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, tell: Tell)
   }
 }
 
-/** A step of a cycle: the node, and the edge that leads on from it. */
+/** A node of a cycle and its outgoing edge. */
 interface Step {
   readonly node: number
   readonly edge: number
 }
 
-/** Yields one cycle for each component that has a closing edge and no known node. */
+/** Yields one cycle per strongly connected component that has a `closing` edge and no already reported node. */
 function* cyclesOf(
   graph: OperationGraph,
   search: { readonly mask: number; readonly closing: number; readonly known: ReadonlySet<number> },
@@ -72,7 +72,7 @@ function* cyclesOf(
   }
 }
 
-/** The path with the fewest edges. Edges between end nodes do not count. */
+/** Breadth-first search. Edges that leave completion nodes (see `operationGraph`) have length 0. */
 function shortestPath(
   graph: OperationGraph,
   search: {
@@ -89,7 +89,7 @@ function shortestPath(
   let level: { readonly node: number; readonly by: Step | null }[] = [{ node: from, by: null }]
   while (!cameBy.has(to)) {
     const next: typeof level = []
-    // The level grows while it is walked.
+    // `level` grows during the iteration.
     for (const { node, by } of level) {
       if (cameBy.has(node)) continue
       cameBy.set(node, by)
@@ -130,7 +130,7 @@ function tellCycle(
   tell(report, found.family.excuse)
 }
 
-/** The cycle as edges between operations, without the end nodes. */
+/** Converts a cycle to edges between operations, skipping the completion nodes. */
 function edgesOf(
   { operations, kinds, reasons, targets }: OperationGraph,
   cycle: readonly Step[],

@@ -15,15 +15,15 @@ import { type RecordKeyOf, Superseded } from './superseded.ts'
 
 export interface CheckOptions extends FindingRules {
   /**
-   * Whether the search for cycles also uses the order of writes by offset. Cycles that need it are errors only if they are
-   * forbidden. Default false.
+   * Whether cycle detection also uses write-write edges (the offset order of writes). Cycles that need them are errors only if
+   * listed in `forbidden`. Default false.
    */
   readonly wwEdges?: boolean
-  /** The log start offset of each key at the end. Records below it may have been deleted. Default: no record was deleted. */
+  /** The final log start offset of each partition. Records below it may have been deleted. Default: nothing was deleted. */
   readonly logStartOffsets?: ReadonlyMap<HistoryKey, number>
-  /** The keys of the records in compacted topics. A record may be missing when a later one has its key. Default: no compaction. */
+  /** For compacted topics: maps a value to its record key. A record may be missing if a later one has the same key. */
   readonly recordKeyOf?: RecordKeyOf
-  /** The longest lag of a poll in the final phase, in milliseconds. Default: no limit. */
+  /** The maximum allowed lag of a poll in the final phase. Default: no limit. */
   readonly finalLagMaxMs?: number
 }
 
@@ -37,24 +37,24 @@ export interface HistoryStatistics {
   /** Values that were sent: `acknowledged`, `failed` and `indefinite` together. */
   readonly sent: number
   readonly acknowledged: number
-  /** Values that were certainly not written. */
+  /** Values that were definitely not written. */
   readonly failed: number
   /** Values with an unknown outcome. */
   readonly indefinite: number
-  /** Different values that successful polls returned. */
+  /** Distinct values returned by successful polls. */
   readonly read: number
   /** Acknowledged values that were never read. */
   readonly unread: number
-  /** Operations that never ended. */
+  /** Operations that never completed. */
   readonly open: number
-  /** A lower bound of the longest lag of a reader (CHK-16). */
+  /** A lower bound on the worst consumer lag (CHK-16). */
   readonly worstLagMs: number
 }
 
 export interface CheckedHistory {
-  /** Whether no finding is an error. */
+  /** True if no finding is an error. */
   readonly valid: boolean
-  /** Errors first. For each name at most `findingsMax` errors and as many allowed findings. */
+  /** Errors first. Per name, at most `findingsMax` errors and `findingsMax` allowed findings. */
   readonly findings: readonly Finding[]
   /** The number of findings of each name, including those that were not kept. */
   readonly counts: ReadonlyMap<CheckName, NameCount>
@@ -62,9 +62,9 @@ export interface CheckedHistory {
 }
 
 /**
- * Runs all checks. Time and memory grow in proportion to the number of records, apart from sorting.
- * @throws VltavaError INVALID_ARGUMENT when the events are not a valid history: a process does two operations at once, time goes
- *   back, or a value is sent twice to one key. The message names the event.
+ * Runs all checks. Time and memory are linear in the number of records, apart from sorting.
+ * @throws VltavaError INVALID_ARGUMENT, naming the event, if the history is malformed: a process has two operations in flight,
+ * time goes backwards, or a value is sent twice to one partition
  */
 export function checkHistory(events: readonly HistoryEvent[], options: CheckOptions = {}): CheckedHistory {
   const history = indexHistory(events)

@@ -1,34 +1,34 @@
-// CHK-16: the lag of readers, as a lower bound. A record exists at the latest when an event first showed it or a later record. If a
-// poll began after that moment and did not return the record, the reader lagged by the time between.
+// CHK-16: a lower bound on consumer lag. A record is known to exist once any event has shown it or a later offset. If a poll
+// starts after that and does not return the record, the consumer lags by at least the time in between.
 import type { Tell } from './finding.ts'
 import type { HistoryKey } from './history.ts'
 import { eventOf, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
 
-/** The time at which each offset existed at the latest. Both lists are sorted in ascending order. */
+/** The time by which each offset is known to have existed. Both lists are ascending. */
 interface Births {
   readonly offsets: number[]
   readonly timesMs: number[]
 }
 
-/** The position of a reader in a key that is assigned to it. */
+/** A consumer's position in one assigned partition. */
 interface Reading {
   readonly log: KeyIndex
-  /** The last offset read; -1 before the first, when it reads from the beginning. */
+  /** The last offset read; -1 if the consumer has been reset to the beginning and has read nothing yet. */
   readonly position: number
-  /** The time of the assignment. The lag cannot be longer. */
+  /** When the partition was assigned. Lag is not counted from before this. */
   readonly sinceMs: number
 }
 
 interface Reader {
   readings: Map<KeyIndex, Reading>
-  /** The time at which each key was assigned. */
+  /** When each partition was assigned. */
   assignedMs: ReadonlyMap<HistoryKey, number>
   lastPoll: IndexedOperation | null
 }
 
 /**
- * @param maxMs the longest lag in the final phase, counted from the start of that phase for older records; null: no limit
- * @returns the longest lag of all readers
+ * @param maxMs the lag allowed in the final phase, counted from no earlier than the start of that phase; null for no limit
+ * @returns the worst lag of any consumer
  */
 export function checkLag(history: HistoryIndex, maxMs: number | null, tell: Tell): number {
   const births = birthsOf(history)
@@ -82,7 +82,7 @@ function birthsOf({ completed }: HistoryIndex): ReadonlyMap<KeyIndex, Births> {
   return births
 }
 
-/** The first time at which this offset or a later one existed; infinity when the history shows none. */
+/** When this offset or a later one was first observed; Infinity if never. */
 function bornAt(births: Births | undefined, offset: number): number {
   if (births === undefined) return Number.POSITIVE_INFINITY
   let [low, high] = [0, births.offsets.length]
@@ -95,8 +95,8 @@ function bornAt(births: Births | undefined, offset: number): number {
 }
 
 /**
- * A key has a position before its first read only when it is read from the beginning. Readers that subscribed are not judged,
- * because a rebalance may take their keys away unseen.
+ * Before its first read, a partition has a known position only after a seek to the beginning. Subscribed consumers are not
+ * checked, because a rebalance may revoke their partitions without a trace in the history.
  */
 function assign(reader: Reader, { operation, completed }: IndexedOperation, { keys }: HistoryIndex): void {
   const given = operation.f === 'assign' ? operation.keys : []

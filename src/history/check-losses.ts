@@ -21,8 +21,8 @@ function mayBeDeleted(log: KeyIndex, value: HistoryValue, { logStarts, supersede
 }
 
 /**
- * CHK-4: a committed record was never read, although a later one was. A value counts as earlier only if all its places are, so that
- * duplicates and offsets with several values cause no false alarm.
+ * CHK-4: a committed record was never read, although a later one was. A value counts as earlier only if all its copies are, so
+ * that duplicates and conflicting offsets cause no false positives.
  */
 export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, tell: Tell): LostValues {
   const lost = new Map<KeyIndex, Set<HistoryValue>>()
@@ -59,8 +59,8 @@ export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, tell
 }
 
 /**
- * CHK-13: each acknowledged value must be read by the end of the final phase. If that phase read a key from its beginning, it must
- * also have found every value that was read before: a record must not disappear after it was seen.
+ * CHK-13: each acknowledged value must be read by the end of the final phase. If that phase read a partition from the beginning,
+ * it must also find every value that was read earlier: a record must not disappear once it was seen.
  * @returns the number of acknowledged values that were never read
  */
 export function checkUnseen(
@@ -100,7 +100,7 @@ export function checkUnseen(
   return unseenCount
 }
 
-/** The values that the final phase read, for keys that it read from the beginning. */
+/** The values read in the final phase, for the partitions that it read from the beginning. */
 function rereadValues({
   operations,
   finalPhase,

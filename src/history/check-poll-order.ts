@@ -1,10 +1,10 @@
-// Checks that a reader gets the records of a key in order, without gaps and repetitions.
+// Checks that a consumer gets the records of a partition in order, without gaps or repeats.
 import { EVIDENCE_MAX, type Gap, listed, type Pair, show, type Tell } from './finding.ts'
 import type { HistoryKey, SeenRecord } from './history.ts'
 import { eventOf, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
 import type { Superseded } from './superseded.ts'
 
-/** CHK-6 and CHK-7: gaps and steps back within one operation. */
+/** CHK-6 and CHK-7: skipped records and backward jumps within one operation. */
 export function checkInsidePolls({ operations }: HistoryIndex, superseded: Superseded, tell: Tell): void {
   for (const operation of operations) {
     if (operation.reads.length === 0) continue
@@ -35,13 +35,13 @@ interface Left {
   readonly event: number
 }
 
-/** The position of the consumer of one process, as its `ok` operations show it. */
+/** The positions of one process's consumer, derived from its `ok` operations. */
 interface Reader {
   lastReads: Map<KeyIndex, Left>
   isSubscribed: boolean
 }
 
-/** CHK-8 and CHK-9: gaps and steps back between two operations of a process. */
+/** CHK-8 and CHK-9: skipped records and backward jumps between two operations of a process. */
 export function checkBetweenPolls({ operations }: HistoryIndex, superseded: Superseded, tell: Tell): void {
   const readers = new Map<number, Reader>()
   for (const operation of operations) {
@@ -116,7 +116,7 @@ function isCompacted(
   return toPlace > fromPlace && superseded.hasAllBetween(log, fromPlace, toPlace)
 }
 
-/** The distance from one record to another in places. */
+/** The difference in rank (see `VersionOrder`) between two records; 1 if they are adjacent. */
 function deltaOf({ order }: KeyIndex, previous: SeenRecord, next: SeenRecord): number {
   return order.placeOf(next[0])! - order.placeOf(previous[0])!
 }

@@ -1,4 +1,4 @@
-// Checks that the records of a process stand in the log in the order in which it sent them.
+// Checks that a process's records appear in the log in the order in which it sent them.
 import type { Removals } from './check-losses.ts'
 import { gapOf, listOf, text } from './check-poll-order.ts'
 import type { Tell } from './finding.ts'
@@ -14,7 +14,7 @@ import {
 interface Sent {
   /** null when the offset of the value is unknown. */
   readonly record: SeenRecord | null
-  /** Whether this may be the copy of a retry. Then later records may correctly stand before it. */
+  /** Whether this may be a duplicate written by a retry, in which case later sends may legitimately precede it. */
   readonly mayBeCopy: boolean
   readonly event: number
 }
@@ -81,7 +81,7 @@ function checkBetween({ process }: IndexedOperation, step: Step, tell: Tell): vo
   })
 }
 
-/** The acknowledged offset of a value, else the first one at which it was read. */
+/** The record at its acknowledged offset, or else at the lowest offset at which it was read. */
 function recordOf({ log, value, offset }: KeyWrite): SeenRecord | null {
   if (offset !== null && log.order.placeOf(offset) !== undefined) return [offset, value]
   const place = log.order.firstPlaceOf(value)
@@ -89,8 +89,8 @@ function recordOf({ log, value, offset }: KeyWrite): SeenRecord | null {
 }
 
 /**
- * Whether the first known place of a value may hold the copy of a retry. That is possible when the value was not acknowledged, and
- * deletion or compaction may have removed the first copy before it was read.
+ * Whether the first known copy of a value may come from a retry. That is possible if the send was not acknowledged, and deletion
+ * or compaction may have removed the original before it was read.
  */
 function mayBeCopy({ log, value, offset }: KeyWrite, { logStarts, superseded }: Removals): boolean {
   return offset === null && ((logStarts.get(log.key) ?? 0) > 0 || superseded.mayLoseCopies(value))

@@ -23,7 +23,7 @@ export function checkOffsets({ keys }: HistoryIndex, tell: Tell): void {
   }
 }
 
-/** CHK-5: a value at several offsets of its key. */
+/** CHK-5: a value at several offsets of its partition. */
 export function checkDuplicates({ keys }: HistoryIndex, tell: Tell): void {
   for (const { key, order } of keys.values()) {
     for (const [value, places] of order.duplicates) {
@@ -41,7 +41,9 @@ export function checkDuplicates({ keys }: HistoryIndex, tell: Tell): void {
   }
 }
 
-/** CHK-3: a read of a value whose send failed for certain. CHK-14: a read of a value that was never sent. One report per value. */
+/**
+ * CHK-3: a read of a value whose send definitely failed. CHK-14: a read of a value that was never sent. One finding per value.
+ */
 export function checkSources({ operations }: HistoryIndex, tell: Tell): void {
   const told = new Map<KeyIndex, Set<unknown>>()
   for (const operation of operations) {

@@ -1,5 +1,4 @@
-// Turns parsed JSON into events. It refuses unknown fields, because a misspelt one would silently weaken a check. Errors name the
-// place and the allowed values.
+// Validates parsed JSON as history events. Unknown fields are rejected, because a misspelt one would silently weaken a check.
 import type {
   HistoryEvent,
   HistoryEventType,
@@ -11,7 +10,7 @@ import type {
   SendStep,
 } from './history.ts'
 
-/** Part of an event is invalid. The message begins with the place. */
+/** The message begins with the path of the invalid field. */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }

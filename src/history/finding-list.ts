@@ -1,6 +1,6 @@
 import { type CheckName, type Excuse, type Finding, findingOf, type Report } from './finding.ts'
 
-/** Never errors by themselves: transactions of different producers interleave, which explains these findings (CHK-15). */
+/** Not errors by default, because interleaved transactions of different producers cause them legitimately (CHK-15). */
 const ALWAYS_ALLOWED: readonly CheckName[] = ['int-send-skip', 'G0', 'G0-process', 'G0-realtime']
 
 const EXCUSED: Readonly<Record<Excuse, readonly CheckName[]>> = {
@@ -9,11 +9,11 @@ const EXCUSED: Readonly<Record<Excuse, readonly CheckName[]>> = {
 }
 
 export interface FindingRules {
-  /** Further findings that are not errors. */
+  /** Additional findings to treat as allowed. */
   readonly allowed?: readonly CheckName[]
   /** Findings that are always errors. */
   readonly forbidden?: readonly CheckName[]
-  /** The number of findings to keep for each name. More are only counted. Default 100. */
+  /** How many findings to keep per name; the rest are only counted. Default 100. */
   readonly findingsMax?: number
 }
 
@@ -41,7 +41,7 @@ export class FindingList {
     return this.#findings.toSorted((a, b) => Number(a.isAllowed) - Number(b.isAllowed))
   }
 
-  /** Findings that were not kept count as well. */
+  /** Includes findings beyond `findingsMax`. */
   get counts(): ReadonlyMap<CheckName, NameCount> {
     return this.#counts
   }

@@ -1,7 +1,7 @@
 // The findings that the checks of a history report, and their evidence.
 import type { HistoryKey, HistoryValue, SeenRecord } from './history.ts'
 
-/** The names of the findings, and the check of the acceptance catalogue that each belongs to. */
+/** Maps each finding name to the id of the check that reports it. */
 export const CHECKS = {
   'inconsistent-offsets': 'CHK-2',
   G1a: 'CHK-3',
@@ -33,7 +33,7 @@ export type CycleName = Extract<CheckName, `G0${string}` | 'G1c' | `G1c-${string
 
 export const CHECK_NAMES = Object.keys(CHECKS) as readonly CheckName[]
 
-/** Two records that one process read or sent in direct succession. */
+/** Two records that one process read or sent consecutively. */
 export interface Pair {
   readonly from: SeenRecord
   readonly to: SeenRecord
@@ -47,17 +47,17 @@ export interface Gap extends Pair {
   readonly skippedCount: number
 }
 
-/** The proof that one operation must precede another. */
+/** A dependency that proves that operation `from` must precede operation `to`. */
 export interface CycleEdge {
   /**
-   * `ww`: it wrote the previous value of the log. `wr`: it wrote a value that the other read. `process`: the same process did it
-   * before. `realtime`: it ended before the other began.
+   * `ww`: `from` wrote the preceding value in the log. `wr`: `from` wrote a value that `to` read. `process`: the same process ran
+   * `from` first. `realtime`: `from` completed before `to` began.
    */
   readonly type: 'ww' | 'wr' | 'process' | 'realtime'
-  /** The end events of the two operations, or the invocation of one that never ended. */
+  /** The index of each operation's completion event, or of its invocation if it never completed. */
   readonly from: number
   readonly to: number
-  /** Only for `ww`, with the later value, and for `wr`. */
+  /** `key` and `value` are set only for `ww` (the later value) and `wr`. */
   readonly key?: HistoryKey
   readonly value?: HistoryValue
 }
@@ -75,7 +75,7 @@ export interface EvidenceOf {
     readonly value: HistoryValue
     readonly offset: number
     readonly sendEvent: number
-    /** The furthest record that was read. */
+    /** The highest record that was read. */
     readonly readUpTo: SeenRecord
   }
   duplicate: {
@@ -110,7 +110,7 @@ export interface EvidenceOf {
     /** The value that was acknowledged or read at this offset. */
     readonly value: HistoryValue
     readonly promisedBy: 'acknowledged' | 'consumed'
-    /** The value that stands there now; null for none. */
+    /** The value now at this offset, or null. */
     readonly found: HistoryValue | null
   }
 }
@@ -119,50 +119,49 @@ type EvidenceFor<Name extends CheckName> = Name extends keyof EvidenceOf
   ? EvidenceOf[Name]
   : { readonly edges: readonly CycleEdge[] }
 
-/** The longest list in the evidence. More values are only counted. */
+/** The maximum length of a list in the evidence. Further items are only counted. */
 export const EVIDENCE_MAX = 20
 
-/** The report of a check. `FindingList` decides whether it is an error. */
+/** An anomaly as a check reports it. `FindingList` decides whether it is an error. */
 export type Report = {
   readonly [Name in CheckName]: {
     readonly name: Name
-    /** null when it concerns several keys. */
+    /** The partition; null if several are involved. */
     readonly key: HistoryKey | null
     readonly process: number | null
     /** The events that prove it, in order. */
     readonly events: readonly number[]
     readonly evidence: EvidenceFor<Name>
-    /** In plain words. */
     readonly message: string
   }
 }[CheckName]
 
 export type Finding<Name extends CheckName = CheckName> = Extract<Report, { readonly name: Name }> & {
   readonly check: (typeof CHECKS)[Name]
-  /** It is no error here: what was asked for does not exclude it. */
+  /** True if the check options tolerate this anomaly, so that it is not an error. */
   readonly isAllowed: boolean
 }
 
 /**
- * Why something may be no error where it was found. `rebalance`: the process shared its keys in a group, which moves its
- * position without its doing. `write-order`: it follows from the order of writes by offset, which is none of transactions.
+ * Why an anomaly may be legitimate. `rebalance`: the consumer is in a group, and a rebalance can move its position.
+ * `write-order`: the cycle depends on the offset order of writes, which is not a serialization order of transactions.
  */
 export type Excuse = 'rebalance' | 'write-order'
 
-/** Tells of something a check found. */
+/** The callback through which checks report anomalies. */
 export type Tell = (report: Report, excuse?: Excuse) => void
 
 export function findingOf(report: Report, isAllowed: boolean): Finding {
   return { ...report, check: CHECKS[report.name], isAllowed }
 }
 
-/** A value as text for a message. */
+/** Formats a value for a message, truncated to 60 characters. */
 export function show(value: HistoryValue): string {
   const text = JSON.stringify(value)
   return text.length > 60 ? `${text.slice(0, 57)}...` : text
 }
 
-/** The parts of a list that is longer than what is shown of it. */
+/** Joins the first items of a list of `count` items, as in "a, b and 3 more". */
 export function listed(shown: readonly (string | number)[], count: number): string {
   const more = count > shown.length ? ` and ${count - shown.length} more` : ''
   return `${shown.join(', ')}${more}`

@@ -1,5 +1,5 @@
-// The file format of histories: JSON lines with a header and one event on each line. A recorder can append events as they happen, and
-// a file that was cut off stays readable.
+// The history file format: JSON Lines with a header, then one event per line. Events can be appended as they happen, and a
+// truncated file stays readable.
 import { assert } from '../base/assert.ts'
 import { VltavaError } from '../model/errors.ts'
 import { DecodeError, decodeEvent, showJson } from './event-decode.ts'
@@ -8,34 +8,33 @@ import { HistoryPairing } from './history-pairing.ts'
 
 const FORMAT = 'vltava-history'
 const VERSION = 1
-/** The longest line. A file with a longer one is not a history, and must not fill the memory. */
+/** Bounds memory use if the file is not a history. */
 const LINE_MAX_CHARACTERS = 64 * 1024 * 1024
 
 /** The first line of a file. */
 export const HISTORY_HEADER = `${JSON.stringify({ format: FORMAT, version: VERSION })}\n`
 
-/** The line of an event. */
 export function historyLine(event: HistoryEvent): string {
   return `${JSON.stringify(event)}\n`
 }
 
 export interface HistoryFileOptions {
-  /** Ignores an incomplete last line. Default false: the file is refused. */
+  /** Ignores an incomplete last line. Default false: the file is rejected. */
   readonly allowTornTail?: boolean
 }
 
 export interface HistoryFile {
   readonly events: readonly HistoryEvent[]
-  /** The number of the incomplete line that was ignored, from 1; null without one. */
+  /** The 1-based number of the incomplete line that was ignored, or null. */
   readonly tornLine: number | null
 }
 
-/** Parses a file in pieces of any size, so that the whole text never has to be in memory. */
+/** A streaming parser, so that the whole file never has to be in memory. */
 export class HistoryParser {
   readonly #allowTornTail: boolean
   readonly #pairing = new HistoryPairing()
   readonly #events: HistoryEvent[] = []
-  /** The pieces of the current line. */
+  /** The chunks of the current line. */
   #rest: string[] = []
   #restCharacters = 0
   #linesCount = 0
@@ -46,7 +45,7 @@ export class HistoryParser {
     this.#allowTornTail = options.allowTornTail ?? false
   }
 
-  /** Takes the next piece. @throws VltavaError INVALID_ARGUMENT that names the line and what is wrong with it. */
+  /** Parses the next chunk. @throws VltavaError INVALID_ARGUMENT naming the invalid line */
   push(text: string): void {
     assert(!this.#isFinished, 'a parser that has finished takes no more text')
     let start = 0
@@ -147,14 +146,13 @@ export class HistoryParser {
   }
 }
 
-/** Reads a whole file. @throws VltavaError INVALID_ARGUMENT that names the line and what is wrong with it. */
+/** @throws VltavaError INVALID_ARGUMENT naming the invalid line */
 export function parseHistory(text: string, options: HistoryFileOptions = {}): HistoryFile {
   const parser = new HistoryParser(options)
   parser.push(text)
   return parser.finish()
 }
 
-/** The text of a whole file. */
 export function formatHistory(events: Iterable<HistoryEvent>): string {
   return HISTORY_HEADER + [...events].map(historyLine).join('')
 }
@@ -166,8 +164,8 @@ function isBlank(line: string): boolean {
 const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /**
- * Replaces numbers that a double cannot hold by their digits as text. Otherwise two different values, such as times in nanoseconds,
- * could become equal.
+ * Turns numbers that a double cannot represent into strings. Otherwise distinct values, such as nanosecond timestamps, could
+ * compare equal.
  */
 function withExactNumbers(line: string): string {
   if (!/[\d.]{16}/.test(line)) return line
@@ -176,7 +174,7 @@ function withExactNumbers(line: string): string {
   )
 }
 
-/** Whether a double keeps the number: 17 significant digits are always kept, and integers must be safe integers. */
+/** Whether a number can stay a double: a safe integer, or a decimal with at most 17 significant digits. */
 function isExact(number: string): boolean {
   if (/^-?\d+$/.test(number)) return Number.isSafeInteger(Number(number))
   return (

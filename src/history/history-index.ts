@@ -1,12 +1,12 @@
-// The index that all checks share, built in two passes over the events: the operations with their outcomes, and for each key its
-// writers, its reads and its log.
+// The index that all checks share, built in two passes: the operations with their outcomes, and for each partition its writers,
+// reads and reconstructed log.
 import { VltavaError } from '../model/errors.ts'
 import { show } from './finding.ts'
 import type { HistoryEvent, HistoryKey, HistoryOperation, HistoryValue, SeenRecord } from './history.ts'
 import { HistoryPairing } from './history-pairing.ts'
 import { VersionOrder } from './version-order.ts'
 
-/** The log of one key, as the history shows it. */
+/** The log of one partition, reconstructed from the history. */
 export interface KeyIndex {
   readonly key: HistoryKey
   /** The operation that sent each value, with any outcome. */
@@ -16,7 +16,7 @@ export interface KeyIndex {
   readonly order: VersionOrder
 }
 
-/** The records that an operation read from one key, in order. */
+/** The records that an operation read from one partition, in order. */
 interface KeyReads {
   readonly log: KeyIndex
   readonly records: readonly SeenRecord[]
@@ -31,14 +31,14 @@ export interface KeyWrite {
 export interface IndexedOperation {
   readonly process: number
   readonly invoked: HistoryEvent
-  /** null when the operation never ended. */
+  /** null if the operation never completed. */
   readonly completed: HistoryEvent | null
-  /** From the end event, or from the invocation without an end. */
+  /** Taken from the completion event, or from the invocation if there is none. */
   readonly operation: HistoryOperation
   readonly type: 'ok' | 'info' | 'fail'
   readonly reads: readonly KeyReads[]
   readonly writes: readonly KeyWrite[]
-  /** Whether the whole operation took place: it ended as `ok`, or one of its values was read. */
+  /** Whether the operation is known to have taken effect: it completed as `ok`, or one of its values was read. */
   isCommitted: boolean
 }
 
@@ -46,19 +46,19 @@ export interface HistoryIndex {
   readonly events: readonly HistoryEvent[]
   /** In the order of their invocations. */
   readonly operations: readonly IndexedOperation[]
-  /** The operations that ended, in the order of their ends. */
+  /** The completed operations, in completion order. */
   readonly completed: readonly IndexedOperation[]
   readonly keys: ReadonlyMap<HistoryKey, KeyIndex>
   /** The event that begins the final phase; null when there is none. */
   readonly finalPhase: HistoryEvent | null
 }
 
-/** The index of the event that ends an operation, or of its invocation when it never ended. */
+/** The index of an operation's completion event, or of its invocation if it never completed. */
 export function eventOf(operation: IndexedOperation): number {
   return (operation.completed ?? operation.invoked).index
 }
 
-/** @throws VltavaError INVALID_ARGUMENT when the events are no history, or a value of a key was sent twice. */
+/** @throws VltavaError INVALID_ARGUMENT if the history is malformed, or a value was sent twice to one partition */
 export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
   const ends = endsOf(events)
   const builder = new IndexBuilder()
@@ -82,7 +82,7 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
   }
 }
 
-/** The events that end operations, in their order, by the index of the invocation. */
+/** Maps each invocation's index to its completion event, in completion order. */
 function endsOf(events: readonly HistoryEvent[]): ReadonlyMap<number, HistoryEvent> {
   const pairing = new HistoryPairing()
   const ends = new Map<number, HistoryEvent>()
@@ -125,7 +125,7 @@ class IndexBuilder {
     return indexed
   }
 
-  /** Finds the operations that took place, and builds the order of each log from them. */
+  /** Determines which operations took effect, and builds the version order of each partition from them. */
   seal(operations: readonly IndexedOperation[]): void {
     for (const operation of operations) {
       if (operation.type === 'info') {
@@ -152,7 +152,7 @@ class IndexBuilder {
   }
 }
 
-/** A transaction may poll a key several times. Its reads of one key become one list. */
+/** A transaction may poll a partition several times. Those reads are merged into one list. */
 function addReads(reads: KeyReads[], log: KeyIndex, records: readonly SeenRecord[]): void {
   if (records.length === 0) return
   const at = reads.findIndex((other) => other.log === log)

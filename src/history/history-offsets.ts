@@ -1,17 +1,16 @@
-// The offsets that a reader must reach before it has seen everything in a history.
 import type { HistoryEvent, HistoryKey } from './history.ts'
 
-/** The largest offset of each key that was acknowledged or read. */
+/** Tracks the largest acknowledged or read offset of each partition, which a consumer must reach to have seen everything. */
 export class LargestOffsets {
   readonly #largest = new Map<HistoryKey, number>()
   #eventsTaken = 0
 
-  /** -1 when a key was used but none of its offsets is known. */
+  /** -1 for a partition that was used but has no known offset. */
   get byKey(): ReadonlyMap<HistoryKey, number> {
     return this.#largest
   }
 
-  /** Takes the events that were added to the history since the last call. */
+  /** Processes the events appended since the last call. */
   update(events: readonly HistoryEvent[]): void {
     for (; this.#eventsTaken < events.length; this.#eventsTaken++) this.#take(events[this.#eventsTaken]!)
   }

@@ -1,9 +1,8 @@
-// The order of events in a history: a process does one operation at a time, and an end event repeats the operation that was invoked.
-// The recorder, the file parser and the checker share these rules.
+// Validates the order of events: a process runs one operation at a time, and each completion matches its invocation. Shared by
+// the recorder, the file parser and the checker.
 import type { HistoryEvent, HistoryOperation, HistoryStep } from './history.ts'
 
 export class HistoryPairing {
-  /** By process. */
   readonly #open = new Map<number, HistoryEvent>()
   #nextIndex = 0
   #lastTimeMs = Number.NEGATIVE_INFINITY
@@ -63,7 +62,7 @@ function differenceOf(invoked: HistoryOperation, completed: HistoryOperation): s
   return at === -1 ? null : `step ${at + 1} differs`
 }
 
-/** Whether two steps are the same request. The end event may add offsets and records. */
+/** Whether two steps are the same request, ignoring the offsets and records that a completion adds. */
 function isSameStep(invoked: HistoryStep, completed: HistoryStep): boolean {
   if (invoked[0] === 'poll' || completed[0] === 'poll') return invoked[0] === completed[0]
   return invoked[1] === completed[1] && invoked[2] === completed[2]

@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts'
 import type { HistoryEvent, HistoryEventType, HistoryOperation } from './history.ts'
 import { HistoryPairing } from './history-pairing.ts'
 
-/** The event that begins an operation. `complete` takes it to end the operation. */
+/** The event that begins an operation. Pass it to `complete`. */
 export type Invocation = HistoryEvent & { readonly type: 'invoke' }
 
 export interface HistoryRecorderOptions {
@@ -27,8 +27,8 @@ export interface Completion {
 }
 
 /**
- * Records the operations of clients in their order. A process does one operation at a time. After an operation that ended as `info`
- * the process is over, because that operation may still take effect later: continue with a number from `newProcess`.
+ * Records client operations in order. A process runs one operation at a time. After an `info` outcome its number is retired,
+ * because that operation may still take effect; continue with `newProcess`.
  */
 export class HistoryRecorder {
   readonly #events: HistoryEvent[] = []
@@ -41,7 +41,7 @@ export class HistoryRecorder {
     this.#onEvent = options.onEvent ?? (() => {})
   }
 
-  /** All events so far. The list grows. */
+  /** A live view of all events so far. */
   get events(): readonly HistoryEvent[] {
     return this.#events
   }
@@ -56,14 +56,14 @@ export class HistoryRecorder {
     return this.#nextProcess++
   }
 
-  /** @throws AssertionError when the process has an operation open or is over, or when time goes back. */
+  /** @throws AssertionError if the process is busy or retired, or if time goes backwards */
   invoke({ process, timeMs, operation }: NewInvocation): Invocation {
     assert(!this.#ended.has(process), `process ${process} is over: its last operation ended as info`)
     this.#nextProcess = Math.max(this.#nextProcess, process + 1)
     return this.#add({ index: this.#events.length, timeMs, process, type: 'invoke', operation })
   }
 
-  /** @throws AssertionError for an invocation that has completed, another operation, or when time goes back. */
+  /** @throws AssertionError if the invocation has already completed or does not match, or if time goes backwards */
   complete(invocation: Invocation, completion: Completion): HistoryEvent {
     const { process, operation: invoked } = invocation
     const { type, timeMs, operation = invoked, error } = completion
@@ -73,7 +73,7 @@ export class HistoryRecorder {
     return this.#add(error === undefined ? event : { ...event, error })
   }
 
-  /** An operation that takes no time: the start of the final phase, or an assignment. */
+  /** Records an instantaneous operation, such as an assignment or the start of the final phase. */
   record(invocation: NewInvocation): void {
     this.complete(this.invoke(invocation), { type: 'ok', timeMs: invocation.timeMs })
   }

@@ -1,19 +1,19 @@
-// A history lists what clients did and saw, in the form of Jepsen's Kafka workload (jepsen-io/jepsen,
-// jepsen/src/jepsen/tests/kafka.clj). The simulator, the chaos command and users record it, and `checkHistory` judges it.
+// A history lists what clients did and observed, in the model of Jepsen's Kafka workload (jepsen-io/jepsen,
+// jepsen/src/jepsen/tests/kafka.clj). The simulator, the chaos command and users record it, and `checkHistory` checks it.
 
-/** One partition of one topic, as `topic/partition`: `orders/0`. */
+/** A topic partition, such as `orders/0`. Jepsen calls it a key; it is not a record key. */
 export type HistoryKey = string
 
-/** The value of a record. Each value is sent to a key only once. */
+/** The value of a record. It must be unique within its partition. */
 export type HistoryValue = string | number
 
 /** A record that was read: its offset and its value. */
 export type SeenRecord = readonly [offset: number, value: HistoryValue]
 
-/** A send. The offset is absent while it is unknown. A known offset also counts when the operation did not end as `ok`. */
+/** A send. The offset is absent if unknown. A known offset counts even if the operation did not complete as `ok`. */
 export type SendStep = readonly ['send', HistoryKey, HistoryValue, (number | null)?]
 
-/** A poll, and the records that it returned, by key and in order. They are absent until the poll is complete. */
+/** A poll and, once it has completed, the records that it returned, by partition and in order. */
 type PollStep = readonly ['poll', Readonly<Record<HistoryKey, readonly SeenRecord[]>>?]
 
 export type HistoryStep = SendStep | PollStep
@@ -22,7 +22,7 @@ export type HistoryOperation =
   | {
       readonly f: 'send' | 'poll' | 'txn'
       readonly steps: readonly HistoryStep[]
-      /** Keys that a rebalance took from or gave to this process during the operation. */
+      /** Partitions that a rebalance assigned to or revoked from this process during the operation. */
       readonly rebalanced?: readonly HistoryKey[]
     }
   | {
@@ -30,14 +30,14 @@ export type HistoryOperation =
       readonly keys: readonly HistoryKey[]
       readonly seekToBeginning?: boolean
     }
-  /** The process dropped its client. Its later reads start anew. */
+  /** The process discarded its client, and with it its read positions. */
   | { readonly f: 'crash' }
-  /** All faults are over. Every acknowledged value must be read after this event, at the latest (CHK-13). */
+  /** All faults are healed. Every acknowledged value must be read by the end of this phase (CHK-13). */
   | { readonly f: 'final-phase' }
 
 /**
- * `invoke` begins an operation, and at most one of the others ends it. `ok`: it took place. `fail`: it certainly did not.
- * `info`: it may have taken place, or may do so later. An operation without an end counts as `info`.
+ * `invoke` begins an operation, and at most one of the others completes it. `ok`: it took effect. `fail`: it definitely did not.
+ * `info`: it may have, or may still do so. An operation that never completes counts as `info`.
  */
 export type HistoryEventType = 'invoke' | 'ok' | 'fail' | 'info'
 

@@ -12,16 +12,16 @@ interface EdgeReason {
 }
 
 export interface OperationGraph extends EdgeLists {
-  /** The first nodes are these operations, in this order. The end nodes follow (see `operationGraph`). */
+  /** The first nodes are these operations, in this order. The completion nodes follow (see `operationGraph`). */
   readonly operations: readonly IndexedOperation[]
   readonly reasons: readonly (EdgeReason | null)[]
 }
 
 /**
- * Real-time order needs an edge from each ended operation to each later one: about n squared edges. So each end is a node too, and
- * the ends form a chain. An operation leads to its own end, each end to the next one, and the last end before an operation began
- * leads to that operation. This gives the same paths with three edges for each operation.
- * @param wwEdges whether the order of writes by offset counts
+ * Real-time order would need an edge from each completed operation to every later one, which is O(n²). Instead, each completion
+ * is a node too, and these form a chain. An operation points to its completion, each completion to the next, and the last
+ * completion before an invocation to that operation. This gives the same reachability with three edges per operation.
+ * @param wwEdges whether to add edges for the offset order of writes
  */
 export function operationGraph(history: HistoryIndex, wwEdges: boolean): OperationGraph {
   const operations = history.operations.filter(
@@ -29,7 +29,7 @@ export function operationGraph(history: HistoryIndex, wwEdges: boolean): Operati
   )
   const nodes = new Map<IndexedOperation, number>()
   for (const [node, operation] of operations.entries()) nodes.set(operation, node)
-  // An operation that ended as info may take effect later, so it precedes nothing for certain.
+  // An `info` operation may take effect at any later time, so it has no outgoing real-time edge.
   const ended = history.completed.filter((operation) => operation.type === 'ok' && nodes.has(operation))
   const edges = new EdgeCollector()
   if (wwEdges) addWriteEdges(history, nodes, edges)
@@ -76,11 +76,11 @@ class EdgeCollector {
 
 type Nodes = ReadonlyMap<IndexedOperation, number>
 
-/** From the writer of a value to the writer of the next one in the log. */
+/** Adds an edge from the writer of each value to the writer of the next value in the log. */
 function addWriteEdges({ keys }: HistoryIndex, nodes: Nodes, edges: EdgeCollector): void {
   for (const { key, order, writers } of keys.values()) {
     let before: number | null = null
-    // Only first places count: a duplicate does not show when its value was written.
+    // Only the first copy of a value counts: a duplicate does not show when the value was written.
     for (const value of order.values()) {
       const node = nodes.get(writers.get(value)!)
       if (node === undefined) continue
@@ -91,7 +91,7 @@ function addWriteEdges({ keys }: HistoryIndex, nodes: Nodes, edges: EdgeCollecto
   }
 }
 
-/** From the writer of a value to those who read it. */
+/** Adds an edge from the writer of each value to its readers. */
 function addReadEdges(operations: readonly IndexedOperation[], nodes: Nodes, edges: EdgeCollector): void {
   for (const [to, operation] of operations.entries()) {
     if (operation.type !== 'ok') continue
@@ -99,7 +99,7 @@ function addReadEdges(operations: readonly IndexedOperation[], nodes: Nodes, edg
       let before = -1
       for (const [, value] of records) {
         const from = nodes.get(log.writers.get(value)!)
-        // Values of one operation often stand together, so this skips most repeated edges.
+        // Values from one operation are often adjacent, so this skips most repeated edges.
         if (from === undefined || from === to || from === before) continue
         edges.add({ from, to, kind: EDGE.wr }, { key: log.key, value })
         before = from

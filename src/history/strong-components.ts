@@ -1,4 +1,4 @@
-/** The edges of a graph by the node they start from: those of node n are at `starts[n]` up to `starts[n + 1]`. */
+/** A graph in compressed sparse row form: the edges of node n are at the indexes from `starts[n]` up to `starts[n + 1]`. */
 export interface EdgeLists {
   readonly nodesCount: number
   readonly starts: Int32Array
@@ -59,7 +59,7 @@ export function strongComponents(graph: EdgeLists, mask: number): Int32Array {
       }
       nextEdges[node] = edge
       if (edge < end) {
-        // The same edge is visited again once its target is done, to take over its low number.
+        // This edge is revisited once its target is done, to propagate the target's low-link value.
         path[++depth] = targets[edge]!
         continue
       }

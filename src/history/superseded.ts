@@ -1,17 +1,16 @@
-// Log compaction may remove a record once a later record has the same key. The checks must not call such a record lost.
+// Log compaction may remove a record once a later one has the same key. The checks must not report such a record as lost.
 import type { HistoryKey, HistoryValue } from './history.ts'
 import type { HistoryIndex, KeyIndex } from './history-index.ts'
 
 /** Returns the key of the record with this value; null for records without a key, which compaction keeps. */
 export type RecordKeyOf = (value: HistoryValue) => string | null
 
-/** The log start offset of each key at the end of the history. */
+/** The log start offset of each partition at the end of the history. */
 export type LogStarts = ReadonlyMap<HistoryKey, number>
 
-/** Knows which records may have been compacted away. */
 export class Superseded {
   readonly #recordKeyOf: RecordKeyOf | null
-  /** For each log and record key: the last place at which a record with this key stood or may have stood. */
+  /** For each partition and record key: the highest rank (see `VersionOrder`) that a record with this key has or may have had. */
   readonly #last = new Map<KeyIndex, ReadonlyMap<string, number>>()
 
   /** @param recordKeyOf null without compacted topics */
@@ -41,7 +40,7 @@ export class Superseded {
     return (this.#recordKeyOf?.(value) ?? null) !== null
   }
 
-  /** Whether compaction may have removed everything between two places, both exclusive. */
+  /** Whether compaction may have removed everything strictly between two ranks. */
   hasAllBetween(log: KeyIndex, lowPlace: number, highPlace: number): boolean {
     if (this.#recordKeyOf === null) return false
     for (let place = lowPlace + 1; place < highPlace; place++)
@@ -57,8 +56,8 @@ export class Superseded {
 }
 
 /**
- * A deleted record below the log start may have superseded earlier ones, even if no client read it. The place of a value that was
- * neither acknowledged nor read is unknown, so it counts as the last deleted record.
+ * A deleted record below the log start offset may have superseded earlier ones, even if no client read it. A value that was
+ * neither acknowledged nor read has no known rank, so it counts as the last deleted record.
  */
 function noteDeleted(
   { order, writers }: KeyIndex,

@@ -1,27 +1,27 @@
 import { assert } from '../base/assert.ts'
 import type { HistoryValue } from './history.ts'
 
-/** A value at an offset, and the event that showed it first. */
+/** A value at an offset, and the event that first observed it. */
 export interface Shown {
   readonly value: HistoryValue
   readonly event: number
 }
 
 interface Slot extends Shown {
-  /** Other values at the same offset, with their events. null is correct: an offset has one value. */
+  /** Conflicting values at the same offset, with their events; null in a correct log. */
   others: Map<HistoryValue, number> | null
 }
 
 /**
- * CHK-1: the log of one key, rebuilt from acknowledgements and reads. Offsets may have gaps (control batches, compaction), so checks
- * use places: a place is the index of an offset among all offsets with a value.
+ * CHK-1: the log of one partition, rebuilt from acknowledgements and reads. Offsets may have gaps (control batches, compaction),
+ * so checks compare ranks: the rank of an offset is its index among all observed offsets.
  */
 export class VersionOrder {
   readonly #slots = new Map<number, Slot>()
   #offsets: readonly number[] = []
   readonly #places = new Map<number, number>()
   readonly #firstPlaces = new Map<HistoryValue, number>()
-  /** The places of values that have several. */
+  /** The ranks of duplicated values. */
   readonly #allPlaces = new Map<HistoryValue, number[]>()
 
   see(offset: number, shown: Shown): void {
@@ -36,7 +36,7 @@ export class VersionOrder {
     slot.others.set(value, event)
   }
 
-  /** Sorts the offsets. Call it once, after the last `see` and before all other methods. */
+  /** Sorts the offsets. Call it once, after the last `observe` and before any other method. */
   seal(): void {
     assert(this.#offsets.length === 0, 'an order is sealed once')
     this.#offsets = [...this.#slots.keys()].sort((a, b) => a - b)
@@ -69,7 +69,7 @@ export class VersionOrder {
     return this.#places.get(offset)
   }
 
-  /** All values at a place, in the order in which they were seen. More than one is an error. */
+  /** All values at a rank, in the order in which they were observed. More than one is an error. */
   valuesAt(place: number): readonly Shown[] {
     const { value, event, others } = this.#slots.get(this.#offsets[place]!)!
     return [
@@ -78,30 +78,30 @@ export class VersionOrder {
     ]
   }
 
-  /** The event that first showed this value at this place. The value must stand there. */
+  /** The event that first observed this value at this rank. The value must be there. */
   eventOf(value: HistoryValue, place: number): number {
     const slot = this.#slots.get(this.#offsets[place]!)!
     return slot.value === value ? slot.event : slot.others!.get(value)!
   }
 
-  /** The first value that was seen at a place. */
+  /** The first value observed at a rank. */
   valueAt(place: number): HistoryValue {
     return this.#slots.get(this.#offsets[place]!)!.value
   }
 
-  /** Places with several values. */
+  /** The ranks that have more than one value. */
   *conflicts(): Generator<number> {
     for (const [place, offset] of this.#offsets.entries()) {
       if (this.#slots.get(offset)!.others !== null) yield place
     }
   }
 
-  /** The values in the order of their first places. */
+  /** The values in the order of their first copies. */
   values(): Iterable<HistoryValue> {
     return this.#firstPlaces.keys()
   }
 
-  /** The values with several places, with these places. */
+  /** The values that have several copies, with the ranks of those. */
   get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
     return this.#allPlaces
   }

@@ -1,5 +1,5 @@
-// vltava/testing: a real cluster inside one process, the simulator for tests of producers and consumers, and the in-memory
-// ports they are made of.
+// vltava/testing: an in-process cluster, a deterministic simulator for testing producers and consumers, and the in-memory clock,
+// network, file system and process that they use.
 import '../platform/node/missing-globals.ts'
 
 export { VltavaError } from '../model/errors.ts'

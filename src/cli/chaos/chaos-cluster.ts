@@ -1,4 +1,4 @@
-// The cluster of a chaos run. Its processes reach each other only through proxies, and so do the clients.
+// The cluster of a chaos run: real processes whose connections, including those of clients, all go through fault proxies.
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../local/free-ports.ts'
 import { lastLines } from '../local/last-lines.ts'
@@ -7,21 +7,21 @@ import { ChaosNetwork } from './chaos-network.ts'
 
 const WATCH_INTERVAL_MS = 100
 const STOP_TIMEOUT_MS = 30_000
-/** A node that keeps ending by itself is not restarted after this many times. */
+/** A node that has crashed this many times is not restarted again. */
 const UNEXPECTED_ENDS_MAX = 5
 const LAST_LINES = 5
 
 export interface ChaosClusterOptions {
   readonly dataDir: string
   readonly brokers: number
-  /** Settings of all nodes, by the names of the configuration table. */
+  /** Settings for all nodes. */
   readonly settings: Readonly<Record<string, string>>
 }
 
-/** A node that ended without a fault of the run. */
+/** A node exit that no injected fault caused. */
 export interface UnexpectedEnd {
   readonly node: number
-  /** The end of its log. */
+  /** The tail of the node's log. */
   readonly lastLines: readonly string[]
 }
 
@@ -29,7 +29,7 @@ export class ChaosCluster {
   readonly network: ChaosNetwork
   readonly #cluster: LocalCluster
   readonly #settings: Readonly<Record<string, string>>
-  /** Nodes that should run. A node leaves the set before the run ends it. */
+  /** The nodes that should be running. A node is removed before it is killed or stopped on purpose. */
   readonly #expected = new Set<number>()
   readonly #paused = new Set<number>()
   readonly #unexpectedEnds: UnexpectedEnd[] = []
@@ -46,11 +46,11 @@ export class ChaosCluster {
     this.network = parts.network
     this.#settings = parts.settings
     this.#watch = setInterval(() => this.#restartTheDead(), WATCH_INTERVAL_MS)
-    // The nodes are separate processes. Without this they would outlive a command that ends abruptly.
+    // The nodes are detached processes, and would otherwise outlive this command if it crashed.
     this.#letLive = parts.cluster.killAtExit()
   }
 
-  /** Prepares the directories and opens the proxies. No node starts yet. */
+  /** Creates the directories and opens the proxies, without starting the nodes. */
   static async create(options: ChaosClusterOptions): Promise<ChaosCluster> {
     const { dataDir, brokers, settings } = options
     const cluster = LocalCluster.create({ dataDir, brokers, ports: await freePorts(brokers) })
@@ -66,7 +66,7 @@ export class ChaosCluster {
     return this.#cluster.dataDir
   }
 
-  /** The addresses for clients. */
+  /** The proxy URLs for clients. */
   get bootstrap(): string {
     return this.nodes.map(({ id }) => this.#clientUrl(id)).join(',')
   }
@@ -126,7 +126,7 @@ export class ChaosCluster {
     if (this.#paused.delete(id)) this.#cluster.signal(id, 'SIGCONT')
   }
 
-  /** Stops a node in order. After the timeout it is killed and noted as a problem. */
+  /** Shuts a node down gracefully. After the timeout it is killed and added to `hadToBeKilled`. */
   async stop(id: number): Promise<void> {
     this.#expected.delete(id)
     this.resume(id)
@@ -136,12 +136,11 @@ export class ChaosCluster {
     await this.kill(id)
   }
 
-  /** Stops all nodes in order. */
   async stopAll(): Promise<void> {
     await Promise.all(this.nodes.map(({ id }) => this.stop(id)))
   }
 
-  /** Kills all remaining nodes at once. */
+  /** Kills all remaining nodes and closes the proxies. */
   async close(): Promise<void> {
     clearInterval(this.#watch)
     this.network.heal()
@@ -150,7 +149,7 @@ export class ChaosCluster {
     this.#letLive()
   }
 
-  /** The voters with the addresses for one node: each other node through the proxy of that link. */
+  /** The voter list as one node sees it: every other voter is reached through the proxy of that link. */
   #votersOf(id: number): string {
     return this.nodes
       .map((node) => `${node.id}@127.0.0.1:${node.id === id ? node.port : this.network.port(id, node.id)}`)

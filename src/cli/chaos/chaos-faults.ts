@@ -1,20 +1,19 @@
-// Injects the faults of a schedule.
 import { type ChaosCluster, pause } from './chaos-cluster.ts'
 import { type ChaosFaultName, describeFault, type Fault, type ScheduledFault } from './chaos-schedule.ts'
 
 export interface FaultsOptions {
   readonly cluster: ChaosCluster
   readonly schedule: readonly ScheduledFault[]
-  /** Ends the faults early. */
+  /** Stops fault injection early. */
   readonly signal: AbortSignal
   /** Called when a fault begins. */
   readonly onFault: (text: string) => void
 }
 
 /**
- * Injects each fault at its time and for its duration. Resolves when all have ended, or when the signal aborts. Then the caller
- * must heal the faults that remain.
- * @returns the number of injected faults of each kind
+ * Injects each scheduled fault for its duration. Resolves when all have ended or the signal aborts; after an abort the caller
+ * must heal the remaining faults.
+ * @returns how many faults of each kind were injected
  */
 export async function injectFaults(options: FaultsOptions): Promise<ReadonlyMap<ChaosFaultName, number>> {
   const { schedule, signal, onFault } = options

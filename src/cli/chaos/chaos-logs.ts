@@ -1,5 +1,5 @@
-// Searches the logs of the nodes for errors that no fault explains (JEP-4). Faults kill, stop and disconnect nodes, and a correct
-// node does not log these as errors.
+// Scans the node logs for unexpected errors (JEP-4). A correct node does not log an error when it or a peer is killed, paused or
+// disconnected.
 import { existsSync, readFileSync } from 'node:fs'
 import type { LocalNode } from '../local/local-cluster.ts'
 
@@ -7,14 +7,14 @@ const SHOWN_MAX = 240
 
 export interface LogProblem {
   readonly node: number
-  /** The number of the line, from 1. */
+  /** 1-based. */
   readonly line: number
   readonly text: string
-  /** The number of further lines of this node with the same event. */
+  /** How many more times this node logged the same event. */
   readonly repeated: number
 }
 
-/** The problems in the logs of all nodes. Each event of a node is listed once. */
+/** Lists each distinct problem once per node. */
 export function scanLogs(nodes: readonly LocalNode[]): readonly LogProblem[] {
   return nodes.flatMap(({ id, logFile }) =>
     existsSync(logFile) ? scanLog(id, readFileSync(logFile, 'utf8')) : [],
@@ -22,9 +22,8 @@ export function scanLogs(nodes: readonly LocalNode[]): readonly LogProblem[] {
 }
 
 /**
- * A problem is an event of level error or fatal, or a line that is not an event: Node prints such lines before it ends because of
- * an uncaught exception or an unhandled rejection, and so does a node that ends itself. A line that a kill cut off is not a
- * problem.
+ * A problem is an event of level error or fatal, or a line that is not a log event, such as Node prints for an uncaught exception
+ * or unhandled rejection, or a node for a fatal error. A line truncated by a kill is ignored.
  */
 export function scanLog(node: number, text: string): readonly LogProblem[] {
   const problems = new Map<string, { line: number; text: string; repeated: number }>()
@@ -38,7 +37,7 @@ export function scanLog(node: number, text: string): readonly LogProblem[] {
   return [...problems.values()].map((problem) => ({ node, ...problem }))
 }
 
-/** The name of the problem in a line; null without one. */
+/** A deduplication key for the problem in this line; null if the line is harmless. */
 function problemIn(line: string): string | null {
   const trimmed = line.trim()
   if (trimmed === '' || isStackFrame(trimmed)) return null
@@ -47,7 +46,7 @@ function problemIn(line: string): string | null {
   try {
     parsed = JSON.parse(trimmed) as typeof parsed
   } catch {
-    // Node prints a single brace around the fields of an error. A longer line is an event that a kill cut off.
+    // Either the brace that Node prints around an error's fields, or an event truncated by a kill.
     return null
   }
   const { level, event } = parsed
@@ -55,7 +54,7 @@ function problemIn(line: string): string | null {
   return `${String(level)} ${String(event)}`
 }
 
-/** The previous line names the error and counts already. */
+/** Stack frames are skipped, because the line before them already reported the error. */
 function isStackFrame(trimmed: string): boolean {
   return trimmed.startsWith('at ') || trimmed === '}'
 }

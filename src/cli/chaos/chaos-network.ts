@@ -1,27 +1,27 @@
 // The network of a chaos run: one proxy for each pair of nodes, and one between the clients and each node.
 import { ChaosProxy, CLEAR, type LinkConditions } from './chaos-proxy.ts'
 
-/** A node by its id, or all clients together. */
+/** A node id, or all clients together. */
 export type Place = number | 'clients'
 
-/** A direction of packets. Connections have their own type below. */
+/** The direction in which packets travel. */
 export interface Direction {
   readonly from: Place
   readonly to: Place
 }
 
-/** A direction of dialing: from a place to a node. */
+/** The direction in which connections are opened: from a node or the clients to a node. */
 export interface Dialled extends Direction {
   readonly to: number
 }
 
-/** A disturbance of the network. Several can act at once; their effects add up. */
+/** A network fault. Several can be active at once, and their effects add up. */
 export interface Disturbance {
-  /** Directions in which nothing passes. */
+  /** Directions in which all traffic is blocked. */
   readonly cut?: readonly Direction[]
   /** Directions in which new connections are reset at once. */
   readonly refuse?: readonly Dialled[]
-  /** Pairs of places with high latency and low bandwidth in both directions. */
+  /** Pairs of endpoints with high latency and low bandwidth in both directions. */
   readonly slow?: {
     readonly between: readonly Direction[]
     readonly delayMs: number
@@ -63,12 +63,12 @@ export class ChaosNetwork {
     return new ChaosNetwork(links)
   }
 
-  /** The port through which a place reaches a node. */
+  /** The proxy port through which `source` reaches the node `target`. */
   port(source: Place, target: number): number {
     return this.#link(source, target).proxy.port
   }
 
-  /** Applies a disturbance until the returned function is called or the network is healed. */
+  /** Applies a fault until the returned function or `heal` is called. */
   disturb(disturbance: Disturbance): () => void {
     this.#disturbances.add(disturbance)
     this.#apply()
@@ -78,10 +78,9 @@ export class ChaosNetwork {
   }
 
   /**
-   * Resets connections that were dialed in these directions.
-   * @param afterBytes null resets all of them at once. A number breaks one connection of each link: the one that carries the byte
-   * after this many more.
-   * @returns the number of connections that were reset at once
+   * Resets the connections that were opened in these directions.
+   * @param afterBytes null resets all immediately. A number breaks one connection per link, after that many more bytes.
+   * @returns the number of connections reset immediately
    */
   reset(directions: readonly Dialled[], afterBytes: number | null): number {
     const proxies = directions.map(({ from, to }) => this.#link(from, to).proxy)
@@ -90,7 +89,6 @@ export class ChaosNetwork {
     return 0
   }
 
-  /** Ends all disturbances. */
   heal(): void {
     this.#disturbances.clear()
     for (const { proxy } of this.#links) proxy.keepWhole()
@@ -116,7 +114,7 @@ export class ChaosNetwork {
   }
 }
 
-/** Combines the disturbances of one link: any cut counts, delays add up, and the lowest bandwidth counts. */
+/** Combines the faults on one link: any cut blocks it, delays add up, and the lowest bandwidth wins. */
 export function conditionsOf(link: Direction, disturbances: readonly Disturbance[]): LinkConditions {
   const back = { from: link.to, to: link.from }
   let { holdsForward, holdsBackward, refuses, delayMs, bytesPerSecond } = CLEAR

@@ -1,4 +1,4 @@
-// The options of `vltava chaos run`, checked.
+// Parses and validates the options of `vltava chaos run`.
 
 import { listEntries } from '../../base/text-list.ts'
 import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
@@ -28,7 +28,7 @@ export interface ChaosOptions {
   readonly durationMs: number
   readonly intervalMs: number
   readonly faults: readonly ChaosFaultName[]
-  /** null to draw one. */
+  /** null: choose a random seed. */
   readonly seed: number | null
   readonly brokers: number
   readonly partitions: number
@@ -39,7 +39,7 @@ export interface ChaosOptions {
 
 const HOUR_MS = 3_600_000
 
-/** Settings that the run chooses for each node itself. */
+/** Settings that the chaos run assigns to each node, and that --set may not override. */
 const RESERVED: readonly string[] = [
   'node.id',
   'log.dir',
@@ -50,7 +50,7 @@ const RESERVED: readonly string[] = [
   'process.roles',
 ]
 
-/** @throws UsageError naming the option, what was given and what is allowed. */
+/** @throws UsageError for an invalid option */
 export function parseChaosOptions(given: GivenChaosOptions): ChaosOptions {
   const integer = (
     name: 'brokers' | 'partitions' | 'producers' | 'consumers',
@@ -72,10 +72,7 @@ export function parseChaosOptions(given: GivenChaosOptions): ChaosOptions {
   }
 }
 
-/**
- * Parses names separated by commas. `all` stands for all names.
- * @throws UsageError that lists the names there are.
- */
+/** Parses a comma-separated list of faults, or `all`. @throws UsageError listing the valid names */
 export function parseFaults(text: string): readonly ChaosFaultName[] {
   const aliases = new Map<string, string>(Object.entries(FAULT_ALIASES))
   const names = new Set(listEntries(text).map((name) => aliases.get(name) ?? name))

@@ -1,13 +1,13 @@
-// One direction of one connection through a chaos proxy. It passes bytes on late, slowly, or not at all for a while.
+// One direction of a proxied connection. It can delay, throttle or temporarily block the bytes.
 import type { Socket } from 'node:net'
 
 /** A pipe that holds this many bytes stops reading, so the sender feels back pressure as on a real slow link. */
 const QUEUE_MAX_BYTES = 256 * 1024
-/** A slow link passes its bytes on in portions of this length of time, so that they trickle instead of coming in bursts. */
+/** A throttled link forwards this many milliseconds' worth of bytes at a time, to avoid bursts. */
 const PIECE_MS = 20
 
 export interface PipeConditions {
-  /** Whether nothing passes, neither bytes nor the end of the connection. Bytes in flight arrive after the cut. */
+  /** Blocks both data and the close of the connection. Buffered bytes are delivered afterwards. */
   readonly isHeld: boolean
   /** The additional latency. */
   readonly delayMs: number
@@ -19,7 +19,7 @@ export interface PipeOptions {
   readonly from: Socket
   readonly to: Socket
   readonly conditions: PipeConditions
-  /** Asked before bytes pass: returns how many of them may. With fewer than all, the connection breaks behind them. */
+  /** Returns how many of the next bytes may be forwarded. If fewer than all, the connection is closed after them. */
   readonly passable: (bytes: number) => number
 }
 
@@ -33,9 +33,9 @@ export class ChaosPipe {
   #conditions: PipeConditions
   #queuedBytes = 0
   #isBlocked = false
-  /** Whether the receiver was closed. */
+  /** Whether the receiving socket is closed. */
   #isGone = false
-  /** The time at which a slow link has finished its last bytes. */
+  /** When a throttled link finishes transmitting its last chunk. */
   #freeAtMs = 0
   #timer: NodeJS.Timeout | null = null
 
@@ -68,7 +68,7 @@ export class ChaosPipe {
     this.#pump()
   }
 
-  /** An unread socket fills the buffers of the kernel and hides its end, which is just what a cut looks like. */
+  /** Pausing the socket fills the kernel's buffers and hides its close, just like a real network partition. */
   #readOrNot(): void {
     if (this.#conditions.isHeld || this.#queuedBytes >= QUEUE_MAX_BYTES) this.#options.from.pause()
     else this.#options.from.resume()
@@ -110,7 +110,7 @@ export class ChaosPipe {
     }
     this.#queuedBytes -= piece.length
     const passed = passable(piece.length)
-    // The connection ends in order, because a reset could hide the bytes before the break from the receiver.
+    // Close with a FIN, because a reset could discard the preceding bytes at the receiver.
     if (passed < piece.length) {
       to.end(piece.subarray(0, passed), () => dropSocket(from))
       return
@@ -119,7 +119,7 @@ export class ChaosPipe {
     this.#readOrNot()
   }
 
-  /** The sender learns through the other direction that the receiver is gone. */
+  /** Discards the queue once the receiver has closed. The pipe of the other direction notifies the sender. */
   #drop(): void {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null

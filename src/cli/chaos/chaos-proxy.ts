@@ -1,15 +1,14 @@
-// A TCP proxy that injects faults. It stands between two nodes, or between the clients and a node.
+// A fault-injecting TCP proxy between two nodes, or between the clients and a node.
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { ChaosPipe, dropSocket, type PipeConditions } from './chaos-pipe.ts'
 
 const HOST = '127.0.0.1'
 /**
- * The number of connections that may wait behind a cut. Beyond it the oldest is reset. Dialers give up after seconds and try
- * again.
+ * How many new connections may queue while the link is cut. Beyond that the oldest is reset; its client has long since retried.
  */
 const WAITING_MAX = 64
 
-/** The treatment of connections. Forward is the direction from the dialer to the listener. */
+/** The active faults of a link. Forward is the direction from the connecting side to the listener. */
 export interface LinkConditions {
   readonly holdsForward: boolean
   readonly holdsBackward: boolean
@@ -38,7 +37,7 @@ interface Joined extends Pair {
 }
 
 export class ChaosProxy {
-  /** The port for the dialing side. */
+  /** The port that the proxy listens on. */
   readonly port: number
   readonly #server: Server
   readonly #targetPort: number
@@ -46,7 +45,7 @@ export class ChaosProxy {
   readonly #dialling = new Set<Pair>()
   readonly #joined = new Set<Joined>()
   #conditions = CLEAR
-  /** The number of bytes until a connection breaks: the one that carries the next byte. null for none. */
+  /** How many more bytes are forwarded before a connection is broken; null if no break is pending. */
   #bytesToBreak: number | null = null
 
   private constructor(server: Server, ports: { readonly own: number; readonly target: number }) {
@@ -74,12 +73,12 @@ export class ChaosProxy {
     return this.#conditions
   }
 
-  /** The number of connections to the target. */
+  /** The number of established connections to the target. */
   get joinedCount(): number {
     return this.#joined.size
   }
 
-  /** The number of connections that wait behind a cut. */
+  /** The number of new connections queued while the link is cut. */
   get waitingCount(): number {
     return this.#waiting.size
   }
@@ -114,7 +113,7 @@ export class ChaosProxy {
     return count
   }
 
-  /** Breaks one connection in the middle of its stream: the one that carries the byte after this many more, in any direction. */
+  /** After this many more bytes in either direction, breaks the connection that carries the next byte. */
   breakAfter(bytes: number): void {
     this.#bytesToBreak = bytes
   }
@@ -135,7 +134,7 @@ export class ChaosProxy {
   }
 
   #accept(inbound: Socket): void {
-    // Reading has not begun, so an error at this point belongs to the dialer.
+    // Ignore errors of the connecting side until the pipes are attached.
     inbound.on('error', () => {})
     if (this.#conditions.refuses) dropSocket(inbound)
     else if (!this.#isCut()) this.#dial(inbound)

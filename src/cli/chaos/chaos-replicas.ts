@@ -17,17 +17,14 @@ export interface ReplicasOptions {
   readonly signal: AbortSignal
 }
 
-/**
- * Waits until every partition has a leader and all its replicas in the ISR.
- * @returns the problems when the time is up; empty when all is well
- */
+/** Waits until every partition has a leader and a full ISR. @returns the problems left at the timeout, if any */
 export function whenInSync(options: ReplicasOptions): Promise<readonly string[]> {
   return untilNothing(options, notInSync)
 }
 
 /**
- * Waits until every partition is committed to its end and all its replicas have the same bytes. No client may send meanwhile.
- * @returns the differences when the time is up; empty when all is well
+ * Waits until every partition is fully committed and its replicas are byte-identical. Producers must have stopped.
+ * @returns the differences left at the timeout, if any
  */
 export function whenEqual(
   options: ReplicasOptions & { readonly nodes: readonly LocalNode[] },

@@ -1,4 +1,4 @@
-// One chaos run, from the empty directory to the verdict.
+// One chaos run: starts a cluster, applies load and faults, waits for recovery and checks the history.
 import { closeSync, openSync, writeSync } from 'node:fs'
 import { silentLog } from '../../base/log.ts'
 import type { Client } from '../../client/client.ts'
@@ -23,7 +23,7 @@ import { ChaosWorkload } from './chaos-workload.ts'
 const TOPIC = 'chaos'
 const REPLICATION_FACTOR_MAX = 3
 const READY_TIMEOUT_MS = 60_000
-/** The time in which a cluster must recover once all faults are over. It usually takes seconds. */
+/** The time allowed for recovery after the last fault. It usually takes seconds. */
 const RECOVERY_TIMEOUT_MS = 60_000
 const READ_ALL_TIMEOUT_MS = 120_000
 const PROGRESS_POLL_MS = 50
@@ -33,9 +33,9 @@ export interface ChaosRunOptions {
   readonly seed: number
   readonly dataDir: string
   readonly historyFile: string
-  /** Ends the run early: the nodes stop, and the history stays. */
+  /** Aborts the run: the nodes are stopped, and the history file is kept. */
   readonly signal: AbortSignal
-  /** Called with the events of the run as they happen. */
+  /** Prints a progress message. */
   readonly tell: (text: string) => void
   /** Updated during the run. */
   readonly statistics: ChaosStatistics
@@ -71,7 +71,7 @@ class ChaosRun {
     this.#cluster = parts.cluster
     this.#recorder = new HistoryRecorder({
       onEvent: (event: HistoryEvent) => {
-        // Written at once, so that the history survives a crash of this process.
+        // Write synchronously, so that the history survives a crash of this process.
         writeSync(parts.file, historyLine(event))
         run.statistics.add(event)
       },
@@ -159,7 +159,7 @@ class ChaosRun {
     }
   }
 
-  /** Waits until each key has an acknowledged send that began after this call. @returns the keys without one. */
+  /** Waits until each partition has acknowledged a send since this call. @returns a problem for each one that did not */
   async #whenAcknowledged(keys: readonly HistoryKey[]): Promise<readonly string[]> {
     const { statistics, signal } = this.#run
     const sinceMs = this.#nowMs()

@@ -1,12 +1,12 @@
-// The schedule of faults in a chaos run. It is drawn from a seed before the run, so the same seed gives the same schedule. The
-// timing of the cluster itself still varies.
+// Generates the fault schedule of a chaos run from a seed. The same seed gives the same schedule, but cluster timing still
+// varies.
 
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { FaultAlias, FaultName } from '../../testing/cluster/faults.ts'
 import { oneOf, shuffled } from '../../testing/process/random-choices.ts'
 import type { Dialled, Direction, Place } from './chaos-network.ts'
 
-/** The faults by name, with a description of their effect. */
+/** The faults that work on real processes, with their help texts. */
 export const FAULTS = {
   kill: 'SIGKILL to a node, which is started again later',
   'kill-all': 'SIGKILL to all nodes at once, as when the power fails',
@@ -29,14 +29,14 @@ export type Fault =
       readonly kind: 'pause-kill'
       readonly paused: readonly number[]
       readonly killed: number
-      /** The times from the pause to the kill, from the kill to the start, and from the start to the end of the pause. */
+      /** The delays from pause to kill, from kill to restart, and from restart to resume. */
       readonly beforeMs: number
       readonly downMs: number
       readonly afterMs: number
     }
   | {
       readonly kind: 'partition'
-      /** The groups as text, such as "1 | 2, 3". */
+      /** Describes the two sides, such as "1 | 2, 3". */
       readonly shape: string
       readonly cut: readonly Direction[]
       readonly durationMs: number
@@ -71,12 +71,12 @@ export interface ScheduleOptions {
   readonly intervalMs: number
 }
 
-/** The shortest faults go unnoticed. The longest clearly exceed the session timeout (3 s). */
+/** The range of fault durations: from too short to be noticed to well above the session timeout (3 s). */
 const SHORTEST_MS = 50
 const LONGEST_MS = 6_000
 const MAJORITY_HIT_ONE_IN = 4
 
-/** Draws the schedule. Faults overlap, but each process and the network have only one fault at a time. */
+/** Faults may overlap, but each node has at most one process fault at a time, and the network at most one partition. */
 export function drawSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
   const { seed, faults, durationMs, intervalMs } = options
   const random = seededRandom(seed)
@@ -94,7 +94,7 @@ export function drawSchedule(options: ScheduleOptions): readonly ScheduledFault[
 class Drawing {
   readonly #random: Random
   readonly #nodes: readonly number[]
-  /** The end of the current fault of each process, and of the current cut of the network. */
+  /** When the current fault of each node, and the current network partition, ends. */
   readonly #busyUntilMs = new Map<number | 'network', number>()
 
   constructor(random: Random, nodes: readonly number[]) {
@@ -102,12 +102,12 @@ class Drawing {
     this.#nodes = nodes
   }
 
-  /** Between half and one and a half times the mean. */
+  /** A random delay of 0.5 to 1.5 times the mean. */
   gapMs(meanMs: number): number {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }
 
-  /** null when every possible target already has a fault, or the fault would take away a majority. */
+  /** Returns null if every possible target already has a fault, or the fault would take down a majority. */
   fault(kind: ChaosFaultName, atMs: number): Fault | null {
     const free = this.#nodes.filter((node) => (this.#busyUntilMs.get(node) ?? 0) <= atMs)
     switch (kind) {
@@ -140,9 +140,7 @@ class Drawing {
     }
   }
 
-  /**
-   * A cluster without a majority does nothing. That is worth a test, but not most of the time, because errors show under load.
-   */
+  /** Takes down a majority only occasionally: the cluster then makes no progress, and most bugs need load to show. */
   #mayHitOneMore(free: readonly number[]): boolean {
     if (free.length === 0) return false
     const hit = this.#nodes.length - free.length
@@ -211,7 +209,7 @@ class Drawing {
     }
   }
 
-  /** Two groups of nodes. The clients reach both, or only one. */
+  /** Separates two groups of nodes. The clients reach both groups, or only one. */
   #apart(
     left: readonly number[],
     right: readonly number[],
@@ -228,7 +226,7 @@ class Drawing {
     }
   }
 
-  /** Cuts everything to one node, everything from one node, one link, or all links. */
+  /** Picks the links into one node, all links of one node, a single link, or all links. */
   #links(): readonly Dialled[] {
     const all = (['clients', ...this.#nodes] as const).flatMap((source) =>
       this.#nodes
@@ -260,7 +258,7 @@ class Drawing {
     return this.#between(SHORTEST_MS, LONGEST_MS)
   }
 
-  /** Draws evenly over orders of magnitude, because timeouts differ by orders of magnitude too. */
+  /** Log-uniform, because the timeouts under test also differ by orders of magnitude. */
   #between(least: number, most: number): number {
     return Math.round(least * (most / least) ** (this.#random.below(1_001) / 1_000))
   }
@@ -279,7 +277,6 @@ function names(places: readonly Place[]): string {
   return places.map(String).toSorted().join(', ')
 }
 
-/** The announcement of a fault. */
 export function describeFault(fault: Fault): string {
   const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`
   switch (fault.kind) {

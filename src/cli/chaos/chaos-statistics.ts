@@ -2,9 +2,9 @@
 import type { HistoryEvent, HistoryKey, HistoryOperation } from '../../history/history.ts'
 
 export class ChaosStatistics {
-  /** All operations that ended. */
+  /** Completed operations. */
   operations = 0
-  /** Sent values that were acknowledged, that may have been appended, and that certainly were not. */
+  /** Sent values by outcome: acknowledged, possibly appended, and definitely not appended. */
   acknowledged = 0
   indefinite = 0
   failed = 0
@@ -33,17 +33,17 @@ export class ChaosStatistics {
     }
   }
 
-  /** The time of the last acknowledged send to this key; null before the first. */
+  /** When this partition last acknowledged a send; null if it never has. */
   lastAcknowledgedMs(key: HistoryKey): number | null {
     return this.#lastAcknowledgedMs.get(key) ?? null
   }
 
-  /** Starts to measure the time without acknowledgements. */
+  /** Starts measuring `worstGapMs`. */
   startGap(nowMs: number): void {
     this.#gapSinceMs = nowMs
   }
 
-  /** Ends that measurement, because the producers have stopped. */
+  /** Stops measuring `worstGapMs`, once the producers have stopped. */
   stopGap(nowMs: number): void {
     this.#endGap(nowMs)
     this.#gapSinceMs = null

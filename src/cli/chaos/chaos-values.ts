@@ -1,14 +1,10 @@
-// The values of a chaos run: each is unique and padded, so that mixed-up bytes show.
 import type { Random } from '../../base/random.ts'
 import type { ValueCodec } from '../../testing/recording/value-codec.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
-/**
- * Records have from a few bytes to some kilobytes. The padding repeats the value, so a record with foreign bytes decodes to a
- * value that was never sent.
- */
+/** Pads each value to a random size by repeating it, so that a corrupt record decodes to a value that was never sent. */
 export function paddedCodec(random: Random, paddingMax: number): ValueCodec {
   return {
     encode: (value) => encoder.encode(padded(value, random.below(paddingMax + 1))),

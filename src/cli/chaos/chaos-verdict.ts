@@ -1,4 +1,4 @@
-// The result of a chaos run: its summary for people and as JSON, and its exit code.
+// The result of a chaos run: its text and JSON summaries, and its exit code.
 import type { CheckedHistory } from '../../history/check-history.ts'
 import { count, plural, seconds } from '../terminal/output.ts'
 import { EXIT } from '../terminal/terminal.ts'
@@ -9,7 +9,7 @@ const FINDINGS_SHOWN_MAX = 20
 
 export interface ChaosReport {
   readonly seed: number
-  /** Whether the run was ended early. Then nothing was checked. */
+  /** Whether the run was aborted, in which case the history was not checked. */
   readonly isInterrupted: boolean
   readonly durationMs: number
   readonly statistics: Pick<
@@ -20,7 +20,7 @@ export interface ChaosReport {
   readonly faults: Readonly<Partial<Record<ChaosFaultName, number>>>
   /** The result of the history checks; null when they did not run. */
   readonly check: CheckedHistory | null
-  /** Problems besides the history: crashed nodes, different replicas, stuck partitions. */
+  /** Problems found outside the history: crashed nodes, diverged replicas, stuck partitions. */
   readonly problems: readonly string[]
   readonly historyFile: string
   readonly dataDir: string
@@ -36,7 +36,6 @@ export function exitCodeOf(report: ChaosReport): number {
   return isClean(report) ? EXIT.done : EXIT.failed
 }
 
-/** The summary for programs. */
 export function reportAsJson(report: ChaosReport): unknown {
   const { seed, isInterrupted, durationMs, statistics, faults, check, problems, historyFile, dataDir } =
     report
@@ -61,7 +60,6 @@ export function reportAsJson(report: ChaosReport): unknown {
   }
 }
 
-/** The summary for people. */
 export function reportAsText(report: ChaosReport): string {
   const { statistics, faults, check, problems, historyFile } = report
   const injected = FAULT_NAMES.flatMap((name) =>

@@ -1,5 +1,5 @@
-// The load of a chaos run (JEP-1): producers send unique values, consumers read them, and now and then a client is closed in the
-// middle of its work.
+// The workload of a chaos run (JEP-1): producers send unique values, consumers read them, and clients are randomly closed
+// mid-operation.
 
 import type { Clock } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
@@ -15,11 +15,11 @@ import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
 import { pause } from './chaos-cluster.ts'
 import { paddedCodec } from './chaos-values.ts'
 
-/** The mean time until a client is closed. */
+/** The mean lifetime of a client. */
 const CRASH_INTERVAL_MS = 30_000
 const VALUES_PER_SEND_MAX = 4
 const PADDING_MAX = 2_000
-/** Longer sends end without an answer. Many faults last longer, so that such sends occur. */
+/** Shorter than many faults, so that some sends time out with an unknown outcome. */
 const DELIVERY_TIMEOUT_MS = 8_000
 const REQUEST_TIMEOUT_MS = 3_000
 const CONNECT_TIMEOUT_MS = 2_000
@@ -37,7 +37,7 @@ export interface WorkloadOptions {
   readonly clock: Clock
   /** Milliseconds since the start of the run. */
   readonly nowMs: () => number
-  /** Ends everything at once, including operations in flight. */
+  /** Aborts everything, including operations in flight. */
   readonly signal: AbortSignal
 }
 
@@ -51,7 +51,7 @@ export class ChaosWorkload {
   readonly #producers: readonly Promise<void>[]
   readonly #consumers: readonly Promise<void>[]
 
-  /** Starts at once. */
+  /** Starts the producers and consumers. */
   constructor(options: WorkloadOptions) {
     const { recorder, nowMs, topic, partitions, seed } = options
     this.#options = options
@@ -65,18 +65,16 @@ export class ChaosWorkload {
     )
   }
 
-  /** Errors that are not answers of a cluster: assertions and other bugs of the clients. */
+  /** Unexpected client errors, such as failed assertions. Errors returned by the cluster go into the history instead. */
   get failures(): readonly string[] {
     return this.#failures
   }
 
-  /** Resolves when all producers have stopped. */
   async stopProducing(): Promise<void> {
     this.#producersEnd.abort()
     await Promise.all(this.#producers)
   }
 
-  /** Resolves when all consumers have stopped. */
   async stopConsuming(): Promise<void> {
     this.#consumersEnd.abort()
     await Promise.all(this.#consumers)
@@ -85,7 +83,7 @@ export class ChaosWorkload {
   /** Reads everything once more from the beginning, with new clients (JEP-2). */
   async readAll(timeoutMs: number): Promise<readonly Drained[]> {
     const { clock, consumers, seed, signal } = this.#options
-    // After an interrupt the time is up.
+    // Make all deadlines expire once the run is interrupted.
     const impatient: Clock = {
       ...clock,
       monotonicMs: () => (signal.aborted ? Infinity : clock.monotonicMs()),
@@ -177,7 +175,7 @@ export class ChaosWorkload {
   }
 }
 
-/** Closes a client after a drawn time, whatever it does then. */
+/** Closes a client after a random time, even with operations in flight. */
 class ClientLife {
   readonly client: Client
   readonly #signal: AbortSignal

@@ -1,5 +1,4 @@
-// vltava chaos run: a cluster of real processes under load and faults, and a verdict on what its clients saw. This room has its
-// code.
+// vltava chaos run: puts a cluster of real processes under load and faults, and checks what its clients observed.
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -17,7 +16,7 @@ import { FAULTS } from './chaos-schedule.ts'
 import { ChaosStatistics } from './chaos-statistics.ts'
 import { exitCodeOf, isClean, reportAsJson, reportAsText } from './chaos-verdict.ts'
 
-/** Announced lines are padded to this width, to cover the progress line that they replace. */
+/** Messages are padded to this width to overwrite the progress line. */
 const PROGRESS_WIDTH = 100
 
 export function addChaosCommands(group: Command, terminal: Terminal, run: RunAction): void {
@@ -89,7 +88,6 @@ async function chaos(given: GivenChaosOptions, terminal: Terminal): Promise<numb
   }
 }
 
-/** Runs it with progress and announcements at the terminal. */
 async function observed(run: {
   readonly options: ChaosOptions
   readonly seed: number

@@ -1,12 +1,12 @@
-// Issues the certificates of a local cluster (RFC 5280, section 4). node:crypto makes keys and signatures, but has no writer for the
-// structure around them. This file only writes it, and never reads foreign input.
+// Issues X.509 certificates for a local cluster (RFC 5280, section 4). node:crypto generates keys and signatures but cannot
+// encode certificates. This is only a DER encoder; it never parses untrusted input.
 import { createHash, createPublicKey, generateKeyPairSync, randomBytes, sign } from 'node:crypto'
 import { isIPv4 } from 'node:net'
 
 export interface CertificateWish {
   readonly name: string
   readonly organization?: string
-  /** Names and IPv4 addresses. */
+  /** DNS names and IPv4 addresses. */
   readonly hosts?: readonly string[]
   readonly use: 'authority' | readonly ('serverAuth' | 'clientAuth')[]
   readonly fromMs: number
@@ -14,7 +14,7 @@ export interface CertificateWish {
 }
 
 export interface Issued {
-  /** Both in PEM. */
+  /** `cert` and `key` are PEM. */
   readonly cert: string
   readonly key: string
   readonly subject: Buffer
@@ -38,7 +38,7 @@ const TAG = {
   extensions: 0xa3,
 } as const
 
-/** Object identifiers in their encoded form. */
+/** DER-encoded object identifiers, in hex. */
 const OID = {
   commonName: '550403',
   organization: '55040a',
@@ -54,11 +54,11 @@ const OID = {
 } as const
 
 const VERSION_3 = 2
-/** Bit strings of the key usage: the number of unused bits, then the bits. */
+/** keyUsage bit strings: the number of unused bits, then the bits. */
 const SIGNS_CERTIFICATES = [2, 0x04] as const
 const SIGNS_HANDSHAKES = [7, 0x80] as const
 
-/** @param issuer null: the certificate signs itself */
+/** @param issuer null for a self-signed certificate */
 export function issueCertificate(wish: CertificateWish, issuer: Issued | null): Issued {
   const { publicKey, privateKey: key } = generateKeyPairSync('ec', {
     namedCurve: 'P-256',
@@ -69,7 +69,7 @@ export function issueCertificate(wish: CertificateWish, issuer: Issued | null): 
   const signer = issuer ?? { subject, key }
   const algorithm = sequence(oid('ecdsaWithSha256'))
   const extensions = sequence(
-    // Strict verifiers, such as that of Python from 3.13 on, require both ids.
+    // Strict verifiers, such as Python 3.13 and later, require both key identifiers.
     extension('subjectKeyId', der(TAG.bytes, keyIdOf(key))),
     extension('authorityKeyId', sequence(der(TAG.keyId, keyIdOf(signer.key)))),
     ...usageOf(wish),
@@ -144,7 +144,7 @@ function sequence(...parts: readonly Buffer[]): Buffer {
   return der(TAG.sequence, ...parts)
 }
 
-/** A tag, the size in its shortest form, and content below 64 KiB. */
+/** Encodes one DER tag-length-value. The content must be shorter than 64 KiB. */
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts)
   const { length } = content

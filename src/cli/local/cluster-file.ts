@@ -1,5 +1,5 @@
-// cluster.json: the nodes of a local cluster and the processes that were started last. Paths are relative to the file, so the
-// directory can be renamed or copied. The processes belong to the original directory only: in a copy nothing runs.
+// cluster.json lists the nodes of a local cluster and their latest processes. Paths are derived from the file's location, so the
+// directory can be renamed or copied. In a copy, no node counts as running.
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
@@ -10,25 +10,25 @@ export interface LocalNode {
   readonly id: number
   readonly url: string
   readonly port: number
-  /** The port for Kafka's clients; null: none. Release 0.1.0 did not write it. */
+  /** The Kafka listener's port, or null. Release 0.1.0 did not write this field. */
   kafkaPort: number | null
   readonly dataDir: string
   readonly logFile: string
-  /** The process that was started last; null before the first start. */
+  /** The node's latest process; null if it was never started. */
   process: { readonly pid: number; readonly bootId: string; readonly startTime: string } | null
 }
 
 interface ClusterFile {
   readonly formatVersion: 1
-  /** Identifies the directory, to tell it from its copies. Release 0.1.0 did not write it. */
+  /** The directory's device and inode, to detect copies. Release 0.1.0 did not write this field. */
   readonly directory?: string
-  /** The paths are only for release 0.1.0. */
+  /** The paths in each node are written only for release 0.1.0 to read. */
   readonly nodes: readonly LocalNode[]
 }
 
 export interface ClusterContent {
   readonly nodes: readonly LocalNode[]
-  /** In a directory that was copied since the file was written: the processes of the original. Else null. */
+  /** If the directory is a copy: the processes of the original cluster. Otherwise null. */
   readonly original: readonly LocalNode['process'][] | null
 }
 
@@ -77,7 +77,7 @@ export function writeClusterFile(dataDir: string, nodes: readonly LocalNode[]): 
   renameSync(`${file}.tmp`, file)
 }
 
-/** Device and inode of the directory. They stay when it is renamed, and differ in a copy. */
+/** The directory's device and inode, which survive a rename but differ in a copy. */
 function identityOf(path: string): string {
   const { dev, ino } = statSync(path, { bigint: true })
   return `${dev}:${ino}`
@@ -90,10 +90,7 @@ function isCopyOf({ directory, nodes }: ClusterFile, dataDir: string): boolean {
   return existsSync(written) && identityOf(written) !== here
 }
 
-/**
- * Whether the process is a node. On systems that report the start time of a process this is known already; on others its pid may
- * belong to another program by now.
- */
+/** Guards against pid reuse on systems that do not report a process's start time, by checking its command line. */
 function isNode({ pid, startTime }: NonNullable<LocalNode['process']>): boolean {
   if (startTime !== '' || process.platform === 'win32') return true
   try {
@@ -101,7 +98,7 @@ function isNode({ pid, startTime }: NonNullable<LocalNode['process']>): boolean 
       execFileSync('ps', ['-o', 'args=', '-p', String(pid)], { encoding: 'utf8' }),
     )
   } catch {
-    // ps ends with 1 when the process does not exist.
+    // ps exits with 1 if the process does not exist.
     return false
   }
 }

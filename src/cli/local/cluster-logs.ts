@@ -5,26 +5,26 @@ import { readableLine } from '../../server/readable-log.ts'
 import { jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
 import type { LocalCluster } from './local-cluster.ts'
 
-/** The last lines are searched in this many bytes at the end of each log. */
+/** Only this many bytes at the end of each log are read. */
 const TAIL_MAX_BYTES = 4 * 1024 * 1024
 const FOLLOW_INTERVAL_MS = 250
 
 export interface LogsOptions {
   /** null: all brokers. */
   readonly broker: number | null
-  /** The number of past lines, over all brokers. */
+  /** How many past lines to print, across all brokers. */
   readonly lines: number
   readonly isFollowing: boolean
-  /** Whether to print the lines as they are in the files. */
+  /** Print the raw JSON lines instead of formatting them. */
   readonly isJson: boolean
 }
 
-/** Reads the complete lines of one file from a position on. */
+/** Follows a log file, like `tail -f`. */
 export class LogTail {
   readonly #path: string
   #position = 0
   #rest = Buffer.alloc(0)
-  /** Whether reading began within a line, which is then skipped. */
+  /** Whether reading started mid-line, so that the first line must be skipped. */
   #beginsCut = false
 
   /** Starts at most TAIL_MAX_BYTES before the end of the file. The file may not exist yet. */
@@ -43,7 +43,7 @@ export class LogTail {
     const file = openSync(this.#path, 'r')
     try {
       const { size } = fstatSync(file)
-      // A truncated log starts again from 0.
+      // The file was truncated: restart from its beginning.
       if (size < this.#position) this.#position = 0
       const bytes = Buffer.alloc(Math.min(size - this.#position, TAIL_MAX_BYTES))
       const count = readSync(file, bytes, 0, bytes.length, this.#position)
@@ -86,7 +86,7 @@ export async function printLogs(
   }
 }
 
-/** Merges new lines of all files by time. A line without a time, as in a stack trace, stays behind the previous line. */
+/** Merges the new lines of all files by timestamp. A line without one, such as a stack frame, stays after its predecessor. */
 function inOrder(tails: readonly LogTail[]): readonly string[] {
   const timed = tails.flatMap((tail) => {
     let time = ''
@@ -95,6 +95,6 @@ function inOrder(tails: readonly LogTail[]): readonly string[] {
       return { time, line }
     })
   })
-  // The sort is stable, and ISO times sort as text.
+  // The sort is stable, and ISO timestamps sort lexicographically.
   return timed.toSorted((a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : 0)).map(({ line }) => line)
 }

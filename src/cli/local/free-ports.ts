@@ -1,6 +1,6 @@
 import { createServer } from 'node:net'
 
-/** Different loopback ports that were free a moment ago. */
+/** Returns distinct loopback ports that were free at the time of the call. */
 export async function freePorts(amount: number): Promise<readonly number[]> {
   const servers = Array.from({ length: amount }, () => createServer())
   try {

@@ -1,12 +1,11 @@
-// Chooses the Kafka ports of a local cluster.
 import type { LocalNode } from './cluster-file.ts'
 import { freePorts } from './free-ports.ts'
 import type { LocalCluster } from './local-cluster.ts'
 import { isInUse } from './port-user.ts'
 
 /**
- * Gives each node that does not run its port for the next start.
- * @param first the port of the first node; -1: no listeners; 0: each keeps its port while that is free, else gets a free one.
+ * Assigns each stopped node the Kafka port for its next start.
+ * @param first the first node's port; -1 disables the listeners; 0 keeps each node's port if it is free, or picks a free one
  */
 export async function chooseKafkaPorts(cluster: LocalCluster, first: number): Promise<void> {
   const used = cluster.nodes.flatMap(({ port, kafkaPort }) => [port, kafkaPort])
@@ -20,7 +19,7 @@ export async function chooseKafkaPorts(cluster: LocalCluster, first: number): Pr
   }
 }
 
-/** host:port; null for a node without the listener. */
+/** host:port; null if the node has no Kafka listener. */
 export function kafkaAddressOf({ kafkaPort }: LocalNode): string | null {
   return kafkaPort === null ? null : `127.0.0.1:${kafkaPort}`
 }

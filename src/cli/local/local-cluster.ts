@@ -1,5 +1,5 @@
-// A local cluster of real processes. Its data directory holds the directories of the nodes, their secret, their logs and the list
-// of their processes. This room starts, finds and stops such clusters.
+// Starts, finds and stops a local cluster of real processes. Its directory holds the nodes' data directories and logs, the
+// cluster secret, and cluster.json.
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import {
@@ -46,13 +46,12 @@ export interface CreateClusterOptions {
   readonly ports: readonly number[]
 }
 
-/** The nodes of one local cluster and their processes. */
 export class LocalCluster {
   readonly dataDir: string
   #nodes: readonly LocalNode[]
-  /** In a copied directory: the processes of the original, until the first start of the copy. */
+  /** If the directory is a copy: the processes of the original cluster, until the copy first starts. */
   #original: ClusterContent['original']
-  /** Nodes that this object started. They report their id at their port. */
+  /** Nodes started by this object. They run the current release, so /readyz includes their run id. */
   readonly #started = new Set<LocalNode>()
 
   private constructor(dataDir: string, { nodes, original }: ClusterContent) {
@@ -65,7 +64,7 @@ export class LocalCluster {
     return existsSync(clusterFileOf(resolve(dataDir)))
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT where there is no cluster in the directory. */
+  /** @throws VltavaError INVALID_ARGUMENT if the directory holds no readable cluster */
   static load(dataDir: string): LocalCluster {
     const directory = resolve(dataDir)
     if (!LocalCluster.exists(directory)) {
@@ -82,7 +81,7 @@ export class LocalCluster {
     }
   }
 
-  /** Makes the directories of a new cluster. No node starts. */
+  /** Creates the directory and files of a new cluster, without starting it. */
   static create(options: CreateClusterOptions): LocalCluster {
     const dataDir = resolve(options.dataDir)
     mkdirSync(dataDir, { recursive: true })
@@ -116,7 +115,7 @@ export class LocalCluster {
     return node.process !== null && nodeProcess().isRunning(node.process)
   }
 
-  /** Gives the nodes consecutive ports for their next start. No node may run. */
+  /** Assigns consecutive ports for the next start. All nodes must be stopped. */
   move(basePort: number): void {
     this.#nodes = this.nodes.map((node, i) => localNode(this.dataDir, { ...node, port: basePort + i }))
   }
@@ -125,13 +124,13 @@ export class LocalCluster {
     return hasLocalTls(this.dataDir)
   }
 
-  /** Turns TLS on for all later starts, and renews certificates that end soon. No node may run. */
+  /** Enables TLS for all later starts, and renews certificates that expire soon. All nodes must be stopped. */
   useTls(): void {
     ensureLocalTls(this.dataDir, wallMs())
     this.#nodes = this.nodes.map((node) => localNode(this.dataDir, node))
   }
 
-  /** Starts the process of a node that does not run. `settings` are names and values as in the configuration table. */
+  /** Spawns the node's process with these extra settings, unless it is already running. */
   start(id: number, settings: Readonly<Record<string, string>> = {}): void {
     const node = this.node(id)
     if (this.isRunning(node)) return
@@ -157,7 +156,7 @@ export class LocalCluster {
     }
     for (const [name, value] of Object.entries(all)) args.push('--set', `${name}=${value}`)
     const output = openSync(node.logFile, 'a')
-    // Detached: Ctrl-C in the terminal reaches only this process, which then stops the nodes in order.
+    // Detached, so that Ctrl-C reaches only this process, which then shuts the nodes down gracefully.
     const child = spawn(process.execPath, [LAUNCHER, ...args], {
       stdio: ['ignore', output, output],
       detached: true,
@@ -172,8 +171,8 @@ export class LocalCluster {
   }
 
   /**
-   * Resolves when every running node reports that it is ready. Answers of other programs at its port do not count.
-   * @throws VltavaError when one ends instead (with the end of its log) or the time is up.
+   * Resolves when every started node reports that it is ready. Responses from another program on its port are ignored.
+   * @throws VltavaError on timeout, or with the tail of its log if a node exits
    */
   async whenReady(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs
@@ -182,7 +181,7 @@ export class LocalCluster {
     while (waiting.size > 0) {
       signal?.throwIfAborted()
       for (const node of waiting) if (await this.#isReady(node)) waiting.delete(node)
-      // Asks all nodes again, because one that was ready may have ended meanwhile.
+      // Check all nodes, because one that was ready may have exited since.
       const dead = expected.find((node) => !this.isRunning(node))
       if (dead !== undefined) throw new VltavaError('CONNECTION_FAILED', this.#deathOf(dead))
       if (waiting.size > 0 && performance.now() > deadlineMs) {
@@ -203,12 +202,12 @@ export class LocalCluster {
     try {
       process.kill(node.process.pid, signal)
     } catch (error) {
-      // The process ended in the meantime.
+      // The process has exited in the meantime.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
     }
   }
 
-  /** Resolves to true when the process of the node has ended, and to false after the timeout. */
+  /** Resolves to true once the node's process has exited, or to false on timeout. */
   async whenStopped(id: number, timeoutMs: number): Promise<boolean> {
     const node = this.node(id)
     const deadlineMs = performance.now() + timeoutMs
@@ -233,7 +232,7 @@ export class LocalCluster {
     return killed
   }
 
-  /** Kills running nodes when this process ends for any reason but SIGKILL. @returns a function that cancels this. */
+  /** Kills the nodes when this process exits, unless it gets SIGKILL. @returns a function that removes the hook */
   killAtExit(): () => void {
     const killAll = (): void => {
       for (const { id } of this.nodes) this.signal(id, 'SIGKILL')
@@ -245,14 +244,14 @@ export class LocalCluster {
   async #isReady(node: LocalNode): Promise<boolean> {
     const answer = await askNode(node.port)
     if (typeof answer === 'string' || !answer.ready) return false
-    // A running node of release 0.1.0 does not report its id.
+    // Nodes of release 0.1.0 do not report a run id.
     if (answer.runId === undefined) return !this.#started.has(node)
     return answer.runId === lockOf(node)?.id
   }
 
   /**
-   * A copy of a running cluster contains its locks, which belong to the original. With hard links, both clusters would write to
-   * the same files, even if the original is stopped.
+   * A copy of a running cluster contains the original's lock files, which are removed here. A hard-linked copy is rejected,
+   * because both clusters would write to the same files.
    */
   #leaveOriginal(): void {
     if (this.#original === null) return
@@ -284,7 +283,7 @@ export class LocalCluster {
   }
 }
 
-/** The process that holds a node's data directory; null without a lock, or while the lock changes. */
+/** The owner of the lock on a node's data directory; null if the lock file is missing or being rewritten. */
 function lockOf({ dataDir }: LocalNode): ReturnType<typeof parseHolder> {
   try {
     return parseHolder(readFileSync(join(dataDir, 'lock'), 'utf8'))

@@ -1,4 +1,4 @@
-// A local cluster whose directory has the file `locked` needs logins and rules at every start.
+// If a local cluster's directory contains the file `locked`, its nodes start with authentication and ACLs enabled.
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { localCaFileOf } from '../terminal/tls-options.ts'

@@ -1,4 +1,4 @@
-// The folder tls/ of a local cluster. A cluster that has it speaks only TLS.
+// The tls/ directory of a local cluster. If it exists, the cluster accepts only TLS connections.
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -7,21 +7,21 @@ import { localCaFileOf, readClientTls } from '../terminal/tls-options.ts'
 import { issueCertificate } from './certificates.ts'
 
 const DAY_MS = 86_400_000
-/** Apple's systems refuse a server certificate that lives longer than 825 days. */
+/** Apple platforms reject server certificates that are valid for more than 825 days. */
 const LIFE_MS = 800 * DAY_MS
 const RENEW_BEFORE_MS = 90 * DAY_MS
 
 export function hasLocalTls(dataDir: string): boolean {
-  // Not by one of its files: the loss of a file must not turn TLS off.
+  // Check the directory rather than a file in it: losing one file must not turn TLS off.
   return existsSync(fileOf(dataDir, '.'))
 }
 
-/** Makes the certificates unless good ones exist. No node may run. */
+/** Issues new certificates if they are missing or expire soon. All nodes must be stopped. */
 export function ensureLocalTls(dataDir: string, nowMs: number): void {
   const caFile = localCaFileOf(dataDir)
   if (endMsOf(caFile) - nowMs > RENEW_BEFORE_MS) return
   const life = { fromMs: nowMs - DAY_MS, untilMs: nowMs + LIFE_MS }
-  // Its key is never stored, so a browser that trusts this authority trusts only the two certificates below.
+  // The CA's key is never stored, so trusting this CA trusts only the two certificates below.
   const authority = issueCertificate(
     { ...life, name: `Vltava local ${randomBytes(4).toString('hex')}`, use: 'authority' },
     null,
@@ -33,16 +33,16 @@ export function ensureLocalTls(dataDir: string, nowMs: number): void {
   ] as const) {
     const { cert, key } = issueCertificate({ ...life, ...wish }, authority)
     const keyFile = fileOf(dataDir, `${wish.name}.key`)
-    // The mode holds only for a new file.
+    // `mode` applies only to newly created files.
     rmSync(keyFile, { force: true })
     writeFileSync(keyFile, key, { mode: 0o600 })
     writeFileSync(fileOf(dataDir, `${wish.name}.pem`), cert)
   }
-  // Last, so that an interrupted run is repeated.
+  // Write the CA last, so that an interrupted attempt is redone next time.
   writeFileSync(caFile, authority.cert)
 }
 
-/** The settings of each node; none without TLS. */
+/** The TLS settings for each node; empty without TLS. */
 export function localTlsSettings(dataDir: string): Readonly<Record<string, string>> {
   if (!hasLocalTls(dataDir)) return {}
   return {
@@ -52,7 +52,7 @@ export function localTlsSettings(dataDir: string): Readonly<Record<string, strin
   }
 }
 
-/** The option `tls` of a client that gets in with any ssl.client.auth. */
+/** The client's `tls` option. It includes a client certificate, so it works with any ssl.client.auth. */
 export async function localClientTls(dataDir: string): Promise<ClientTls | undefined> {
   if (!hasLocalTls(dataDir)) return undefined
   return await readClientTls({
@@ -62,7 +62,7 @@ export async function localClientTls(dataDir: string): Promise<ClientTls | undef
   })
 }
 
-/** Tells how each kind of client trusts the cluster. */
+/** Instructions for making each kind of client trust the cluster's CA. */
 export function trustAdvice(dataDir: string): string {
   const ca = localCaFileOf(dataDir)
   return [
@@ -79,7 +79,7 @@ function fileOf(dataDir: string, name: string): string {
   return join(dirname(localCaFileOf(dataDir)), name)
 }
 
-/** 0 for a missing or damaged file. */
+/** The certificate's expiry time; 0 if the file is missing or corrupt. */
 function endMsOf(file: string): number {
   try {
     return Date.parse(new X509Certificate(readFileSync(file)).validTo)

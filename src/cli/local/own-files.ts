@@ -1,4 +1,4 @@
-// A local cluster may live among other files, as with --data-dir . in a project. It must not overwrite or delete those.
+// A local cluster may share its directory with other files, as with `--data-dir .`, and must not overwrite or delete them.
 import { readdirSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { UsageError } from '../terminal/terminal.ts'
@@ -10,18 +10,18 @@ import { hasLocalTls } from './local-tls.ts'
 
 const tlsFolderOf = (dataDir: string): string => dirname(localCaFileOf(dataDir))
 
-/** A new cluster would take the folder for its own, and write its certificates there. @throws UsageError */
+/** @throws UsageError if an unrelated tls/ directory exists, into which a new cluster would write its certificates */
 export function expectNoForeignTls(dataDir: string): void {
   if (!hasLocalTls(dataDir)) return
   throw new UsageError(`--data-dir: ${tlsFolderOf(dataDir)} belongs to no cluster; name another directory`)
 }
 
-/** Deletes the files of a stopped cluster. @returns whether the directory is gone too, because nothing else was in it. */
+/** Deletes the files of a stopped cluster. @returns whether the directory was then empty and was deleted too */
 export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
   const own = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
     ...[tlsFolderOf(dataDir), lockMarkOf(dataDir), secretFileOf(dataDir)],
-    // Last, so that an interrupted run can be repeated.
+    // cluster.json goes last, so that an interrupted deletion can be retried.
     ...[`${clusterFileOf(dataDir)}.tmp`, clusterFileOf(dataDir)],
   ]
   for (const path of own) rmSync(path, { recursive: true, force: true })

@@ -1,15 +1,14 @@
-// Finds the program that uses a port of this machine. Otherwise a command could take another program for the cluster and write to
-// it.
+// Identifies the program that listens on a local port, so that a command does not mistake another program for the cluster.
 import { get } from 'node:http'
 import { createServer } from 'node:net'
 import { VltavaError } from '../../model/errors.ts'
 
 const HOST = '127.0.0.1'
 const ANSWER_TIMEOUT_MS = 1_000
-/** The longest answer to read. GET /readyz of a node returns a few hundred bytes. */
+/** The maximum response size. A node's response to GET /readyz is a few hundred bytes. */
 const ANSWER_MAX_LENGTH = 64 * 1024
 
-/** The answer of a node to GET /readyz. Release 0.1.0 did not include the node id. */
+/** The body of a node's response to GET /readyz. Release 0.1.0 did not include the node id. */
 export interface NodeAnswer {
   readonly ready: boolean
   readonly nodeId?: number
@@ -18,7 +17,7 @@ export interface NodeAnswer {
   readonly warnings?: readonly string[]
 }
 
-/** @throws VltavaError CONNECTION_FAILED with what answers there, when one of the ports is in use. */
+/** @throws VltavaError CONNECTION_FAILED if a port is in use, describing the program that listens there */
 export async function expectFreePorts(ports: readonly number[]): Promise<void> {
   for (const port of ports) {
     if (!(await isInUse(port))) continue
@@ -33,7 +32,7 @@ export async function expectFreePorts(ports: readonly number[]): Promise<void> {
 export function isInUse(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer()
-    // The node itself reports other errors.
+    // Errors other than EADDRINUSE are left for the node to report at startup.
     server.on('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'EADDRINUSE'))
     server.listen(port, HOST, () => server.close(() => resolve(false)))
   })
@@ -48,7 +47,7 @@ function describeUser(answer: NodeAnswer | 'http' | 'silence'): string {
   return `Vltava node ${nodeId} ${cluster}, which was not started from here, answers`
 }
 
-/** Asks the node at a local port for its state, or finds that another program uses the port. */
+/** Requests /readyz on a local port. Resolves to 'http' for another HTTP server, and to 'silence' without an HTTP response. */
 export function askNode(port: number): Promise<NodeAnswer | 'http' | 'silence'> {
   return new Promise((resolve) => {
     let text: string | null = null
@@ -60,7 +59,7 @@ export function askNode(port: number): Promise<NodeAnswer | 'http' | 'silence'> 
         if (text!.length > ANSWER_MAX_LENGTH) request.destroy()
       })
     })
-    // A timeout for the whole answer: a server that sends a byte now and then would reset a timeout of the socket.
+    // A deadline for the whole response: a server that trickles bytes would keep resetting a socket timeout.
     const timer = setTimeout(() => request.destroy(), ANSWER_TIMEOUT_MS)
     request.on('error', () => {})
     request.on('close', () => {

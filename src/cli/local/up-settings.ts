@@ -1,10 +1,10 @@
-// Checks the settings of `cluster up` before anything is made or started. The brokers inherit the environment, so it counts too.
+// Validates the settings of `cluster up` before anything is created, including the environment variables that brokers inherit.
 import { type NodeConfig, readConfig } from '../../server/config.ts'
 import { environmentNameOf } from '../../server/setting-names.ts'
 import { settingsGiven } from '../terminal/set-option.ts'
 import { type Terminal, UsageError } from '../terminal/terminal.ts'
 
-/** Settings that a local cluster chooses for each broker itself. */
+/** Settings that the local cluster assigns to each broker, and that --set may not override. */
 const FIXED_SETTINGS = [
   'node.id',
   'log.dir',
@@ -15,13 +15,13 @@ const FIXED_SETTINGS = [
   'cluster.secret.file',
 ] as const
 
-/** A listener on these hosts answers at 127.0.0.1: that address, its name, and the spellings of "all addresses". */
+/** Listener hosts that are reachable at 127.0.0.1: that address, localhost, and the wildcard addresses. */
 const LOCAL_HOSTS = /^(127\.0\.0\.1|localhost|[0.:]+)$/i
 
 export interface UpSettings {
-  /** The settings of --set. An empty one is left out, or it would undo the locks and TLS of the cluster. */
+  /** The --set values. Empty ones are dropped, because they would override the cluster's authentication and TLS settings. */
   readonly given: Readonly<Record<string, string>>
-  /** The settings of --set and of the environment. */
+  /** The --set values merged with the environment. */
   readonly config: NodeConfig
 }
 
@@ -40,7 +40,7 @@ export function upSettingsOf(pairs: readonly string[], env: Terminal['env']): Up
   return { given, config }
 }
 
-/** Several brokers with one address would send clients and each other to the wrong broker. @throws UsageError */
+/** @throws UsageError if several brokers would advertise the same address, which would misroute clients and peers */
 export function expectOwnAddresses({ texts, integers }: NodeConfig, brokers: number): void {
   if (brokers === 1 || (texts['advertised.url'] === null && integers['kafka.advertised.port'] === 0)) return
   const name = texts['advertised.url'] === null ? 'kafka.advertised.port' : 'advertised.url'

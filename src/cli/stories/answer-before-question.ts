@@ -36,7 +36,7 @@ async function play(stage: Stage): Promise<readonly Check[]> {
     'Bob reads it and answers "At noon." (A) in the second one. He attaches the token of his read: send({ dependsOn: token }).',
   )
 
-  // A consumer turns to the leader when a replica's answer is overdue, so the fetches may take long.
+  // A long maxWaitMs, because a consumer falls back to the leader when a replica's response is overdue.
   const reading = { topic: topic.name, from: 0, readFrom: 3, maxWaitMs: 30_000 }
   const carol = listen(client.consumer(reading))
   await stage.until('Carol gets a record', () => carol.heard.length > 0)
@@ -71,7 +71,7 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   ]
 }
 
-/** Collects two labels in the order of their delivery. */
+/** Collects the labels of the first two records, in delivery order. */
 function listen(consumer: Consumer): { readonly heard: readonly string[]; readonly done: Promise<void> } {
   const heard: string[] = []
   const collect = async (): Promise<void> => {

@@ -1,8 +1,8 @@
-// The time of a story's cluster. All nodes share one thread, so after a stall of the process each would find the others silent,
-// and start failovers that the story does not have. This clock leaves stalls out. The times in the table include them.
+// A clock that does not count stalls of the process. All nodes of a story share one thread, so after a stall each would see the
+// others time out and start unscripted failovers. The printed times still include stalls.
 import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 
-/** Of the time between two looks at the clock, at most this counts. */
+/** The most time that is counted between two clock reads. */
 const ATTENDED_MAX_MS = 50
 const LOOK_INTERVAL_MS = ATTENDED_MAX_MS / 2
 
@@ -10,7 +10,7 @@ export class AttendedClock implements Clock {
   readonly #real: Clock
   #attendedMs = 0
   #lookedAtMs: number
-  /** Tells an idle process from one that stalls. */
+  /** Reads the clock regularly, so that idle time is not mistaken for a stall. */
   #ticker: Timer | null = null
 
   constructor(real: Clock) {
@@ -46,7 +46,7 @@ export class AttendedClock implements Clock {
     return this.#real.afterPendingIo(callback)
   }
 
-  /** From now on all time counts, so that the last timers do not keep the process alive for longer. */
+  /** Stops the ticker. From now on all time counts, so that remaining timers do not delay process exit. */
   stop(): void {
     this.#ticker?.cancel()
     this.#ticker = null

@@ -1,21 +1,21 @@
-// The commands at the end of a story. They have no comments, because an interactive zsh takes # for an argument.
+// The "try it by hand" commands printed after a story. They contain no comments, because interactive zsh treats # as an argument.
 
 export interface ByHand {
   /** Completes "Try it by hand: ". */
   readonly purpose: string
-  /** Lines for a POSIX shell. A local cluster runs, and has a topic with the name of the story. */
+  /** POSIX shell lines. They can assume a running local cluster with a topic named after the story. */
   readonly commands: readonly string[]
-  /** More options of `topic create`. */
+  /** Extra options for `topic create`. */
   readonly topicOptions?: string
 }
 
-/** Broker 3 is always the victim: commands start from broker 1 by default. */
+/** Broker 3 is always the one to fail, because commands bootstrap from broker 1 by default. */
 export const FIND_PID = "pid=$(vltava cluster status | awk '$1==3 {print $3}')"
 
-/** Without the setting the controller soon undoes an election by hand. */
+/** Disables preferred leader rebalancing, which would soon undo a manual election. */
 const START = 'vltava cluster up -d --set leader.imbalance.check.interval.seconds=0'
 
-/** All lines to type, from the start of a local cluster to its end. */
+/** The full command list, from starting a local cluster to stopping it. */
 export function commandsOf(topic: string, { commands, topicOptions }: ByHand): readonly string[] {
   const create = `vltava topic create ${topic} --if-not-exists ${topicOptions ?? ''}`.trimEnd()
   return [START, create, ...commands, 'vltava cluster down']

@@ -1,4 +1,4 @@
-// The nodes of every story. The controller is a node of its own, so a failure of a broker shows without an election of controllers.
+// The nodes of every story. The controller is a dedicated node, so that a broker failure triggers no controller election.
 import type { NodeId } from '../../model/ids.ts'
 
 export const BROKERS: readonly NodeId[] = [1, 2, 3]

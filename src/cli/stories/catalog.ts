@@ -12,7 +12,7 @@ import { slowFollower } from './slow-follower.ts'
 import { splitBrain } from './split-brain.ts'
 import type { Story } from './story.ts'
 
-/** In the order for a learner. */
+/** In the recommended order for learning. */
 export const STORIES: readonly Story[] = [
   followerReturns,
   lostWrites,
@@ -30,7 +30,7 @@ export function storyList(): string {
   return `${list}\n\nEach takes a few seconds. Begin with: vltava demo ${STORIES[0]!.name}\n`
 }
 
-/** @throws UsageError with the nearest name */
+/** @throws UsageError suggesting the closest name */
 export function storyNamed(given: string): Story {
   const story = STORIES.find(({ name }) => name === given)
   if (story !== undefined) return story

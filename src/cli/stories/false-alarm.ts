@@ -6,7 +6,7 @@ import type { Check, Story } from './story.ts'
 export const falseAlarm: Story = {
   name: 'false-alarm',
   summary: 'One link breaks, and a healthy leader looks dead to its follower.',
-  // The default: a leader gives up a silent follower after 2 s.
+  // The production default, with which a leader drops a silent follower from the ISR after 2 s.
   settings: { 'replica.fetch.wait.max.ms': 500 },
   play,
   byHand: {

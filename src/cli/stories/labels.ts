@@ -1,4 +1,4 @@
-// Each record of a story has a short label as its key, mostly its number. A log then reads "1-70,81".
+// Each record in a story has a short label as its key, usually its number, so that a log can be printed as "1-70,81".
 
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
@@ -10,7 +10,7 @@ export function numbers(first: number, last: number): readonly string[] {
   return Array.from({ length: last - first + 1 }, (_, i) => String(first + i))
 }
 
-/** Joins runs of numbers. Gaps, repetitions and disorder stay visible, so verdicts can compare the text. */
+/** Collapses consecutive numbers into ranges. Gaps, duplicates and reordering stay visible, so checks can compare the string. */
 export function ranges(labels: readonly string[]): string {
   const runs: { readonly first: string; last: string }[] = []
   for (const label of labels) {
@@ -30,12 +30,12 @@ export function shown({ records }: ReadResult): string {
   return ranges(records.map(labelOf))
 }
 
-/** The labels of a read, or the code of its error. */
+/** The labels that a read returned, or its error code. */
 export function outcomeOf(read: Promise<ReadResult>): Promise<string> {
   return read.then(shown, (error: unknown) => toVltavaError(error).code)
 }
 
-/** Records that are under way. */
+/** A group of sends in flight. */
 export interface Sending {
   /** Grows with each acknowledgement. */
   readonly acknowledged: readonly string[]
@@ -55,7 +55,7 @@ export function sendLabels(producer: Producer, topic: string, labels: readonly s
   return { acknowledged, done: awaitedLater(done) }
 }
 
-/** An interrupted story never reaches its `await`, and the rejection must not end the process before the cleanup. */
+/** Suppresses the unhandled rejection if an interrupted story never awaits the promise; it would exit before the cleanup. */
 export function awaitedLater<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

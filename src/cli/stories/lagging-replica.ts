@@ -1,21 +1,21 @@
-// The common beginning of the stories about reads: an observer that no longer gets the records of broker 1.
+// Shared setup for the stories about reads: broker 3 is an observer that stops receiving records from broker 1.
 import { awaitedLater } from './labels.ts'
 import type { Stage } from './stage.ts'
 import type { TopicWatch } from './topic-watch.ts'
 
 /** How long a reader is kept waiting. */
 export const LAG_MS = 500
-/** A reader outwaits every stall of a busy machine. */
+/** A read timeout long enough to outlast any stall on a busy machine. */
 export const PATIENCE_MS = 60_000
 
-/** Resolves when all brokers serve the records so far, and the link between brokers 1 and 3 stalls. */
+/** Waits until all brokers serve the existing records, then cuts the link between brokers 1 and 3. */
 export async function beginLag(stage: Stage, topic: TopicWatch): Promise<void> {
   await stage.settled()
   await stage.until('the followers serve readers', () => topic.serves(2) && topic.serves(3))
   stage.cluster.partition([1], [3])
 }
 
-/** Ends the lag only after the read has reached broker 3, so that a read which does not wait gets the old records. */
+/** Heals the link only after the read has reached broker 3, so that a read that fails to wait returns stale records. */
 export async function readThroughLag<T>(stage: Stage, topic: TopicWatch, read: () => Promise<T>): Promise<T> {
   const before = topic.counters(3).fetchRequests
   const reading = awaitedLater(read())

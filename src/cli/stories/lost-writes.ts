@@ -63,7 +63,7 @@ async function withAcksAll(stage: Stage): Promise<Check> {
   }
 }
 
-/** Makes a topic whose records 71 to 80 only the leader has. */
+/** Creates a topic in which only the leader has records 71 to 80. */
 async function strandRecords(
   stage: Stage,
   acks: 1 | 'all',

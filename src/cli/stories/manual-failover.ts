@@ -54,7 +54,7 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   await moreWrites()
   stage.tell('Broker 1 stops. Writes go on with two copies.')
 
-  // The cut keeps broker 1 behind for as long as the operator needs for the mistake.
+  // The network partition keeps broker 1 out of sync until the operator has tried to elect it.
   stage.cluster.partition([1], [2])
   await stage.restart(1)
   await stage.cluster.whenReady()

@@ -1,4 +1,4 @@
-// The lines before and behind the table of a story: title, verdict and commands.
+// The output before and after a story's table: title, verdict and commands.
 import { isDeepStrictEqual } from 'node:util'
 import { commandsOf } from './by-hand.ts'
 import { rowLines } from './row.ts'

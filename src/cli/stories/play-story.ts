@@ -1,4 +1,4 @@
-// Plays a story from its title to its verdict, and removes its cluster however it ends.
+// Runs a story, prints its verdict, and always cleans up its cluster.
 import { setTimeout as delay } from 'node:timers/promises'
 import { VltavaError } from '../../model/errors.ts'
 import { seconds } from '../terminal/output.ts'
@@ -7,16 +7,16 @@ import { closingLines, holds, openingLines } from './page.ts'
 import { Stage } from './stage.ts'
 import type { Story } from './story.ts'
 
-/** A deadline against hangs. A story takes a few seconds, and many times that on an overloaded machine. */
+/** Guards against hangs. A story takes a few seconds, but much longer on an overloaded machine. */
 const STORY_TIMEOUT_MS = 120_000
 
-/** @returns the exit code. @throws VltavaError when the story cannot go on */
+/** @returns the exit code. @throws VltavaError if the story fails or times out */
 export async function playStory(
   story: Story,
   terminal: Terminal,
   timeoutMs: number = STORY_TIMEOUT_MS,
 ): Promise<number> {
-  // The cleanup is short, and a second Ctrl-C in the middle of it would leave files behind.
+  // Ignore a second Ctrl-C: the cleanup is short, and interrupting it would leave files behind.
   terminal.stopInOrder(() => {})
   const print = (lines: readonly string[]): void => void terminal.stdout.write(`${lines.join('\n')}\n`)
   print(openingLines(story))

@@ -1,10 +1,10 @@
-// A row in the table of a story: the time, the log of each broker, and the event in words.
+// Formats a row of a story's table: the time, each broker's log, and the narration.
 
 const PAGE_COLUMNS = 100
 const TIME_COLUMNS = 7
 const LOG_COLUMNS = 8
 
-/** A long text continues below itself. */
+/** Wraps long narration within its column. */
 export function rowLines(time: string, logs: readonly string[], text: string): readonly string[] {
   const cells = `${time.padStart(TIME_COLUMNS)}  ${logs.map((log) => `${log.padEnd(LOG_COLUMNS)}  `).join('')}`
   const lines: string[] = []

@@ -23,7 +23,7 @@ export const slowFollower: Story = {
   },
 }
 
-/** A write at the moment of its acknowledgement. */
+/** The state of a write when it was acknowledged. */
 interface Written {
   readonly took: string
   /** The brokers that have the record in their files. */

@@ -4,13 +4,13 @@ import { numbers, ranges, sendLabels } from './labels.ts'
 import type { Stage } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
-/** The time in which the old leader may try to get its record copied. */
+/** How long the old leader is given to try to replicate its record. */
 const ATTEMPT_MS = 500
 
 export const splitBrain: Story = {
   name: 'split-brain',
   summary: 'A replaced leader comes back, believes that it leads, and tries to write.',
-  // The default.
+  // The production default.
   settings: { 'broker.session.timeout.ms': 3_000 },
   play,
   byHand: {
@@ -39,7 +39,7 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   await sendLabels(stage.outsider(2).producer(), topic.name, numbers(51, 60)).done
   stage.tell('Bob writes 51-60 to the new leader: acknowledged.')
 
-  // All in one turn, so no message slips through on the links that stay cut.
+  // Heal and partition again synchronously, so that no message slips through on the links that stay cut.
   cluster.heal()
   cluster.partition([1], [CONTROLLER])
   cluster.partition(['clients'], [2, 3])

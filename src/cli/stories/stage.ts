@@ -1,4 +1,4 @@
-// The cluster of a story, and the means to break it, to wait for it and to tell about it.
+// The cluster that a story runs on, with helpers to inject faults, wait for conditions and print narration.
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Log, type LogFields, silentLog } from '../../base/log.ts'
 import type { Client } from '../../client/client.ts'
@@ -14,15 +14,15 @@ import { TopicWatch } from './topic-watch.ts'
 
 const POLL_MS = 5
 
-/** A busy machine must not add failures of its own to a story. So silence has no consequence, unless the story is about it. */
+/** Long timeouts, so that a busy machine causes no unscripted failovers. A story overrides the timeout that it demonstrates. */
 const PATIENT_SETTINGS: TestSettings = {
   'broker.session.timeout.ms': 600_000,
   'replica.lag.time.max.ms': 600_000,
-  // A leader gives up a silent follower after three times this.
+  // A leader drops a silent follower from the ISR after three times this.
   'replica.fetch.wait.max.ms': 30_000,
   'broker.heartbeat.interval.ms': 100,
   'leader.imbalance.check.interval.seconds': 0,
-  // A story writes a few kilobytes, and also runs on a disk that is nearly full.
+  // A story writes only a few kilobytes, and should also work on a nearly full disk.
   'log.disk.usage.max.percent': 100,
 }
 
@@ -37,7 +37,7 @@ interface StageParts {
 export class Stage {
   readonly cluster: TestCluster
   readonly client: Client
-  /** The condition that the story waits for, in words; null if there is none. */
+  /** Describes the condition currently being waited for, for the timeout error. */
   awaited: string | null = null
   readonly #clock: AttendedClock
   readonly #print: Print
@@ -47,7 +47,7 @@ export class Stage {
   readonly #closed = new AbortController()
   readonly #startMs = performance.now()
   #topic: TopicWatch | null = null
-  /** The last start or end of a broker. It may still write files, so `close` waits for it. */
+  /** The latest broker start or stop. It may still be writing files, so `close` waits for it. */
   #change: Promise<void> = Promise.resolve()
 
   private constructor(cluster: TestCluster, { clock, print, alarms }: StageParts) {
@@ -83,7 +83,7 @@ export class Stage {
   ): Promise<TopicWatch> {
     const { partitions = 1, observer } = options
     const { admin } = this.client
-    // After a stall the client repeats its request, and finds its own topic.
+    // After a stall the client may retry, and find that its first request already created the topic.
     const { topicId } = await admin.createTopic({ name, partitions, ifNotExists: true })
     this.#topic = new TopicWatch(this.cluster, name, topicId)
     for (let partition = 0; partition < partitions; partition++) {
@@ -98,7 +98,7 @@ export class Stage {
     return this.#topic
   }
 
-  /** Prints a row with the logs as they are now. */
+  /** Prints a row of narration with the current logs of the brokers. */
   tell(text: string): void {
     this.#closed.signal.throwIfAborted()
     const topic = this.#topic!
@@ -108,7 +108,7 @@ export class Stage {
     this.#print(rowLines(`${((performance.now() - this.#startMs) / 1_000).toFixed(2)} s`, logs, text))
   }
 
-  /** @param condition completes "waited until". The deadline of the story bounds the wait. */
+  /** Polls until `isMet`, bounded only by the story's timeout. @param condition completes the phrase "waited until" */
   async until(condition: string, isMet: () => boolean): Promise<void> {
     this.awaited = condition
     while (!isMet()) await this.letPass(POLL_MS)
@@ -120,17 +120,17 @@ export class Stage {
     return this.until(`brokers ${ids.join(', ')} agree`, () => this.#topic!.isSettled(ids))
   }
 
-  /** Gives a fault a length that shows in the times. A story must hold with any length. */
+  /** Makes a fault last long enough to show in the printed times. A story's checks must pass with any duration. */
   letPass(ms: number): Promise<void> {
     return delay(ms, undefined, { signal: this.#closed.signal })
   }
 
-  /** Whether a broker has logged that it cannot reach the other one. */
+  /** Whether broker `id` has logged that it cannot reach broker `other`. */
   hasMissed(id: NodeId, other: NodeId): boolean {
     return this.#alarms.has(`${id} ${other}`)
   }
 
-  /** A client that starts from this broker. No cut affects it. */
+  /** Creates a client that bootstraps from this broker and is not affected by network partitions. */
   outsider(id: NodeId): Client {
     const client = createClient({ bootstrap: this.cluster.server(id).url, log: null })
     this.#outsiders.push(client)
@@ -151,7 +151,7 @@ export class Stage {
     this.#down.delete(id)
   }
 
-  /** Ends all nodes and clients and deletes the files. A story that still plays fails at its next step. */
+  /** Stops all nodes and clients and deletes the files. A story that is still running fails at its next step. */
   async close(): Promise<void> {
     this.#closed.abort()
     this.#clock.stop()

@@ -1,5 +1,5 @@
-// Looks at a topic from outside of the network: into the files and the memory of the nodes. So it also sees a broker that is
-// down or cut off, and records that are not committed.
+// Inspects a topic directly in the nodes' files and memory. This also works for brokers that are down or partitioned, and shows
+// uncommitted records.
 import { join } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'
@@ -29,7 +29,7 @@ export class TopicWatch {
     this.#topicId = topicId
   }
 
-  /** The partitions as the controller has decided them. */
+  /** The partitions according to the controller's metadata. */
   get partitions(): readonly PartitionImage[] {
     return this.#cluster.server(CONTROLLER).controller!.image.topics.get(this.#topicId)!.partitions
   }
@@ -39,7 +39,7 @@ export class TopicWatch {
     return this.partitions[0]!
   }
 
-  /** Such as "1, 2 and 3". */
+  /** The ISR as a phrase, such as "1, 2 and 3". */
   get inSync(): string {
     return this.state.isr
       .toSorted((a, b) => a - b)
@@ -65,7 +65,7 @@ export class TopicWatch {
     }
   }
 
-  /** Whether a running broker takes itself for a leader, rightly or not. */
+  /** Whether the broker believes that it is a leader, even if it has been replaced. */
   leads(id: NodeId): boolean {
     return this.partitions.some(({ partition }) => this.#replica(id, partition)?.leader != null)
   }
@@ -75,7 +75,7 @@ export class TopicWatch {
     return this.#cluster.server(id).broker!.counters.topic(this.#topicId)
   }
 
-  /** Whether these brokers act on the newest decisions, are in sync or observers, and have all that the leader has. */
+  /** Whether these brokers have applied the latest metadata, are in the ISR or observers, and have caught up with the leader. */
   isSettled(ids: readonly NodeId[]): boolean {
     return this.partitions.every(({ partition, leader, leaderEpoch, partitionEpoch, isr, observers }) => {
       if (leader === null || !ids.includes(leader)) return false
@@ -94,7 +94,7 @@ export class TopicWatch {
     })
   }
 
-  /** Whether readers of this broker get all records that it has. */
+  /** Whether the broker's high watermark has reached its log end, so that it serves all its records. */
   serves(id: NodeId): boolean {
     return this.partitions.every(({ partition }) => {
       const replica = this.#replica(id, partition)

@@ -1,4 +1,4 @@
-// One node of a test cluster over all its runs. Each run is a real NodeServer on a process that the cluster can kill.
+// A node of a test cluster, across restarts. Unlike a simulated node, it uses real time and reports misuse as errors.
 
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -22,7 +22,7 @@ export interface ClusterNodeOptions {
   readonly log: Log
   readonly network: ControlledNetwork
   readonly storage: NodeStorage
-  /** null without real sockets. */
+  /** null if the cluster uses the in-memory network. */
   readonly kafkaPort: KafkaPort | null
   readonly secret: Uint8Array
   /** All settings except the id and the data directory. */
@@ -32,22 +32,22 @@ export interface ClusterNodeOptions {
 interface RunState {
   readonly clock: Clock
   readonly endpoint: ControlledEndpoint
-  /** Rejects when the process ends. Starts and stops in progress then fail. */
+  /** Rejects when the process ends, which fails any start or stop in progress. */
   readonly end: Deferred<never>
   stopping: Promise<void> | null
 }
 
 export class ClusterNode {
   readonly id: NodeId
-  /** The name of the node as a party of the network. */
+  /** Identifies the node in network partitions. */
   readonly name: string
   readonly storage: NodeStorage
-  /** The address for Kafka's clients, the same in all runs; null: none. */
+  /** The Kafka listener's address, stable across restarts; null without a listener. */
   kafka: string | null = null
   readonly #options: ClusterNodeOptions
   readonly #lifecycle = new NodeLifecycle<RunState>()
   #lastFailures: readonly ProcessFailure[] = []
-  /** Resolves when everything of earlier runs is cleaned up. */
+  /** Resolves when the files and sockets of earlier runs are closed. */
   #ending: Promise<unknown> = Promise.resolve()
 
   constructor(options: ClusterNodeOptions) {
@@ -61,7 +61,7 @@ export class ClusterNode {
     return this.#lifecycle.run !== null
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT when the node does not run, or is still starting. */
+  /** @throws VltavaError INVALID_ARGUMENT if the node is down or still starting */
   get server(): NodeServer {
     const { server } = this.#running()
     if (server === null) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} is starting`)
@@ -72,12 +72,12 @@ export class ClusterNode {
     return this.#lifecycle.run?.server?.isReady === true
   }
 
-  /** The reasons why the newest process ended by itself; empty when it did not. */
+  /** The fatal errors with which the latest process crashed, if any. */
   get failures(): readonly string[] {
     return this.#lastFailures.map(({ reason, error }) => `${reason}: ${String(error)}`)
   }
 
-  /** @throws VltavaError as NodeServer.start does; INVALID_ARGUMENT when it runs already or ends meanwhile. */
+  /** @throws VltavaError like NodeServer.start; INVALID_ARGUMENT if the node is already running or is killed during startup */
   async start(): Promise<void> {
     if (this.isRunning) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} runs already`)
     const { network, clock, log } = this.#options
@@ -102,12 +102,12 @@ export class ClusterNode {
     }
   }
 
-  /** Ends the process as SIGKILL does. @throws VltavaError INVALID_ARGUMENT when it does not run. */
+  /** Like SIGKILL. @throws VltavaError INVALID_ARGUMENT if the node is down */
   async kill(): Promise<void> {
     await this.#end(this.#running())
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT when it does not run, or its storage cannot lose power. */
+  /** @throws VltavaError INVALID_ARGUMENT if the node is down or its storage is not in memory */
   async losePower(loss: PowerLoss): Promise<void> {
     const run = this.#running()
     this.storage.afterPowerLoss(loss)
@@ -115,10 +115,7 @@ export class ClusterNode {
     this.#lifecycle.machine.reboot()
   }
 
-  /**
-   * Stops the node as SIGTERM does. @throws VltavaError INVALID_ARGUMENT when it does not run or is killed meanwhile; errors of
-   * the stop.
-   */
+  /** Like SIGTERM. @throws VltavaError INVALID_ARGUMENT if the node is down or is killed meanwhile; any shutdown error */
   async stop(): Promise<void> {
     const run = this.#running()
     const { server } = this

@@ -5,7 +5,6 @@ import { CLOSE_CODES } from '../../net/close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from '../../net/transport.ts'
 
 const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
-/** The reason when a channel has been silent for too long. */
 const SILENT: CloseReason = {
   code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code,
   reason: `no sign of life for ${KEEPALIVE_TIMEOUT_MS} ms`,
@@ -14,14 +13,14 @@ const SILENT: CloseReason = {
 export interface ControlledChannelOptions {
   readonly channel: Channel
   readonly clock: Clock
-  /** Called when the channel has ended in both directions. */
+  /** Called once the channel is closed in both directions. */
   readonly onGone: (channel: ControlledChannel) => void
 }
 
 /**
- * A channel that a test cluster can hold, like a network that loses all packets, and end, like a process that dies. While it is
- * held, messages wait in both directions, as with TCP retransmissions. If its owner closes it meanwhile, or KEEPALIVE_TIMEOUT_MS
- * pass, the owner learns of the end at once, and the other end learns of it after the release.
+ * Wraps a channel so that a test can block it (a network partition) or kill it (a process crash). While it is blocked, messages
+ * are buffered in both directions, as with TCP retransmission. If its owner closes it meanwhile, or KEEPALIVE_TIMEOUT_MS pass,
+ * the owner sees the close immediately and the peer sees it after `release`.
  */
 export class ControlledChannel implements Channel {
   readonly #channel: Channel
@@ -29,17 +28,17 @@ export class ControlledChannel implements Channel {
   readonly #onGone: (channel: ControlledChannel) => void
   #handlers: ChannelHandlers | null = null
   #isHeld = false
-  /** The number of holds so far. It tells a release from a later hold. */
+  /** Incremented by each `hold`, so that a pending release does not undo a later hold. */
   #holds = 0
-  /** Ends a channel that is held for too long. */
+  /** Aborts a channel that stays blocked for too long. */
   #silence: Timer | null = null
-  /** Events that arrived during the hold, in order. The release delivers them. */
+  /** Events received while blocked, in order. `release` delivers them. */
   readonly #arrived: (() => void)[] = []
   readonly #unsent: (readonly Uint8Array[])[] = []
   #unsentBytes = 0
-  /** Ends the underlying channel after the hold, because the owner ended it meanwhile. */
+  /** Set if the owner closed the channel while it was blocked. Closes the underlying channel on release. */
   #ending: (() => void) | null = null
-  /** `closing`: the owner has closed it and still learns of the end. `gone`: the owner gets no more events. */
+  /** `closing`: the owner has called close and still gets `onClose`. `gone`: the owner gets no more events. */
   #state: 'open' | 'closing' | 'gone' = 'open'
   #isOver = false
 
@@ -95,14 +94,14 @@ export class ControlledChannel implements Channel {
     else this.#channel.abort(reason)
   }
 
-  /** Holds all messages until `release`. */
+  /** Buffers all messages until `release`. */
   hold(): void {
     this.#isHeld = true
     this.#holds++
     this.#silence ??= this.#clock.setTimer(KEEPALIVE_TIMEOUT_MS, () => this.abort(SILENT))
   }
 
-  /** Delivers the held messages in a later turn. */
+  /** Delivers the buffered messages in a later event loop turn. */
   release(): void {
     const holds = this.#holds
     this.#clock.afterPendingIo(() => {
@@ -113,7 +112,7 @@ export class ControlledChannel implements Channel {
     })
   }
 
-  /** Ends the channel with the process of its owner: the owner gets no more events, and the other end sees 1006. */
+  /** Simulates a crash of the owner's process: the owner gets no more events, and the peer sees close code 1006. */
   die(): void {
     if (this.#isOver) return
     this.#state = 'gone'
@@ -121,7 +120,7 @@ export class ControlledChannel implements Channel {
     else this.#endNow()
   }
 
-  /** Like `die`, but does not wait for the end of a hold. */
+  /** Like `die`, but takes effect even while the channel is blocked. */
   destroy(): void {
     this.#state = 'gone'
     this.#letThrough()
@@ -136,7 +135,7 @@ export class ControlledChannel implements Channel {
 
   #endNow(): void {
     this.#channel.abort()
-    // A channel that was never started would not report its end.
+    // A channel that was never started would not report its close.
     if (this.#handlers === null) this.start({ onMessage() {}, onClose() {} })
   }
 
@@ -162,7 +161,7 @@ export class ControlledChannel implements Channel {
     this.#onGone(this)
   }
 
-  /** Tells the owner of the end now. The underlying channel stays until the release. */
+  /** Reports the close to the owner now. The underlying channel stays open until the release. */
   #endHeld(reason: CloseReason, pass: () => void): void {
     if (this.#ending !== null) return
     this.#ending = pass

@@ -1,4 +1,4 @@
-// The links between the nodes and clients of a test cluster. A test can cut them on any underlying network.
+// Adds network partitions to the real or in-memory network of a test cluster. A "party" is a node, or all clients together.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { parseServerUrl } from '../../net/server-address.ts'
@@ -14,7 +14,7 @@ import { ControlledChannel } from './controlled-channel.ts'
 
 export interface ControlledNetworkOptions {
   readonly clock: Clock
-  /** The underlying network as one party uses it. */
+  /** Returns a party's access to the underlying network. */
   readonly endpoint: (party: string) => Transport & ListenerFactory
 }
 
@@ -24,13 +24,10 @@ interface Link {
   readonly channel: ControlledChannel
 }
 
-/**
- * Cuts links between named parties. It controls each channel at the end of its dialer, which knows both parties. Clients that the
- * cluster did not make are not parties, so nothing affects them.
- */
+/** Blocks channels at the connecting side, which knows both parties. Clients not created by the cluster are never affected. */
 export class ControlledNetwork {
   readonly #options: ControlledNetworkOptions
-  /** The party behind each address. It never changes. */
+  /** Maps host:port to the party that listens there. */
   readonly #owners = new Map<string, string>()
   readonly #cuts = new Set<string>()
   readonly #links = new Set<Link>()
@@ -40,12 +37,11 @@ export class ControlledNetwork {
     this.#options = options
   }
 
-  /** @param url the address of the party from now on */
   setOwner(url: string, party: string): void {
     this.#owners.set(keyOf(url), party)
   }
 
-  /** The network for one run of the process of a party. */
+  /** Creates the network interface for one process lifetime of a party. */
   endpoint(party: string): ControlledEndpoint {
     const { clock, endpoint } = this.#options
     return new ControlledEndpoint({
@@ -69,7 +65,7 @@ export class ControlledNetwork {
     for (const goOn of [...this.#waiting]) goOn()
   }
 
-  /** Ends all channels, including held ones. */
+  /** Closes all channels, including blocked ones. */
   destroy(): void {
     for (const { channel } of [...this.#links]) channel.destroy()
   }
@@ -78,7 +74,7 @@ export class ControlledNetwork {
     return target !== undefined && this.#cuts.has(cutOf(source, target))
   }
 
-  /** Resolves when the link is not cut, with the rest of the timeout in milliseconds. */
+  /** Waits until the link is not cut. Resolves to the remaining connect timeout in milliseconds. */
   #whenOpen(source: string, url: string, options: ConnectOptions): Promise<number> {
     const { timeoutMs, signal } = options
     const target = this.#owners.get(keyOf(url))
@@ -127,13 +123,12 @@ interface EndpointOptions {
   readonly onGone: (channel: ControlledChannel) => void
 }
 
-/** The network activity of one run of a process. `die` ends all of it. */
+/** Tracks the channels, connection attempts and listeners of one process, so that `die` can close them all. */
 export class ControlledEndpoint implements Transport, ListenerFactory {
   readonly #options: EndpointOptions
   readonly #channels = new Set<ControlledChannel>()
-  /** All listeners that the process opened. */
   readonly #listening = new Set<Promise<Listener>>()
-  /** The dials in progress. */
+  /** Connection attempts in flight. */
   readonly #dials = new Set<AbortController>()
   #isDead = false
 
@@ -177,7 +172,7 @@ export class ControlledEndpoint implements Transport, ListenerFactory {
     })
   }
 
-  /** Ends channels, dials and listeners together with the process, which gets no more events. */
+  /** Simulates a process crash: closes everything without delivering further events. */
   async die(): Promise<void> {
     this.#isDead = true
     for (const dial of [...this.#dials]) dial.abort()
@@ -188,7 +183,7 @@ export class ControlledEndpoint implements Transport, ListenerFactory {
     )
   }
 
-  /** Resolves to null when the process has ended meanwhile. */
+  /** Resolves to null if the process died while connecting. */
   async #connect(url: string, options: ConnectOptions): Promise<ControlledChannel | null> {
     const { network, whenOpen, onDialled } = this.#options
     const { signal, ...rest } = options

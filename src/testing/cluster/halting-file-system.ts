@@ -7,10 +7,7 @@ import type {
   OpenMode,
 } from '../../storage/files/file-system.ts'
 
-/**
- * A real file system for one run of a process. Once halted, it starts no operation and settles no promise, as if the process were
- * gone. Written data stays.
- */
+/** Wraps a real file system to simulate a killed process: once halted, it starts no operation and settles no promise. */
 export class HaltingFileSystem implements FileSystem {
   readonly #fileSystem: FileSystem
   readonly #open = new Set<FileHandle>()

@@ -5,7 +5,7 @@ import { TcpListenerFactory } from '../../net/node/frame-listener.ts'
 import type { Listener } from '../../net/transport.ts'
 import { reopen } from './node-port.ts'
 
-/** The Kafka port of one node over all its runs. It keeps its number, so that clients find the node after a restart. */
+/** A node's Kafka port. The port number survives restarts, so that clients can reconnect. */
 export class KafkaPort {
   readonly #clock: Clock
   readonly #listeners: FrameListenerFactory
@@ -17,7 +17,7 @@ export class KafkaPort {
     this.#listeners = new TcpListenerFactory(ports)
   }
 
-  /** @param isAlive whether the run still lives; a killed one goes no further. */
+  /** @param isAlive false once the process was killed; `listen` then never settles */
   ofRun(isAlive: () => boolean): FrameListenerFactory {
     return {
       listen: async (options) => {
@@ -32,7 +32,7 @@ export class KafkaPort {
     }
   }
 
-  /** Breaks the sockets of the run that has ended. A failure to listen was reported by its start. */
+  /** Closes the listener of a dead process. A failure to listen was already reported at startup. */
   async close(): Promise<void> {
     await this.#opened?.then(
       (listener) => listener.close(),

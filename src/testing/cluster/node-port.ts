@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { Channel, Listener, ListenerFactory, ListenOptions } from '../../net/transport.ts'
 
-/** The port of a dead node can be busy for a moment, because the system lends it to an outgoing connection. */
+/** A dead node's port can be busy briefly, because the OS may assign it to an outgoing connection. */
 const REOPEN_TIMEOUT_MS = 5_000
 const REOPEN_PAUSE_MS = 20
 
@@ -14,14 +14,14 @@ export interface NodePortOptions {
 }
 
 /**
- * The port of one node over all its runs. It opens before the first run, because all nodes need the ports of the others before
- * they start. Early connections wait for the node.
+ * A node's TCP port, stable across restarts. It is opened before the node first starts, because every node needs the ports of the
+ * others in its configuration. Early connections are queued.
  */
 export class NodePort implements ListenerFactory {
   readonly port: number
   readonly #options: NodePortOptions
   readonly #door: Door
-  /** The open port; null once the first run has taken it. */
+  /** The listener opened in advance; null once the node has taken it over. */
   #reserved: Listener | null
 
   private constructor(
@@ -34,7 +34,6 @@ export class NodePort implements ListenerFactory {
     this.port = reserved.listener.port
   }
 
-  /** Takes a free port. */
   static async reserve(options: NodePortOptions): Promise<NodePort> {
     const door = new Door()
     const { host, allowedOrigins } = options
@@ -58,13 +57,13 @@ export class NodePort implements ListenerFactory {
     return reserved
   }
 
-  /** Closes the port if no run took it. */
+  /** Closes the port if the node never started. */
   async close(): Promise<void> {
     await this.#reserved?.close()
   }
 }
 
-/** Listens on the port of an earlier run. */
+/** Listens on a previously used port, retrying while it is busy. */
 export async function reopen(clock: Clock, listen: () => Promise<Listener>): Promise<Listener> {
   const deadlineMs = clock.monotonicMs() + REOPEN_TIMEOUT_MS
   for (;;) {
@@ -78,7 +77,7 @@ export async function reopen(clock: Clock, listen: () => Promise<Listener>): Pro
   }
 }
 
-/** Holds connections until the node listens. */
+/** Queues connections until the node listens. */
 class Door {
   readonly #waiting: Channel[] = []
   owner: ListenOptions | null = null

@@ -7,26 +7,25 @@ import {
 } from '../../storage/files/memory-file-system.ts'
 import { HaltingFileSystem } from './halting-file-system.ts'
 
-/** The storage of a node, which outlives its runs. */
+/** A node's disk. Its content survives restarts. */
 export interface NodeStorage {
-  /** The data directory in the settings of the node. */
+  /** The value for `log.dir`. */
   readonly path: string
-  /** The file system of the current run. */
+  /** The file system for the current process. */
   readonly fileSystem: FileSystem
-  /** Ends all file operations of the run. Written data stays. */
+  /** Abandons the file operations of the process. Written data is kept. */
   afterKill(): Promise<void>
-  /** Ends all file operations of the run. Data that was not synced is lost, except for the part that `loss` keeps. */
+  /** Like `afterKill`, but unsynced data is lost, except for what `loss` keeps. */
   afterPowerLoss(loss: PowerLoss): void
-  /** Replaces the disk by an empty one. Only allowed between two runs. */
+  /** Replaces the disk with an empty one. The node must be down. */
   replace(): void
 }
 
-/** A disk in memory. */
 export class MemoryStorage implements NodeStorage {
   readonly path = '/data'
   #fileSystem: MemoryFileSystem
 
-  /** @param firstRun the faults of the first run */
+  /** @param firstRun disk faults that apply until the node's first restart */
   constructor(firstRun: MemoryFileSystemOptions = {}) {
     this.#fileSystem = new MemoryFileSystem(firstRun)
   }
@@ -52,11 +51,10 @@ export class MemoryStorage implements NodeStorage {
 export interface DirectoryStorageOptions {
   readonly fileSystem: FileSystem
   readonly directory: string
-  /** Part of the path of the data directory, which changes with `replace`. */
+  /** The name of the data directory. `replace` adds a suffix. */
   readonly name: string
 }
 
-/** A directory on a disk of this machine. */
 export class DirectoryStorage implements NodeStorage {
   readonly #options: DirectoryStorageOptions
   #fileSystem: HaltingFileSystem

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import { operatorToken } from '../../server/security/operator-token.ts'
 
-/** Logs in as the holder of the cluster secret, who may do everything. */
+/** Authenticates with the cluster secret, which grants all permissions. */
 export function operatorAuth(secret: Uint8Array, clock: Clock): Auth {
   return { token: () => operatorToken(secret, clock.wallMs()) }
 }

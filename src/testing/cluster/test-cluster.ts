@@ -1,5 +1,5 @@
-// A test cluster: real brokers and controllers in one process, on real or in-memory sockets, and on in-memory disks or a
-// temporary directory. This room has the parts that let a test kill nodes, cut links and take away power.
+// A test cluster: real brokers and controllers in one process, with real or in-memory sockets and disks. Tests can kill nodes,
+// partition the network and simulate power loss.
 
 import type { Clock } from '../../base/clock.ts'
 import { type Log, silentLog } from '../../base/log.ts'
@@ -34,43 +34,41 @@ const READY_POLL_MS = 2
 const READY_TIMEOUT_MS = 30_000
 const SECRET_BYTES = 32
 const HOST = '127.0.0.1'
-/** The port of each node on a network in memory. */
+/** The port of every node on the in-memory network. */
 const MEMORY_PORT = 1
-/** How long a stopping cluster waits for records in flight. No client will read them, so it is short. */
+/** How long `stop` lets clients flush. It is short because those records will never be read. */
 const CLIENT_CLOSE_MS = 100
 
-/** The party name of all clients that the cluster made. */
 const CLIENTS = 'clients'
-/** A node by its id, or all clients that the cluster made. */
+/** One side of a network partition: a node id, or `'clients'` for all clients created by `cluster.client()`. */
 export type Party = NodeId | typeof CLIENTS
 
-/** The checked options of a cluster. */
+/** The validated options of a cluster. */
 export interface TestClusterParts {
   readonly brokers: number
-  /** Whether one more node, with the last id, is the only controller. Default: every broker is a controller too. */
+  /** Adds a dedicated controller node with the highest id. By default every broker is also a controller. */
   readonly isControllerApart?: boolean
   readonly sockets: boolean
   readonly storage: 'memory' | 'directory'
-  /** Settings of every node, by names of the configuration table. */
   readonly settings?: ConfigSource
-  /** null for different random numbers each time. */
+  /** null: unseeded. */
   readonly seed?: number | null
   readonly log?: Log
-  /** Default: the clock of this machine. */
+  /** Default: the system clock. */
   readonly clock?: Clock
-  /** The disk faults in the first run of a node. Only for storage in memory. Default: none. */
+  /** Disk faults that apply until a node's first restart. In-memory storage only. */
   readonly disk?: (id: NodeId) => MemoryFileSystemOptions
 }
 
-/** A cluster for tests, made by `startCluster()`. */
+/** An in-process cluster for tests. Create one with `startCluster()`. */
 export class TestCluster {
-  /** The clock of nodes and clients: that of this machine. */
+  /** The real-time clock that nodes and clients use. */
   readonly clock: Clock
-  /** The addresses of the brokers. With sockets they also work in the command line. */
+  /** The broker URLs, comma-separated. With `sockets: true` they also work from other processes, such as the CLI. */
   readonly bootstrap: string
-  /** The parent of the data directories; null with storage in memory. */
+  /** The parent of the nodes' data directories; null with in-memory storage. */
   readonly directory: string | null
-  /** The `auth` of the holder of the cluster secret, who may do everything. */
+  /** An `auth` option that authenticates with the cluster secret, and so has all permissions. */
   readonly operator: Auth
   readonly #parts: TestClusterParts
   readonly #random: Random
@@ -125,8 +123,8 @@ export class TestCluster {
   }
 
   /**
-   * Starts all nodes, and resolves when they serve. Users call `startCluster()`.
-   * @throws VltavaError as NodeServer.start and `whenReady` do; nothing of the cluster is left then.
+   * Internal; use `startCluster()`. Starts all nodes and waits until they are ready.
+   * @throws VltavaError like NodeServer.start and `whenReady`, after cleaning up
    */
   static async start(parts: TestClusterParts): Promise<TestCluster> {
     const cluster = new TestCluster(await makeBase(parts))
@@ -140,15 +138,15 @@ export class TestCluster {
     return cluster
   }
 
-  /** The addresses of the brokers for Kafka's clients, as host:port in the order of their ids. Empty without sockets. */
+  /** The `host:port` of each broker's Kafka listener, ordered by id. Empty unless `sockets` is true. */
   get kafka(): string[] {
     return this.#nodes.flatMap((node) => node.kafka ?? [])
   }
 
   /**
-   * Makes a client of this cluster. `stop` closes it. With the setting `login: 'required'`, `auth` defaults to `operator`.
-   * Without `log` it prints no warnings, because tests cause failures on purpose.
-   * @throws VltavaError INVALID_ARGUMENT that names the option, CLOSED
+   * Creates a client of this cluster; `stop` closes it. With the setting `login: 'required'`, `auth` defaults to `operator`. It
+   * logs nothing unless you pass `log`, because tests cause failures on purpose.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option; CLOSED after `stop`
    */
   client(options: TestClientOptions = {}): Client {
     this.#checkOpen()
@@ -165,42 +163,41 @@ export class TestCluster {
   }
 
   /**
-   * Kills a node as SIGKILL does. Its sockets break, its port becomes free, and its storage keeps everything that was written.
-   * @throws VltavaError INVALID_ARGUMENT for an id that there is not, or a node that does not run; CLOSED
+   * Kills a node, like SIGKILL. Its connections drop and its port is released. All written data is kept.
+   * @throws VltavaError INVALID_ARGUMENT if the node is unknown or not running; CLOSED after `stop`
    */
   async kill(id: NodeId): Promise<void> {
     await this.#node(id).kill()
   }
 
   /**
-   * Ends a node by a power loss of its machine. Only with storage in memory.
-   * @param loss which bytes and names survive although they were not synced. By default none does; `randomPowerLoss()` keeps
-   * some.
-   * @throws VltavaError as `kill` does
+   * Simulates a power failure of the node's machine. Requires `storage: 'memory'`.
+   * @param loss which unsynced data survives. By default none does; `randomPowerLoss()` keeps a random part.
+   * @throws VltavaError like `kill`
    */
   async losePower(id: NodeId, loss: PowerLoss = {}): Promise<void> {
     await this.#node(id).losePower(loss)
   }
 
   /**
-   * Stops a node as SIGTERM does. It first hands over its leaderships.
-   * @throws VltavaError as `kill` does, and STORAGE_ERROR
+   * Shuts a node down gracefully, like SIGTERM. It first transfers its partition leaderships.
+   * @throws VltavaError like `kill`; STORAGE_ERROR
    */
   async stopNode(id: NodeId): Promise<void> {
     await this.#node(id).stop()
   }
 
   /**
-   * Starts a stopped node with its old address and storage. Resolves when the node answers; `whenReady` waits until it serves.
-   * @throws VltavaError INVALID_ARGUMENT for an id that there is not, or a node that runs; STORAGE_ERROR, CLOSED
+   * Starts a stopped node with its previous address and data. Resolves once it is listening; `whenReady` waits until it is ready.
+   * @throws VltavaError INVALID_ARGUMENT if the node is unknown or already running; STORAGE_ERROR; CLOSED after `stop`
    */
   async restart(id: NodeId): Promise<void> {
     await this.#node(id).start()
   }
 
   /**
-   * Gives a stopped node an empty disk.
-   * @throws VltavaError INVALID_ARGUMENT for an id that there is not, or a node that runs; CLOSED
+   * Replaces the disk of a stopped node with an empty one.
+   * @throws VltavaError INVALID_ARGUMENT if the node is unknown or running; CLOSED after `stop`
    */
   replaceDisk(id: NodeId): void {
     const node = this.#node(id)
@@ -209,26 +206,26 @@ export class TestCluster {
   }
 
   /**
-   * Cuts every link between the two groups in both directions: messages wait, and dials hang until they time out. Earlier cuts
-   * stay. Clients that the cluster did not make are not affected.
-   * @param groupA, groupB ids of nodes, and `'clients'` for all clients of this cluster
-   * @throws VltavaError INVALID_ARGUMENT for a party that there is not, or one that is in both groups; CLOSED
+   * Partitions the network between two groups until `heal`: messages are held back and connection attempts time out. Earlier
+   * partitions stay in effect. Only clients created by `client()` are affected.
+   * @param groupA, groupB node ids, and `'clients'` for all clients of this cluster
+   * @throws VltavaError INVALID_ARGUMENT if a member is unknown or in both groups; CLOSED after `stop`
    */
   partition(groupA: readonly Party[], groupB: readonly Party[]): void {
     checkGroups(groupA, groupB)
     this.#network.partition(this.#namesOf(groupA), this.#namesOf(groupB))
   }
 
-  /** Ends all partitions. Waiting messages are delivered. */
+  /** Removes all network partitions and delivers the messages that were held back. */
   heal(): void {
     this.#checkOpen()
     this.#network.heal()
   }
 
   /**
-   * Resolves when every running node serves.
-   * @param timeoutMs milliseconds, default 30,000.
-   * @throws VltavaError REQUEST_TIMED_OUT; UNKNOWN_SERVER_ERROR when a node has ended by itself
+   * Resolves when every running node is ready to serve requests.
+   * @param timeoutMs default 30,000
+   * @throws VltavaError REQUEST_TIMED_OUT; UNKNOWN_SERVER_ERROR if a node has crashed with a fatal error
    */
   async whenReady(timeoutMs: number = READY_TIMEOUT_MS): Promise<void> {
     const deadlineMs = this.clock.monotonicMs() + timeoutMs
@@ -249,7 +246,7 @@ export class TestCluster {
     }
   }
 
-  /** Closes the clients, ends all nodes and deletes the temporary directory. Later calls wait for the first one. */
+  /** Closes the clients, kills all nodes and deletes the temporary directory. Safe to call more than once. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop()
     return this.#stopping
@@ -260,17 +257,17 @@ export class TestCluster {
     return this.stop()
   }
 
-  /** The server of a node, for tests of internals. @throws VltavaError INVALID_ARGUMENT when the node does not run. */
+  /** The node's server, for tests of Vltava's internals. @throws VltavaError INVALID_ARGUMENT if the node is down */
   server(id: NodeId): NodeServer {
     return this.#node(id).server
   }
 
-  /** The files of a node, for tests that inspect or damage them between two runs. */
+  /** The node's file system, to inspect or corrupt its files while it is down. */
   fileSystem(id: NodeId): FileSystem {
     return this.#node(id).storage.fileSystem
   }
 
-  /** The reasons why the newest process of a node ended by itself; empty when it did not. */
+  /** The fatal errors with which the node's latest process crashed, if any. */
   failures(id: NodeId): readonly string[] {
     return this.#node(id).failures
   }
@@ -301,7 +298,7 @@ export class TestCluster {
   }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT when a party is in both groups of a partition */
+/** @throws VltavaError INVALID_ARGUMENT if the two sides of a network partition overlap */
 export function checkGroups(
   groupA: readonly (NodeId | string)[],
   groupB: readonly (NodeId | string)[],
@@ -311,7 +308,7 @@ export function checkGroups(
   throw new VltavaError('INVALID_ARGUMENT', `partition: ${both} is in both groups; the groups must differ.`)
 }
 
-/** Everything that exists before the nodes are made. */
+/** The resources that are set up before the nodes are created. */
 interface Base {
   readonly parts: TestClusterParts
   readonly clock: Clock
@@ -351,7 +348,7 @@ function addressOf({ ports }: Base, id: NodeId): { readonly host: string; readon
   return port === undefined ? { host: nodeName(id), port: MEMORY_PORT } : { host: HOST, port: port.port }
 }
 
-/** The network below the controlled one. */
+/** The real or in-memory network that ControlledNetwork wraps. */
 function endpointsOf({ parts, clock, ports }: Base): (party: string) => Transport & ListenerFactory {
   if (!parts.sockets) {
     const network = new MemoryNetwork(clock)

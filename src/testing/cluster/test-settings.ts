@@ -1,5 +1,4 @@
-// The settings that users can give the nodes of a test cluster: the configuration table without the settings of the cluster
-// itself.
+// The node settings that a test may set: all except those that the test cluster assigns itself.
 import { customOption } from '../../client/common/options.ts'
 import {
   isNodeSetting,
@@ -23,10 +22,10 @@ const SET_BY_CLUSTER = [
 ] as const
 
 export type TestSettingName = Exclude<NodeSettingName, (typeof SET_BY_CLUSTER)[number]>
-/** Values by names of the configuration table, such as `{ 'broker.session.timeout.ms': 1_000 }`. */
+/** Node settings by name, such as `{ 'broker.session.timeout.ms': 1_000 }`. */
 export type TestSettings = { readonly [Name in TestSettingName]?: string | number | undefined }
 
-/** The option `settings`. `checkTestSettings` checks names and values. */
+/** The `settings` option. `checkTestSettings` validates its names and values. */
 export const settingsOption = customOption<TestSettings>({
   fallback: {},
   allowed: 'an object of settings by name',
@@ -34,9 +33,8 @@ export const settingsOption = customOption<TestSettings>({
 })
 
 /**
- * @param what the name of the call for errors, such as `startCluster`
- * @throws VltavaError INVALID_ARGUMENT for what is no setting, or one that the cluster sets; INVALID_CONFIG for a value,
- *   or values that do not go together.
+ * @param what the calling function for error messages, such as `startCluster`
+ * @throws VltavaError INVALID_ARGUMENT for an unknown or reserved setting; INVALID_CONFIG for invalid or conflicting values
  */
 export function checkTestSettings(
   what: string,

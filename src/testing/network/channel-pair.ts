@@ -7,7 +7,7 @@ import { SimulatedChannel } from './simulated-channel.ts'
 export interface ChannelPairOptions {
   readonly context: NetworkContext
   readonly links: LinkTable
-  /** For the trace. */
+  /** Identifies the connection in the trace. */
   readonly number: number
   readonly dialer: Party
   readonly acceptor: Party
@@ -15,11 +15,14 @@ export interface ChannelPairOptions {
   readonly address: string
   readonly onDialerOpened: (channel: SimulatedChannel) => void
   readonly onAcceptedGone: (channel: SimulatedChannel) => void
-  /** Called when both ends are gone. */
+  /** Called once both ends are closed. */
   readonly onOver: (pair: ChannelPair) => void
 }
 
-/** The two ends of one channel, and a pipe for each direction. The end of the dialer opens when the first message back arrives. */
+/**
+ * A simulated connection: its two ends and a pipe for each direction. The connecting end opens when the handshake response
+ * arrives.
+ */
 export class ChannelPair {
   readonly dialer: SimulatedChannel
   readonly accepted: SimulatedChannel
@@ -72,7 +75,7 @@ export class ChannelPair {
     this.#back.put({ kind: 'opened' })
   }
 
-  /** Whether both ends exist and no reset is on its way to them. */
+  /** Whether both ends are open and no reset is in flight. */
   get isWhole(): boolean {
     const { dialer, accepted } = this
     return !dialer.isGone && !accepted.isGone && !this.#there.hasReset && !this.#back.hasReset
@@ -82,7 +85,7 @@ export class ChannelPair {
     return [this.dialer.party.name, this.accepted.party.name]
   }
 
-  /** Breaks the connection between the ends, each direction at its own time. Call it only while `isWhole`. */
+  /** Resets the connection, with an independent delay for each direction. Requires `isIntact`. */
   break(): void {
     const { context } = this.#options
     context.counts.channelsBroken++
@@ -91,13 +94,13 @@ export class ChannelPair {
     this.#back.break()
   }
 
-  /** Takes account of changed links, machines and ends. */
+  /** Re-evaluates both pipes after a link, machine or channel end has changed. */
   refresh(): void {
     this.#there.refresh()
     this.#back.refresh()
   }
 
-  /** Ends the side of a process that has ended. */
+  /** Closes the end that belongs to a terminated process. */
   partyEnded(party: Party): void {
     if (this.dialer.party === party) this.dialer.die()
     if (this.accepted.party === party) this.accepted.die()

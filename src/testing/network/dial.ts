@@ -7,11 +7,11 @@ import { type Party, setPartyTimer } from './party.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 import type { SimulatedListener } from './simulated-listener.ts'
 
-/** The way from a dialer to an address at this moment. */
+/** The current state of the path from a connecting process to an address. */
 export interface Route {
   readonly there: Link
   readonly back: Link
-  /** Whether one direction is blocked or the machine is off. */
+  /** Whether either direction is blocked or the target machine is off. */
   readonly isStalled: boolean
   readonly listener: SimulatedListener | null
 }
@@ -21,10 +21,10 @@ export interface DialOptions {
   readonly party: Party
   readonly url: string
   readonly options: ConnectOptions
-  /** For the trace. */
+  /** Identifies the attempt in the trace. */
   readonly label: string
   readonly route: () => Route
-  /** Makes the channel and gives its other end to the listener. Returns the end of the dialer, which opens later. */
+  /** Creates the connection and passes one end to the listener. Returns the connecting end, which opens later. */
   readonly accept: (
     listener: SimulatedListener,
     onOpened: (channel: SimulatedChannel) => void,
@@ -35,16 +35,16 @@ export interface DialOptions {
 }
 
 /**
- * An attempt to open a channel: the TCP handshake, which needs no process at the other end, and then the WebSocket request, which
- * the listener answers.
+ * A connection attempt: the TCP handshake, which the target's OS completes alone, then the WebSocket upgrade, which its process
+ * must accept.
  */
 export class Dial {
   readonly #party: Party
   readonly #options: DialOptions
   readonly #timeout: Timer
   /**
-   * `held`: the route is stalled. `requested`: the request is on its way to the listener. `answered`: the answer is on its way
-   * back, as the first message of the channel.
+   * `held`: the route is stalled. `requested`: the upgrade request is in flight. `answered`: the response is in flight, as the
+   * first message of the channel.
    */
   #state: 'held' | 'handshake' | 'requested' | 'answered' | 'over' = 'held'
   #handshake: Timer | null = null
@@ -65,7 +65,7 @@ export class Dial {
     this.refresh()
   }
 
-  /** Tries a held dial again after a link or a machine has changed. */
+  /** Retries a stalled attempt after a link or machine has changed. */
   refresh(): void {
     if (this.#state !== 'held') return
     const { random } = this.#options.context
@@ -76,7 +76,7 @@ export class Dial {
     this.#handshake = setPartyTimer(this.#party, { delayMs: roundTripMs, callback })
   }
 
-  /** Ends the dial of a process that has ended, or starts it anew when the process was to answer it. */
+  /** Abandons the attempt if the connecting process has terminated, or restarts it if the target process has. */
   partyEnded(party: Party): void {
     if (this.#party === party) {
       this.#settle()
@@ -118,7 +118,7 @@ export class Dial {
     }
   }
 
-  /** The request reached the listener after the dialer gave up. The listener sees a channel that ends at once. */
+  /** The request reached the listener after the caller gave up. The listener sees a channel that closes immediately. */
   #arriveLate(listener: SimulatedListener): void {
     this.#options.context.counts.lateAccepts++
     const channel = this.#accept(listener)
@@ -155,7 +155,7 @@ export class Dial {
     this.#options.reject(new VltavaError('CONNECTION_FAILED', `${this.#options.url}: ${problem}`))
   }
 
-  /** Ends the dial, but not its request: the listener answers that one in any case. */
+  /** Ends the attempt. A request that is already in flight still reaches the listener. */
   #settle(): void {
     this.#state = 'over'
     this.#timeout.cancel()

@@ -1,22 +1,21 @@
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 
-/** The travel time of one message. It is exponentially distributed above the minimum, as with queues in switches. */
+/** One-way message latency: the minimum plus an exponentially distributed queueing delay. */
 export interface Latency {
-  /** Milliseconds, 0 or more. */
   readonly minMs: number
-  /** Milliseconds, `minMs` or more. */
+  /** At least `minMs`. */
   readonly meanMs: number
 }
 
-/** One direction between two parties. */
+/** The state of one direction between two hosts. */
 export interface LinkState {
   readonly latency: Latency
-  /** Of each channel, above 0. */
+  /** The bandwidth per channel; greater than 0. */
   readonly bytesPerMs: number
-  /** Whether messages are held, while TCP retransmits them in vain, and dials hang until they time out. */
+  /** While blocked, messages are held back as if TCP were retransmitting them, and connection attempts time out. */
   readonly blocked: boolean
-  /** Whether dials are refused although the address has a listener. */
+  /** Whether connections are refused even though the address has a listener. */
   readonly refuseDials: boolean
 }
 
@@ -54,7 +53,7 @@ export class Link {
     this.#state = checked({ ...this.#state, ...change })
   }
 
-  /** In whole microseconds, so that times stay readable in traces. */
+  /** Rounded to microseconds, to keep traces readable. */
   drawLatencyMs(random: Random): number {
     const { minMs, meanMs } = this.#state.latency
     const ms = minMs - (meanMs - minMs) * Math.log((random.u32() + 1) / 2 ** 32)
@@ -62,7 +61,7 @@ export class Link {
   }
 }
 
-/** All directed links by the names of their parties. `get` makes missing ones. */
+/** All directed links, by source and target name. `get` creates them on demand. */
 export class LinkTable {
   readonly #defaults: LinkState
   readonly #links = new Map<string, Map<string, Link>>()

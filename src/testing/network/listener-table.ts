@@ -3,7 +3,7 @@ import type { Listener, ListenOptions } from '../../net/transport.ts'
 import { type Party, setPartyTimer } from './party.ts'
 import { SimulatedListener } from './simulated-listener.ts'
 
-/** Listeners that ask for any port get this one or higher. */
+/** The first port assigned to listeners that request port 0. */
 const FREE_PORTS_FROM = 49_152
 
 export interface Address {
@@ -14,7 +14,7 @@ export interface Address {
 /** The listeners of the network by host and port. */
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
-  /** The party that listened last at each address. Its machine refuses dials once the listener is gone. */
+  /** The last party to listen at each address. Its machine refuses connections once the listener is closed. */
   readonly #ownerNames = new Map<string, string>()
   #nextPort = FREE_PORTS_FROM
 
@@ -26,14 +26,14 @@ export class ListenerTable {
     return this.#listeners.get(keyOf(address)) ?? null
   }
 
-  /** The owner of an address. An address without a listener so far belongs to the party with the name of its host. */
+  /** An address that never had a listener belongs to the party named like its host. */
   ownerName(address: Address): string {
     return this.#ownerNames.get(keyOf(address)) ?? address.host
   }
 
   listen(party: Party, options: ListenOptions): Promise<Listener> {
     return new Promise((resolve, reject) => {
-      // A process that ended in this turn never gets an answer.
+      // The promises of a terminated process never settle.
       if (!party.isAlive) return
       const { host } = options
       const port = options.port === 0 ? this.#freePort(host) : options.port

@@ -4,41 +4,40 @@ import type { Random } from '../../base/random.ts'
 export interface NetworkContext {
   readonly random: Random
   readonly counts: NetworkCounts
-  /** null without a listener for events. */
+  /** null if tracing is off. */
   readonly trace: NetworkTrace | null
   /** Bytes that the sockets of both ends buffer before `bufferedBytes` grows. */
   readonly socketBufferBytes: number
   readonly retransmitTimeoutMs: { readonly minMs: number; readonly maxMs: number }
   readonly hasKeepalive: boolean
-  /** Whether TCP doubles its pause before each retransmission, so that a cut can last up to twice its time. */
+  /** Whether TCP retransmits with exponential backoff, so that an outage can last up to twice as long as the cut. */
   readonly backsOff: boolean
 }
 
-/** Draws how long TCP retransmits before it gives up. */
+/** Picks a random time after which TCP gives up retransmitting. */
 export function drawRetransmitTimeoutMs({ random, retransmitTimeoutMs }: NetworkContext): number {
   const { minMs, maxMs } = retransmitTimeoutMs
   return minMs + random.below(Math.floor(maxMs - minMs) + 1)
 }
 
-/** Counts of events in a simulated network. They show whether a fault took effect: if it did not, it has tested nothing. */
+/** Event counters. They show whether an injected fault had any effect. */
 export interface NetworkCounts {
   messagesSent: number
   messagesDelivered: number
-  /** Messages that were sent and ended with their channel. */
+  /** Messages that were still in flight when their channel closed. */
   messagesLost: number
-  /** Bytes that a blocked link held back, delivered later or not. */
+  /** Bytes held back by a blocked link, whether or not they were delivered later. */
   bytesHeld: number
   dialsRefused: number
   dialsTimedOut: number
-  /** Channels that a listener accepted after the dialer had given up. */
+  /** Connections accepted after the connecting side had given up. */
   lateAccepts: number
-  /** Channels that `breakChannels` and `breakOne` broke. */
+  /** Channels reset by `breakChannels` and `breakOne`. */
   channelsBroken: number
-  /** Channels that ended because TCP gave up its retransmissions. */
+  /** Channels closed because TCP gave up retransmitting. */
   retransmitTimeouts: number
-  /** Channels that ended because their keepalive heard nothing. */
   keepaliveTimeouts: number
-  /** Channels that ended when one side sent to a party that was already gone. */
+  /** Channels reset because one side sent to a peer that no longer existed. */
   halfOpenResets: number
 }
 
@@ -58,7 +57,7 @@ export function zeroCounts(): NetworkCounts {
   }
 }
 
-/** Turns network events into short lines of a trace. Their checksums show a change of any byte. */
+/** Formats network events as trace lines. Messages carry a checksum, so that any changed byte changes the trace. */
 export class NetworkTrace {
   readonly #onEvent: (event: string) => void
   readonly #crc32c: (bytes: Uint8Array) => number

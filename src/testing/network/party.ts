@@ -6,16 +6,16 @@ export interface Machine {
   isOff: boolean
 }
 
-/** One run of a process. */
+/** A participant in the simulated network: one process, from its start until it terminates. */
 export interface Party {
   readonly name: string
-  /** The network calls this party only through timers of this clock. */
+  /** The network calls into the process only from timers of this clock. */
   readonly clock: Clock
   readonly machine: Machine
   isAlive: boolean
 }
 
-/** Sets a timer on the clock of the party. It does nothing when the party has ended by then. */
+/** Sets a timer on the party's clock. The callback is skipped if the process has terminated by then. */
 export function setPartyTimer(party: Party, timer: { delayMs: number; callback: () => void }): Timer {
   return party.clock.setTimer(timer.delayMs, () => {
     if (party.isAlive) timer.callback()

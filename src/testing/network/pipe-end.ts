@@ -7,17 +7,17 @@ export type Sent =
   | { readonly kind: 'close'; readonly reason: CloseReason }
   | { readonly kind: 'opened' | 'ping' | 'pong' }
 
-/** A message or control frame that arrives, or the reset of the channel. A local reset crosses no link. */
+/** A received frame or a connection reset. A local reset is delivered even while the link is blocked. */
 export type Arrival = Sent | { readonly kind: 'reset'; readonly isLocal: boolean }
 
-/** An arrival in flight. */
+/** A frame or reset in flight. */
 export interface Parcel {
   readonly what: Arrival
   /** On the clock of the target. */
   arrivalMs: number
 }
 
-/** Bytes of a control frame. */
+/** The size of a WebSocket control frame. */
 export const CONTROL_BYTES = 6
 
 export function sizeOf(what: Arrival): number {
@@ -28,18 +28,18 @@ export function isLocalReset(what: Arrival | undefined): boolean {
   return what?.kind === 'reset' && what.isLocal
 }
 
-/** One end of a channel, as its pipes see it. They call its methods only in timers of its party. */
+/** The interface through which pipes call one end of a channel, always from a timer of that end's process. */
 export interface PipeEnd {
   readonly party: Party
-  /** Whether its socket is closed. */
+  /** Whether the socket is closed. */
   readonly isGone: boolean
-  /** Whether it takes arrivals. It does so once it was started. */
+  /** Whether this end accepts incoming frames: while it is opening, and after `start`. */
   readonly isReceiving: boolean
   receive(arrival: Arrival): void
-  /** Called after each read with the part of the next message that has arrived. */
+  /** Called after each read with the number of bytes of the next message received so far. */
   partlyReceived?(bytes: number): void
-  /** Called when `bufferedBytes` is 0 again. */
+  /** Called when `bufferedBytes` returns to 0. */
   drained(): void
-  /** Called when TCP gives up its retransmissions. */
+  /** Called when TCP gives up retransmitting. */
   retransmitTimedOut(): void
 }

@@ -6,7 +6,7 @@ import { SendWindow } from './send-window.ts'
 
 export interface PipeOptions {
   readonly context: NetworkContext
-  /** For the trace. */
+  /** Identifies the pipe in the trace. */
   readonly route: string
   readonly source: PipeEnd
   readonly target: PipeEnd
@@ -15,17 +15,17 @@ export interface PipeOptions {
   readonly backLink: Link
 }
 
-/** After a block the next retransmission of TCP is due within this time; with backoff, within the length of the block. */
+/** After a link is unblocked, TCP retransmits within this time; with backoff, within the duration of the outage. */
 const NEXT_ATTEMPT_MAX_MS = 200
-/** Both ends of a broken channel learn of it within this time. */
+/** Both ends of a broken connection see the reset within this time. */
 const BREAK_SPREAD_MS = 100
 /** On a link with limited bandwidth, the target reads a part of a long message at this interval. */
 const READ_INTERVAL_MS = 100
 const NEVER_MS = Number.NEGATIVE_INFINITY
 
 /**
- * One direction of a channel: an ordered queue, and the effects of network faults on it. Arrival times are on the clock of the
- * target, where one timer waits for the first parcel. A parcel that would arrive earlier than its predecessor waits behind it.
+ * One direction of a simulated TCP connection: an ordered queue that is subject to network faults. Arrival times are on the
+ * target's clock, with one timer for the head of the queue. Packets never overtake each other.
  */
 export class Pipe {
   readonly route: string
@@ -39,14 +39,14 @@ export class Pipe {
   #reverse!: Pipe
   readonly #queue: Parcel[] = []
   #timer: Timer | null = null
-  /** The due time of the timer. When it fires, a clock with another rate may show slightly less. */
+  /** When the timer is due. A drifting clock may show slightly less when it fires. */
   #timerDueMs = 0
-  /** When the bandwidth of the link is free again. This and the times below are on the clock of the target. */
+  /** When the link finishes transmitting the queued bytes. This and the times below are on the target's clock. */
   #sentUntilMs = NEVER_MS
   #isHeld: boolean
-  /** The start of the current or last block; without meaning before the first. */
+  /** When the link was last blocked; meaningless if it never was. */
   #heldAtMs: number
-  /** When TCP retransmits the parcels of the last block. */
+  /** When TCP retransmits the packets that were dropped while the link was blocked. */
   #sentAgainAtMs = NEVER_MS
   #hasReset = false
 
@@ -76,7 +76,7 @@ export class Pipe {
     return this.#window.bufferedBytes
   }
 
-  /** Whether a reset of the channel is in flight or delivered. Nothing can follow it. */
+  /** Whether a connection reset is in flight or was delivered. No data can follow it. */
   get hasReset(): boolean {
     return this.#hasReset
   }
@@ -111,17 +111,17 @@ export class Pipe {
     this.#arm()
   }
 
-  /** Starts the delivery once the target receives. */
+  /** Starts delivery once the target is receiving. */
   targetStarted(): void {
     this.#arm()
   }
 
-  /** Drops everything in flight, because the target is gone. */
+  /** Drops all packets in flight, because the target has closed. */
   targetGone(): void {
     this.#loseFrom(0)
   }
 
-  /** The source has closed its socket: some parcels in flight still arrive, then a reset. */
+  /** The source has closed its socket: some packets in flight still arrive, then a reset. */
   sourceLeft(): void {
     this.sourceVanished()
     this.#putReset({ isLocal: false, delayMs: this.#link.drawLatencyMs(this.#context.random) })
@@ -133,19 +133,19 @@ export class Pipe {
     this.sourceLeft()
   }
 
-  /** The machine of the source is off: some parcels in flight still arrive, and no reset follows. */
+  /** The source machine has lost power: some packets in flight still arrive, and no reset follows. */
   sourceVanished(): void {
     this.#window.stop()
     this.#loseFrom(this.#context.random.below(this.#queue.length + 1))
   }
 
-  /** TCP at the source gave up: all parcels in flight are lost. */
+  /** TCP at the source has given up: all packets in flight are lost. */
   sourceGaveUp(): void {
     this.#window.stop()
     this.#loseFrom(0)
   }
 
-  /** Breaks the connection between the ends: some parcels in flight still arrive, then a reset. */
+  /** Breaks the connection: some packets in flight still arrive, then a reset. */
   break(): void {
     const { random } = this.#context
     this.#loseFrom(this.#isLost ? 0 : random.below(this.#queue.length + 1))
@@ -153,7 +153,7 @@ export class Pipe {
     this.#putReset({ isLocal: true, delayMs })
   }
 
-  /** Takes account of changed links, machines and ends. */
+  /** Re-evaluates the pipe after a link, machine or channel end has changed. */
   refresh(): void {
     if (this.#link.blocked !== this.#isHeld) {
       this.#isHeld = this.#link.blocked
@@ -171,7 +171,7 @@ export class Pipe {
     }
   }
 
-  /** Whether everything in flight needs a retransmission by the source, because a block has dropped it. */
+  /** Whether the packets in flight were dropped by a blocked link and await retransmission. */
   get #isLost(): boolean {
     return this.#link.blocked || this.#target.party.clock.monotonicMs() < this.#sentAgainAtMs
   }
@@ -202,7 +202,7 @@ export class Pipe {
   readonly #deliver = (): void => {
     this.#timer = null
     const nowMs = Math.max(this.#timerDueMs, this.#target.party.clock.monotonicMs())
-    // One turn reads everything that has arrived, as from a socket. A handler may end that at any message.
+    // Deliver everything that has arrived, like one socket read. A handler may close the channel at any message.
     while (this.#target.isReceiving) {
       const head = this.#queue[0]
       if (head === undefined || head.arrivalMs > nowMs || this.#isBlocked(head)) break
@@ -221,7 +221,7 @@ export class Pipe {
   #hold(): void {
     this.#heldAtMs = this.#target.party.clock.monotonicMs()
     for (const { what } of this.#queue) this.#context.counts.bytesHeld += sizeOf(what)
-    // The parcels of a broken channel are lost when its link is blocked.
+    // A broken connection cannot retransmit, so blocking its link loses the packets in flight.
     if (isLocalReset(this.#queue.at(-1)?.what)) this.#loseFrom(0)
     this.#rearm()
   }
@@ -237,7 +237,7 @@ export class Pipe {
     this.#rearm()
   }
 
-  /** Sends a reset back, as the machine of the target does for a channel it does not know. */
+  /** Sends a reset back, as TCP does for an unknown connection. */
   #resetSource(delayMs: number): void {
     const reverse = this.#reverse
     if (reverse.#hasReset) return
@@ -256,7 +256,7 @@ export class Pipe {
     this.#arm()
   }
 
-  /** Drops the parcels in flight from this index on. A reset stays, because it is not part of the stream. */
+  /** Drops the packets from index `kept` on. A reset is kept, because it is not part of the byte stream. */
   #loseFrom(kept: number): void {
     if (kept >= this.#queue.length) return
     const lost = this.#queue.splice(kept)

@@ -5,18 +5,18 @@ import type { PipeEnd } from './pipe-end.ts'
 
 export interface SendWindowOptions {
   readonly context: NetworkContext
-  /** For the trace. */
+  /** Identifies the pipe in the trace. */
   readonly route: string
   readonly source: PipeEnd
   /** The link that carries the acknowledgements. */
   readonly backLink: Link
-  /** Whether one direction is blocked now. */
+  /** Whether either direction is currently blocked. */
   readonly isStalled: () => boolean
 }
 
 /**
- * The TCP state at the source of a pipe: unacknowledged bytes, bytes beyond the socket buffers, and the time until TCP gives up.
- * Its timers run on the clock of the source.
+ * The sender's TCP state for a pipe: unacknowledged bytes, backpressure beyond the socket buffers, and the retransmission
+ * timeout. Its timers run on the sender's clock.
  */
 export class SendWindow {
   readonly #options: SendWindowOptions
@@ -24,7 +24,7 @@ export class SendWindow {
   #deliveredBytes = 0
   #acknowledgedBytes = 0
   #ackTimer: Timer | null = null
-  /** Fires when TCP gives up its retransmissions. */
+  /** The retransmission timeout. */
   #giveUpTimer: Timer | null = null
 
   constructor(options: SendWindowOptions) {
@@ -58,20 +58,20 @@ export class SendWindow {
     else this.#startAck()
   }
 
-  /** Starts the time after which TCP gives up, unless it runs already or nothing is unacknowledged. */
+  /** Starts the retransmission timeout, unless it is already running or everything is acknowledged. */
   stall(): void {
     const { context, source } = this.#options
     if (this.#giveUpTimer !== null || source.isGone || !this.hasUnacknowledged) return
     this.#giveUpTimer = source.party.clock.setTimer(drawRetransmitTimeoutMs(context), this.#giveUp)
   }
 
-  /** Messages and acknowledgements get through again. */
+  /** Called when messages and acknowledgements get through again. */
   flow(): void {
     this.stop()
     if (this.#deliveredBytes > this.#acknowledgedBytes) this.#startAck()
   }
 
-  /** Cancels the time after which TCP gives up. */
+  /** Cancels the retransmission timeout. */
   stop(): void {
     this.#giveUpTimer?.cancel()
     this.#giveUpTimer = null

@@ -14,17 +14,17 @@ export interface SimulatedChannelOptions {
   readonly context: NetworkContext
   readonly party: Party
   readonly remoteAddress: string
-  /** The end of a dialer starts as `opening`, and is open when the answer arrives. */
+  /** The connecting end starts as `opening`, and opens when the handshake response arrives. */
   readonly state: 'opening' | 'open'
-  /** Called when the end has opened, or is gone because it could not open. */
+  /** Called when opening has succeeded or failed. */
   readonly onOpened?: (channel: SimulatedChannel) => void
-  /** Called when this end is gone and its party, if alive, was told. */
+  /** Called once this end is closed and its process, if alive, has been notified. */
   readonly onGone: (channel: SimulatedChannel) => void
 }
 
 const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 
-/** One end of a simulated channel. It behaves like a WebSocket, with closing handshake and keepalive. Its pipes simulate the network. */
+/** One end of a simulated WebSocket, with closing handshake and keepalive. Its pipes simulate TCP. */
 export class SimulatedChannel implements Channel, Pulse, PipeEnd {
   readonly party: Party
   readonly remoteAddress: string
@@ -36,7 +36,7 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
   #incoming!: Pipe
   #handlers: ChannelHandlers | null = null
   #state: 'opening' | 'open' | 'closing' | 'gone'
-  /** The reason of the end, until the party was told. */
+  /** The close reason, until `onClose` has been called with it. */
   #untold: CloseReason | null = null
   #keepalive: Keepalive | null = null
   #closeTimer: Timer | null = null
@@ -111,7 +111,7 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
     this.#tellSoon()
   }
 
-  /** Ends this side together with its process. The machine, if it still runs, resets the other end. */
+  /** Closes this end because its process has terminated. If the machine is still up, it sends a reset to the peer. */
   die(): void {
     if (this.#state !== 'gone') {
       if (this.party.machine.isOff) this.#outgoing.sourceVanished()

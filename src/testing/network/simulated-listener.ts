@@ -28,13 +28,13 @@ export class SimulatedListener implements Listener {
     return this.#closed !== null
   }
 
-  /** Takes a new channel. Must run in a timer of the listening party. */
+  /** Must be called from a timer of the listening process. */
   accept(channel: SimulatedChannel): void {
     this.#channels.add(channel)
     this.#options.onChannel(channel)
   }
 
-  /** Drops a channel that has ended. Its party was told before, unless the party is gone. */
+  /** Removes a closed channel. Its process, if alive, has already been notified. */
   forget(channel: SimulatedChannel): void {
     this.#channels.delete(channel)
     if (this.#channels.size === 0 && this.party.isAlive) this.#closed?.resolve()

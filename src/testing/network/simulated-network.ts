@@ -1,4 +1,3 @@
-// This room simulates a network: links with delays and faults, on virtual time.
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { crc32c as tableCrc32c } from '../../base/crc32c.ts'
@@ -16,21 +15,21 @@ import type { SimulatedChannel } from './simulated-channel.ts'
 import type { SimulatedListener } from './simulated-listener.ts'
 
 export interface SimulatedNetworkOptions {
-  /** The source of all delays and choices of the network. Use a stream of its own, so that other draws do not shift it. */
+  /** The source of all network randomness. Use a dedicated stream, so that other components do not shift its sequence. */
   readonly random: Random
   /** Called with a short line for each event. Checksums of messages are computed only if it is given. */
   readonly onEvent?: (event: string) => void
   /** A faster CRC-32C for the trace. Default: the table in base/. */
   readonly crc32c?: (bytes: Uint8Array) => number
-  /** The state of links before `setLink`, except within a machine. Default: the latency of a data centre. */
+  /** The initial state of links between machines. Default: data centre latency. */
   readonly link?: Partial<LinkState>
   /** The bytes in flight that `bufferedBytes` does not show, for each direction of a channel. Default 262,144. */
   readonly socketBufferBytes?: number
-  /** The time until TCP gives up its retransmissions is drawn from this range. Default 5,000 to 60,000 ms. */
+  /** The range from which the TCP retransmission timeout is chosen. Default 5,000 to 60,000 ms. */
   readonly retransmitTimeoutMs?: { readonly minMs: number; readonly maxMs: number }
-  /** Whether channels send keepalive pings, as WebSockets in Node do, and end without an answer. Default true. */
+  /** Whether channels send keepalive pings and close without a pong, as in Node. Default true. */
   readonly hasKeepalive?: boolean
-  /** Whether TCP backs off, so that held messages may wait as long again after a cut. Default false: they arrive soon. */
+  /** Whether TCP retransmits with exponential backoff, which delays recovery after a long cut. Default false. */
   readonly backsOff?: boolean
 }
 
@@ -38,9 +37,9 @@ const SOCKET_BUFFER_BYTES = 256 * 1024
 const RETRANSMIT_TIMEOUT_MS = { minMs: 5_000, maxMs: 60_000 } as const
 
 /**
- * This room simulates a network: ordered channels like WebSockets over TCP, with latency, bandwidth and network faults, all drawn
- * from one Random. It has no clock of its own. All events reach a party through timers of the clock of that party. So a halted
- * process gets no events, and a paused one gets them all when it continues.
+ * Simulates WebSockets over TCP with latency, bandwidth limits and faults, all driven by one Random. It has no clock of its own:
+ * events reach a process only through timers of that process's clock. So a killed process gets no events, and a paused one gets
+ * them all when it resumes.
  */
 export class SimulatedNetwork {
   readonly counts: Readonly<NetworkCounts>
@@ -93,14 +92,14 @@ export class SimulatedNetwork {
     return this.#listeners.size
   }
 
-  /** Whether no channel, dial or listener is open. */
+  /** Whether there are no open channels, connection attempts or listeners. */
   get isQuiescent(): boolean {
     return this.openChannels === 0 && this.pendingDials === 0 && this.openListeners === 0
   }
 
   /**
-   * The network for one run of a process.
-   * @param process its party name for faults, and the clock through which the network calls it
+   * Creates the network interface for one process.
+   * @param process the name that identifies it in faults, and the clock through which the network calls it
    */
   endpoint(process: { readonly name: string; readonly clock: Clock }): Transport & ListenerFactory {
     const { name, clock } = process
@@ -138,7 +137,7 @@ export class SimulatedNetwork {
     this.#refresh()
   }
 
-  /** Unblocks all links and accepts all dials. Latency and bandwidth stay. */
+  /** Unblocks all links and stops refusing connections. Latency and bandwidth are unchanged. */
   heal(): void {
     for (const link of this.#links.all()) link.set({ blocked: false, refuseDials: false })
     this.#event('heal')
@@ -146,9 +145,8 @@ export class SimulatedNetwork {
   }
 
   /**
-   * Breaks the open channels between two parties. In each direction some messages in flight still arrive. Then both ends see
-   * 1006, each at its own time.
-   * @returns the number of broken channels
+   * Resets the open channels between two parties. Some messages in flight still arrive, then each end sees close code 1006.
+   * @returns the number of channels reset
    */
   breakChannels(nameA: string, nameB: string): number {
     const between = [...this.#pairs].filter(({ isWhole, names: [dialer, acceptor] }) => {
@@ -171,21 +169,22 @@ export class SimulatedNetwork {
   }
 
   /**
-   * Ends a process, for any reason. Its machine still delivers some of its messages, resets its channels, and refuses dials.
+   * Reports that a process has terminated. Its machine still delivers some sent messages, resets its channels and refuses
+   * connections.
    */
   killed(name: string): void {
     this.#event(`killed ${name}`)
     this.#end(name)
   }
 
-  /** Turns off a machine. The other ends get no reset, and messages to it are lost. */
+  /** Turns off a machine. Its peers get no reset, and messages to it are lost. */
   powerLost(name: string): void {
     this.#event(`power-lost ${name}`)
     this.#machine(name).isOff = true
     this.#end(name)
   }
 
-  /** Turns a machine on again. It does not know earlier channels, so it resets their other ends when they send. */
+  /** Turns a machine on again. It resets connections from before the outage when their peers send. */
   poweredOn(name: string): void {
     this.#event(`powered-on ${name}`)
     this.#machine(name).isOff = false
@@ -226,7 +225,7 @@ export class SimulatedNetwork {
     const { party, url, options } = dial
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
-      // A process that ended in this turn never gets an answer.
+      // The promises of a terminated process never settle.
       if (!party.isAlive) return
       if (options.signal?.aborted === true) {
         reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))

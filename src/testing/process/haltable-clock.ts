@@ -1,12 +1,9 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 
-/**
- * The clock of one run of a process. It knows the timers that were set through it. Once halted it never calls back, as if the
- * process were gone.
- */
+/** Wraps a clock and tracks its timers. Once halted it fires no more callbacks, as if the process had been killed. */
 export class HaltableClock implements Clock {
   readonly #clock: Clock
-  /** The timers that have neither fired nor been cancelled. `halt` cancels them, because they would keep Node running. */
+  /** Pending timers. `halt` cancels them, because they would keep Node's event loop alive. */
   readonly #timers = new Set<Timer>()
   #halted = false
 
@@ -14,7 +11,7 @@ export class HaltableClock implements Clock {
     this.#clock = clock
   }
 
-  /** The number of timers that wait. A process that has stopped must leave none, or it would go on running (SIM-14). */
+  /** After a clean shutdown this must be 0, or a real process would not exit (SIM-14). */
   get pendingTimers(): number {
     return this.#timers.size
   }

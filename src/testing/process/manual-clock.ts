@@ -2,25 +2,25 @@ import { assert } from '../../base/assert.ts'
 import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 
 export interface ManualClockOptions {
-  /** The first value of `monotonicMs`. Default 0. */
+  /** The initial value of `monotonicMs()`. Default 0. */
   readonly monotonicMs?: number
-  /** The first value of `wallMs`, in milliseconds since 1970. Default 2026-01-01T00:00:00Z. */
+  /** The initial value of `wallMs()`, in milliseconds since the Unix epoch. Default 2026-01-01T00:00:00Z. */
   readonly wallMs?: number
 }
 
 interface ManualTimer extends Timer {
-  /** The number of the timer, from 1. */
+  /** Creation order, from 1. */
   readonly number: number
   readonly dueMs: number
   readonly callback: () => void
 }
 
-/** After this many callbacks without progress of time, `advance` fails: a timer keeps restarting itself. */
+/** `advance` fails after this many callbacks at one instant, which indicates a zero-delay timer loop. */
 const CALLBACKS_PER_INSTANT_MAX = 100_000
 
 /**
- * A clock that stands still until a test advances it. Callbacks run inside `advance` and `runPending`, never inside `setTimer` or
- * `afterPendingIo`.
+ * A fake clock that moves only when the test advances it. Callbacks run inside `advance` and `runPending`, never synchronously
+ * inside `setTimer` or `afterPendingIo`.
  */
 export class ManualClock implements Clock {
   #monotonicMs: number
@@ -62,17 +62,16 @@ export class ManualClock implements Clock {
     return this.#timers.length + this.#afterIo.length
   }
 
-  /** The due time of the next timer on the monotonic clock; null without a timer. */
+  /** When the next timer is due, in monotonic time; null if there is none. */
   get nextTimerMs(): number | null {
     return this.#timers[0]?.dueMs ?? null
   }
 
   /**
-   * Advances both times, and runs callbacks in the order of their due times. Each callback sees its due time. Timers that
-   * callbacks start run too if they are due by the end.
-   * @param ms 0 or more; 0 runs the callbacks that are due already
-   * @throws AssertionError when called from a callback, or when a timer keeps starting itself anew without a delay.
-   *   An error of a callback passes through, and the time stays where it was thrown.
+   * Advances monotonic and wall time, and runs due callbacks in order, including timers set by those callbacks. During each
+   * callback the clock shows its due time. If a callback throws, the error propagates and time stops there.
+   * @param ms 0 or more; 0 runs only the callbacks that are already due
+   * @throws AssertionError if called from a callback, or if a zero-delay timer keeps rescheduling itself
    */
   advance(ms: number): void {
     assert(ms >= 0 && Number.isFinite(ms), `advance takes 0 or more milliseconds, got ${ms}`)
@@ -92,7 +91,7 @@ export class ManualClock implements Clock {
     })
   }
 
-  /** Runs the `afterPendingIo` callbacks that wait now, in order. Callbacks that they add wait for the next call. */
+  /** Runs the queued `afterPendingIo` callbacks in order. Callbacks that they add wait for the next call. */
   runPending(): void {
     const created = this.#created
     this.#run(() => {

@@ -1,8 +1,8 @@
-// This room has in-memory stand-ins for processes and machines, and for their clocks and logs.
+// In-memory fakes of an operating system process and its machine.
 import { assert } from '../../base/assert.ts'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
 
-/** The machine of in-memory processes. It knows which of them run. */
+/** A fake machine that tracks which `MemoryProcess` instances are running. */
 export class MemoryMachine {
   #boots = 1
   #started = 0
@@ -29,7 +29,7 @@ export class MemoryMachine {
     return identity.bootId === this.#bootId && this.#startTimes.get(identity.pid) === identity.startTime
   }
 
-  /** Ends all processes. Later ones have another boot id. */
+  /** Terminates all processes and changes the boot id. */
   reboot(): void {
     this.#startTimes.clear()
     this.#boots++
@@ -40,7 +40,7 @@ export class MemoryMachine {
   }
 }
 
-/** The reason that a process gave for its end. */
+/** The arguments of a call to `Process.fail`. */
 export interface ProcessFailure {
   readonly reason: string
   readonly error: unknown
@@ -49,18 +49,18 @@ export interface ProcessFailure {
 export interface MemoryProcessOptions {
   /** Default: a new machine. */
   readonly machine?: MemoryMachine
-  /** Called once when the process ends itself. It must stop the node, as the end of a real process does. */
+  /** Called once, when the process exits through `fail`. The callback must halt the node, as a real exit would. */
   readonly onFail?: (failure: ProcessFailure) => void
-  /** Default: no limit. */
+  /** The file descriptor limit. Default: none. */
   readonly descriptorsMax?: number
 }
 
-/** A process for tests. `fail` records the reason and ends it, and a test can kill it. */
+/** A fake process. Instead of exiting, `fail` records the error and marks the process as terminated. */
 export class MemoryProcess implements Process {
   readonly identity: ProcessIdentity
   readonly descriptorsMax: number
   readonly memoryMaxBytes = Number.POSITIVE_INFINITY
-  /** All calls of `fail`. The first one ended the process. */
+  /** All calls to `fail`. The first one terminated the process. */
   readonly failures: ProcessFailure[] = []
   readonly #machine: MemoryMachine
   readonly #onFail: ((failure: ProcessFailure) => void) | undefined
@@ -84,7 +84,7 @@ export class MemoryProcess implements Process {
     if (wasRunning) this.#onFail?.(failure)
   }
 
-  /** Ends the process from outside, as kill -9 does. */
+  /** Marks the process as terminated, like SIGKILL. */
   kill(): void {
     this.#machine.stop(this.identity)
   }

@@ -1,4 +1,3 @@
-// Helpers for random draws.
 import type { Random } from '../../base/random.ts'
 
 /** An integer from `min` to `max`, both inclusive. */
@@ -6,12 +5,10 @@ export function between(random: Random, min: number, max: number): number {
   return min + random.below(max - min + 1)
 }
 
-/** One of the values, each with the same chance. */
 export function oneOf<T>(random: Random, values: readonly T[]): T {
   return values[random.below(values.length)]!
 }
 
-/** True with this chance in percent. */
 export function chance(random: Random, percent: number): boolean {
   return random.below(100) < percent
 }
@@ -21,7 +18,6 @@ export function exponential(random: Random): number {
   return -Math.log((random.u32() + 1) / 2 ** 32)
 }
 
-/** The values in a random order. */
 export function shuffled<T>(random: Random, values: readonly T[]): T[] {
   const left = [...values]
   const order: T[] = []

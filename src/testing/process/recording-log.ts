@@ -3,17 +3,17 @@ import type { Log, LogFields } from '../../base/log.ts'
 export interface LoggedEvent {
   readonly level: 'debug' | 'info' | 'warn' | 'error'
   readonly event: string
-  /** The fields of the event and of its child logs. The innermost value of a name wins. */
+  /** The event's fields merged with those of its logger. The event's own values win. */
   readonly fields: LogFields
 }
 
-/** Keeps all log events in one list, including those of child logs. */
+/** A logger for tests that collects all events in `events`, including those of child loggers. */
 export class RecordingLog implements Log {
   /** Oldest first. */
   readonly events: LoggedEvent[]
   readonly #fields: LogFields
 
-  /** Tests need no arguments. `child` passes on the list and the fields. */
+  /** The arguments are only for `child`. */
   constructor(events: LoggedEvent[] = [], fields: LogFields = {}) {
     this.events = events
     this.#fields = fields

@@ -1,4 +1,4 @@
-// The final phase of a run (JEP-2): all faults are over, and every consumer reads everything from the beginning.
+// The final phase of a test (JEP-2): after all faults are healed, every consumer reads all partitions from the beginning.
 import type { Clock } from '../../base/clock.ts'
 import type { HistoryKey } from '../../history/history.ts'
 import { LargestOffsets } from '../../history/history-offsets.ts'
@@ -8,35 +8,35 @@ import type { RecordedProcessOptions } from './recorded-process.ts'
 
 export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
   readonly clock: Clock
-  /** The keys to read. Default: every key in the history. */
+  /** The partitions to read. Default: all that appear in the history. */
   readonly keys?: readonly HistoryKey[]
-  /** The time limit in milliseconds. Default 200,000. */
+  /** Default 200,000. */
   readonly timeoutMs?: number
-  /** A consumer that is not done after this time starts anew, in milliseconds. Default 10,000. */
+  /** A consumer that has not finished after this time is restarted. Default 10,000. */
   readonly restartMs?: number
-  /** The timeout of one poll in milliseconds. Default 1,000. */
+  /** The timeout of each poll. Default 1,000. */
   readonly pollMs?: number
   /**
-   * The end offsets of the logs, exclusive, which the consumer must reach too. Useful for compacted topics, where an unseen
-   * record may have replaced an earlier one. Default: the largest offset in the history is enough.
+   * Log end offsets (exclusive) that the consumer must also reach. Needed for compacted topics, where a record that no client has
+   * seen may have replaced an earlier one. By default the largest offset in the history is enough.
    */
   readonly ends?: ReadonlyMap<HistoryKey, Offset>
-  /** Whether the record at this offset, and so all earlier ones, was deleted. Default: no record is. */
+  /** Whether the log was deleted up to and including this offset. Default: nothing is deleted. */
   readonly isGone?: (key: HistoryKey, offset: number) => boolean
 }
 
 export interface Drained {
-  /** Whether every key was read to the largest offset in the history and to its given end. */
+  /** Whether every partition was read up to its largest known offset. */
   readonly isComplete: boolean
-  /** The keys that were not read completely. */
+  /** The partitions that were not read to the end. */
   readonly behind: ReadonlyMap<HistoryKey, { readonly position: number; readonly largestOffset: number }>
 }
 
 const NO_ENDS: ReadonlyMap<HistoryKey, Offset> = new Map()
 
 /**
- * Reads all keys from the beginning until each has reached the largest offset in the history, which other consumers may raise
- * meanwhile, and its given end. Each attempt begins with a crash of the consumer.
+ * Reads each partition from the beginning up to its entry in `ends` and the largest offset in the history, which other consumers
+ * may raise meanwhile. Each attempt first records a consumer crash to reset its positions.
  */
 export async function drain(consumer: RecordedConsumer, options: DrainOptions): Promise<Drained> {
   const { recorder, clock, timeoutMs = 200_000, restartMs = 10_000, pollMs = 1_000 } = options
@@ -64,14 +64,11 @@ export async function drain(consumer: RecordedConsumer, options: DrainOptions): 
 }
 
 export interface FinalPhaseOptions extends DrainOptions, RecordedProcessOptions {
-  /** The consumers, one or more. Each of them reads everything. */
+  /** At least one. Each reads all partitions. */
   readonly consumers: readonly RecordedConsumer[]
 }
 
-/**
- * Records the start of the final phase, and lets every consumer read everything. The cluster must be whole, and no sends may be
- * in flight. @returns the result of each consumer.
- */
+/** Records the start of the final phase and drains every consumer. The cluster must be healthy, with no sends in flight. */
 export async function finalPhase(options: FinalPhaseOptions): Promise<readonly Drained[]> {
   const { consumers, recorder, nowMs } = options
   recorder.record({ process: recorder.newProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })

@@ -15,46 +15,46 @@ export interface RecordedConsumerOptions extends RecordedProcessOptions {
   readonly client: Client
   /** For the timeouts of `poll`. */
   readonly clock: Clock
-  /** The options of the consumers. Each topic has its own consumer. */
+  /** Options for the underlying consumers, one per topic. */
   readonly consumer?: Omit<ConsumerOptions, 'topic' | 'partitions' | 'from' | 'signal'>
-  /** Converts between values and records. Default: the value as text. */
+  /** Default: UTF-8. */
   readonly codec?: ValueCodec
-  /** Whether to resume at offsets without leader epochs, as programs do that store only offsets. Default false. */
+  /** Resume from a bare offset without its leader epoch, like applications that store only offsets. Default false. */
   readonly forgetsEpochs?: boolean
 }
 
 export interface AssignOptions {
   /**
-   * `'beginning'`: all keys start at their log start offsets. `'last'`: keys continue behind the last record read, and new keys
-   * start at the beginning. `'end'`: like `'last'`, but new keys start at their ends. Another consumer must then read the earlier
-   * records, or the checker calls them lost. Default `'last'`.
+   * `'beginning'`: all partitions start at their log start offsets. `'last'` (the default): continue after the last record read;
+   * new partitions start at the beginning. `'end'`: like `'last'`, but new partitions start at the log end. Another consumer must
+   * then read the earlier records, or the checker reports them as lost.
    */
   readonly from?: 'beginning' | 'last' | 'end'
 }
 
 export interface PollOptions {
-  /** The wait for the first record in milliseconds. Default 1,000. */
+  /** How long to wait for the first record. Default 1,000. */
   readonly timeoutMs?: number
   /** Default 1,000. */
   readonly recordsMax?: number
 }
 
 export interface PollOutcome extends Outcome {
-  /** The records of each key in order; empty without records. */
+  /** The records read, by partition and in order. */
   readonly records: ReadonlyMap<HistoryKey, readonly SeenRecord[]>
 }
 
 type Records = Map<HistoryKey, SeenRecord[]>
 
-/** Records the polls of real consumers. It acts as one consumer that can read any keys. One operation at a time. */
+/** A Kafka-style assign/poll consumer across topics that records its operations in the history. One operation at a time. */
 export class RecordedConsumer {
   readonly #options: RecordedConsumerOptions
   readonly #process: RecordedProcess
   readonly #codec: ValueCodec
   #keys: readonly HistoryKey[] = []
-  /** The process under which the last assignment was recorded. */
+  /** The process number under which the last assignment was recorded. */
   #assignedAs: number
-  /** The start of keys that were never read. */
+  /** Where to start in partitions that have not been read yet. */
   #start: 'beginning' | 'end' = 'beginning'
   readonly #positions = new Map<HistoryKey, Offset>()
   /** The leader epoch of the last record before each position. */
@@ -69,7 +69,7 @@ export class RecordedConsumer {
     this.#assignedAs = this.#process.id
   }
 
-  /** The number of the process under which the next operation is recorded. */
+  /** The process number for the next operation. */
   get process(): number {
     return this.#process.id
   }
@@ -78,14 +78,14 @@ export class RecordedConsumer {
     return this.#keys
   }
 
-  /** The offset behind the last returned record of each key. Unread keys are missing. */
+  /** The next offset to read in each partition. Unread partitions have no entry. */
   get positions(): ReadonlyMap<HistoryKey, Offset> {
     return this.#positions
   }
 
   /**
-   * Replaces the keys to read.
-   * @throws VltavaError INVALID_ARGUMENT for a key that is not `topic/partition`; nothing is recorded then.
+   * Replaces the assigned partitions.
+   * @throws VltavaError INVALID_ARGUMENT if a key is not `topic/partition`; nothing is recorded then
    */
   async assign(keys: readonly HistoryKey[], options: AssignOptions = {}): Promise<void> {
     for (const key of keys) parseHistoryKey(key)
@@ -95,12 +95,12 @@ export class RecordedConsumer {
   }
 
   /**
-   * Waits for records and returns them. Errors of the cluster are outcomes, not rejections. A failed poll takes its whole
-   * timeout, so that a loop of polls does not spin.
+   * Waits for records. Cluster errors are returned as outcomes, not thrown. A failed poll uses its full timeout, so that a poll
+   * loop does not spin.
    */
   async poll(options: PollOptions = {}): Promise<PollOutcome> {
     const { timeoutMs = 1_000, recordsMax = 1_000 } = options
-    // A new process continues at the positions of the previous one.
+    // The process number has changed: record the assignment again, keeping the positions.
     if (this.#assignedAs !== this.#process.id) await this.#assign(this.#keys, false)
     const records: Records = new Map()
     const outcome = await this.#process.run({ f: 'poll', steps: [['poll']] }, () =>
@@ -119,7 +119,7 @@ export class RecordedConsumer {
     this.#assignedAs = this.#process.id
   }
 
-  /** Closes the consumers without a record in the history. A later poll makes new ones, which continue at the same positions. */
+  /** Closes the consumers without recording an event. A later poll reopens them at the same positions. */
   async close(): Promise<void> {
     await this.#closeFeeds()
   }
@@ -165,7 +165,7 @@ export class RecordedConsumer {
         for (const feed of [...this.#feeds.values()]) left -= this.#take(records, feed, left)
         if (left === 0 || isOver) return
         if (before === recordsMax && left < before) {
-          // A record has come. Take the others that are already there, without a further wait.
+          // The first record has arrived. Collect whatever else is available without waiting.
           timer.cancel()
           timer = clock.setTimer(0, over)
         }
@@ -180,7 +180,7 @@ export class RecordedConsumer {
   #take(records: Records, feed: TopicFeed, recordsMax: number): number {
     const taken = feed.take(recordsMax)
     if (taken.length > 0) {
-      // A topic that gave records moves to the end, so that a busy topic does not starve the others.
+      // Move the topic to the back of the queue, so that a busy topic does not starve the others.
       this.#feeds.delete(feed.topic)
       this.#feeds.set(feed.topic, feed)
     }
@@ -196,7 +196,7 @@ export class RecordedConsumer {
     return taken.length
   }
 
-  /** Opens the missing feeds. @returns the error of a feed that could not be opened; null without one. */
+  /** Opens a feed for each assigned topic that lacks one. @returns the first error, or null */
   #openFeeds(): unknown {
     for (const [topic, partitions] of this.#partitionsByTopic()) {
       if (this.#feeds.has(topic)) continue
@@ -238,7 +238,7 @@ export class RecordedConsumer {
     return this.#options.forgetsEpochs === true ? offset : { offset, leaderEpoch: this.#epochs.get(key)! }
   }
 
-  /** Closes failed feeds. The next poll opens them again at their positions. @returns the first error; null without one. */
+  /** Closes failed feeds; the next poll reopens them at their positions. @returns the first error, or null */
   async #closeFailed(): Promise<unknown> {
     let failure: unknown = null
     for (const feed of [...this.#feeds.values()]) {

@@ -1,5 +1,4 @@
-// This room records what real producers and consumers do as a history. Both use RecordedProcess: it runs one operation at a time
-// and records its outcome.
+// A "process" in Jepsen's sense: a logical client that runs one operation at a time and records it in the history.
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { HistoryOperation } from '../../history/history.ts'
 import type { Completion, HistoryRecorder } from '../../history/history-recorder.ts'
@@ -11,15 +10,13 @@ export interface RecordedProcessOptions {
   readonly nowMs: () => number
 }
 
-/** The recorded outcome of an operation. */
 export interface Outcome {
-  /** `ok`: it took place. `fail`: it certainly did not. `info`: it may have, or may do so later. */
+  /** `ok`: the operation took effect. `fail`: it definitely did not. `info`: it may have, or may still do so. */
   readonly type: Completion['type']
-  /** null without an error. */
   readonly error: VltavaError | null
 }
 
-/** The outcome of an operation, with the offsets or records that it returned. */
+/** An outcome, plus the operation with the offsets or records that it returned. */
 export interface Ended extends Outcome {
   readonly operation?: HistoryOperation
 }
@@ -34,14 +31,14 @@ export class RecordedProcess {
     this.#id = options.recorder.newProcess()
   }
 
-  /** The process number of the next operation. It changes after an operation that ended as `info`. */
+  /** The process number for the next operation. It changes after each `info` outcome. */
   get id(): number {
     return this.#id
   }
 
   /**
-   * Records an operation and runs it. Errors of `work` become outcomes.
-   * @throws AssertionError when an operation is under way, and what the work throws of the kind: that is a bug.
+   * Runs and records an operation. Errors thrown by `work` become outcomes.
+   * @throws AssertionError if another operation is in flight, or if `work` throws one, which indicates a bug
    */
   async run(operation: HistoryOperation, work: () => Promise<Ended>): Promise<Outcome> {
     assert(!this.#isBusy, `process ${this.#id} does one operation at a time`)
@@ -70,7 +67,7 @@ export class RecordedProcess {
   }
 }
 
-/** An error counts as `fail` only if it says that nothing happened (CHK-0). */
+/** An error counts as `fail` only if it guarantees that the operation had no effect (CHK-0). */
 export function failureOf(thrown: unknown): Outcome {
   const error = toVltavaError(thrown)
   return { type: error.definite ? 'fail' : 'info', error }

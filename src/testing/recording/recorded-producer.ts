@@ -15,9 +15,9 @@ import { textCodec, type ValueCodec } from './value-codec.ts'
 
 export interface RecordedProducerOptions extends RecordedProcessOptions {
   readonly client: Client
-  /** The options of the producer. With `acks: 0` every send ends as `info`. */
+  /** With `acks: 0` every send completes as `info`. */
   readonly producer?: ProducerOptions
-  /** Converts between values and records. Default: the value as text. */
+  /** Default: UTF-8. */
   readonly codec?: ValueCodec
   /** Returns the record key for a value. Default: records have no key. */
   readonly recordKeyOf?: (value: string) => string | null
@@ -45,9 +45,9 @@ export class RecordedProducer {
   }
 
   /**
-   * Sends values to one partition, in this order. Errors of the cluster are outcomes, not rejections.
-   * @param values each must differ from all values that were sent to the key before
-   * @throws VltavaError INVALID_ARGUMENT for a key that is not `topic/partition`; nothing is recorded then.
+   * Sends values to one partition, in order. Cluster errors are returned as outcomes, not thrown.
+   * @param values must be unique within the partition
+   * @throws VltavaError INVALID_ARGUMENT if the key is not `topic/partition`; nothing is recorded then
    */
   async send(key: HistoryKey, values: string | readonly string[]): Promise<SendOutcome> {
     const { topic, partition } = parseHistoryKey(key)
@@ -69,13 +69,13 @@ export class RecordedProducer {
     return { ...outcome, offsets }
   }
 
-  /** Drops the producer, like a crashed client. The next send makes a new one under another process number. */
+  /** Drops the producer, like a crashed client. The next send creates a new one under a new process number. */
   async crash(): Promise<void> {
     await this.#process.run({ f: 'crash' }, () => Promise.resolve({ type: 'info', error: null }))
     await this.close()
   }
 
-  /** Closes the producer without a record in the history. A later send makes a new one. */
+  /** Closes the producer without recording an event. A later send creates a new one. */
   async close(): Promise<void> {
     const producer = this.#producer
     this.#producer = null
@@ -100,7 +100,7 @@ function withOffsets(steps: readonly SendStep[], offsets: readonly (number | nul
   })
 }
 
-/** `ok` if all values were acknowledged, `fail` if all were certainly refused, and `info` for any other result. */
+/** `ok` if all values were acknowledged, `fail` if all were definitely rejected, otherwise `info`. */
 function outcomeOf(results: readonly PromiseSettledResult<Receipt>[]): Ended {
   const failures = results
     .filter((result) => result.status === 'rejected')

@@ -7,11 +7,11 @@ import { VltavaError } from '../../model/errors.ts'
 export interface TopicFeedOptions {
   readonly client: Client
   readonly consumer: ConsumerOptions
-  /** Called when records can be taken, or when the feed has failed. */
+  /** Called when records are available or the feed has failed. */
   readonly onReady: () => void
 }
 
-/** The records of one topic, for a caller that polls instead of waiting in a loop. */
+/** Adapts the async iterator of a single-topic consumer to non-blocking polling. */
 export class TopicFeed {
   readonly #consumer: Consumer
   readonly #batches: AsyncIterator<ConsumerBatch>
@@ -31,12 +31,12 @@ export class TopicFeed {
     return this.#consumer.topic
   }
 
-  /** The error that ended the feed; null while it works. */
+  /** The error that stopped the feed, or null. */
   get failure(): unknown {
     return this.#failure
   }
 
-  /** Takes records that have arrived, up to a maximum. Once all are taken, it asks the consumer for more. */
+  /** Returns up to `recordsMax` buffered records, and requests the next batch once the buffer is empty. */
   take(recordsMax: number): readonly ConsumerRecord[] {
     const records = this.#records.slice(this.#taken, this.#taken + recordsMax)
     this.#taken += records.length

@@ -10,7 +10,7 @@ export interface ProcessCrasherOptions {
   readonly onFault: (name: 'crash-process') => void
 }
 
-/** The fault `crash-process`: kills processes of the scenario at drawn moments, and starts them again later. */
+/** Injects the `crash-process` fault: kills scenario processes at random times and restarts them later. */
 export class ProcessCrasher {
   readonly #options: ProcessCrasherOptions
   readonly #random: Random

@@ -4,16 +4,15 @@ import { checkGroups } from '../cluster/test-cluster.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 
-/** The party name of the clients of `sim.client()`. */
+/** Identifies the clients of `sim.client()` in network partitions. */
 export const SCENARIO = 'scenario'
 
 export interface ScenarioClusterOptions {
   readonly world: World
-  /** The names of the processes of the scenario. */
   readonly processes: () => readonly string[]
 }
 
-/** Lets a scenario inject faults into the brokers itself. Drawn faults continue unless `faults` is `[]`. */
+/** Manual fault injection for a scenario (`sim.cluster`). Random faults continue as well, unless `faults` is `[]`. */
 export class ScenarioCluster {
   readonly #world: World
   readonly #processes: () => readonly string[]
@@ -23,53 +22,55 @@ export class ScenarioCluster {
     this.#processes = processes
   }
 
-  /** The number of brokers. Their ids begin with 1. */
+  /** The number of brokers. Their ids start at 1. */
   get brokers(): number {
     return this.#world.plan.nodes
   }
 
-  /** Whether every broker runs and serves. */
+  /** Whether every broker is running and ready. */
   get isReady(): boolean {
     return this.#world.cluster.nodes.every(({ isReady }) => isReady)
   }
 
   /**
-   * Kills a broker as SIGKILL does. Written data stays. Does nothing when it is down.
-   * @throws VltavaError INVALID_ARGUMENT for an id that there is not; so do the others.
+   * Kills a broker, like SIGKILL. Written data is kept. Does nothing if the broker is down.
+   * @throws VltavaError INVALID_ARGUMENT for an unknown id, as do the other methods
    */
   kill(id: NodeId): void {
     this.#node(id).kill()
   }
 
-  /** Takes away the power: data that was not fsynced is lost or kept by chance, and connections end without a reset. */
+  /** Simulates a power failure: a random part of the unsynced data is lost, and connections go silent without a TCP reset. */
   losePower(id: NodeId): void {
     this.#node(id).losePower()
   }
 
-  /** Stops a broker as SIGTERM does. It first hands over its leaderships, which takes time. Does nothing when it is down. */
+  /**
+   * Begins a graceful shutdown, like SIGTERM. Transferring leaderships takes virtual time. Does nothing if the broker is down.
+   */
   stop(id: NodeId): void {
     this.#node(id).stop()
   }
 
-  /** Starts a broker that is down. Does nothing when it runs. */
+  /** Starts a broker that is down. Does nothing if it is running. */
   restart(id: NodeId): void {
     this.#node(id).start()
   }
 
-  /** Pauses a broker as SIGSTOP does. Its connections stay open. */
+  /** Pauses a broker, like SIGSTOP. Its connections stay open. */
   pause(id: NodeId): void {
     this.#node(id).pause()
   }
 
-  /** Continues a broker as SIGCONT does. */
+  /** Resumes a paused broker, like SIGCONT. */
   resume(id: NodeId): void {
     this.#node(id).resume()
   }
 
   /**
-   * Cuts every link between the two groups in both directions. Messages wait.
-   * @param groupA, groupB ids of brokers, names of processes, and `'scenario'` for the clients of `sim.client()`
-   * @throws VltavaError INVALID_ARGUMENT for a party that there is not, or one in both groups.
+   * Partitions the network between two groups until `heal`. Messages are held back in both directions.
+   * @param groupA, groupB broker ids, process names, and `'scenario'` for the clients of `sim.client()`
+   * @throws VltavaError INVALID_ARGUMENT if a member is unknown or in both groups
    */
   partition(groupA: readonly (NodeId | string)[], groupB: readonly (NodeId | string)[]): void {
     checkGroups(groupA, groupB)
@@ -78,7 +79,7 @@ export class ScenarioCluster {
     this.#world.network.partition([a, b])
   }
 
-  /** Ends all partitions, including drawn ones. */
+  /** Removes all network partitions, including randomly injected ones. */
   heal(): void {
     this.#world.log('heal')
     this.#world.network.heal()

@@ -1,4 +1,4 @@
-// A process of the scenario: code of the user that faults can kill at any moment and that then starts anew.
+// A simulated process that runs user code. It can be killed at any `await` and is then restarted from scratch.
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -7,35 +7,34 @@ import { SimulatedClock } from '../simulation/simulated-clock.ts'
 import type { World } from '../simulation/world.ts'
 import { type SimulationClock, withSleep } from './simulation-clock.ts'
 
-/** After an error a process restarts after this time, as under a supervisor. */
+/** The delay before a failed process is restarted, as by a supervisor. */
 const RESTART_MS = 500
 
 /**
- * One run of a process, as its code sees it. The code may only await promises that come from here, because they end with the
- * process.
+ * The argument of a process's `main`. Await only promises obtained from this object: they stop settling when the process is
+ * killed.
  */
 export interface SimulationProcess {
   readonly name: string
-  /** The number of the run, from 1. */
+  /** 1 on the first start, incremented by each restart. */
   readonly run: number
   readonly clock: SimulationClock
-  /** Random numbers for this run. */
+  /** Seeded random numbers. Use them instead of `Math.random`. */
   readonly random: Random
-  /** Makes a client that ends with the process. */
+  /** Creates a client that dies with the process. */
   client(options?: TestClientOptions): Client
-  /** Resolves after this virtual time, unless the process has ended. */
+  /** Resolves after `ms` of virtual time, unless the process is killed first. */
   sleep(ms: number): Promise<void>
   /** Adds a line to the trace. */
   log(text: string): void
 }
 
-/** The code of a process. The process has finished when this resolves. */
+/** The entry point of a process. The process has finished once this returns or resolves. */
 export type ProcessMain = (process: SimulationProcess) => Promise<void> | void
 
 export interface ProcessOptions {
   /**
-   * The effect of an error that `main` throws: `'fail'` fails the simulation, `'restart'` restarts the process after half a
-   * second. Default `'fail'`.
+   * What happens if `main` throws: `'fail'` (the default) fails the simulation, `'restart'` restarts the process after 500 ms.
    */
   readonly onError?: 'fail' | 'restart'
 }
@@ -53,7 +52,7 @@ interface Run {
   readonly clock: SimulatedClock
 }
 
-/** A process from outside, made by `sim.process()`. */
+/** The handle that `sim.process()` returns, to inspect, crash and restart the process. */
 export class ScenarioProcess {
   readonly name: string
   readonly #parts: ScenarioProcessParts
@@ -75,20 +74,20 @@ export class ScenarioProcess {
     return this.#isFinished
   }
 
-  /** The number of starts. */
+  /** How many times the process has been started. */
   get runs(): number {
     return this.#runs
   }
 
   /**
-   * Kills the process as SIGKILL does: its pending promises never settle. State outside `main` stays. The process is down until
-   * `restart` or `sim.quiesce()`. Does nothing when it does not run.
+   * Kills the process, like SIGKILL: its pending promises never settle. State outside `main` is kept. The process stays down
+   * until `restart()` or `sim.quiesce()`. Does nothing if it is not running.
    */
   crash(): void {
     if (this.#run !== null) this.#end('is killed')
   }
 
-  /** Starts the process again. @throws VltavaError INVALID_ARGUMENT when it runs or has finished. */
+  /** Starts the process again. @throws VltavaError INVALID_ARGUMENT if it is running or has finished */
   restart(): void {
     if (this.#run !== null) throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} runs already`)
     if (this.#isFinished) throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} has finished`)
@@ -101,7 +100,7 @@ export class ScenarioProcess {
     this.#run = run
     world.log(`${name} starts run ${run.number}`)
     const process = this.#processOf(run)
-    // Starts in a timer, because all code of a process must run in its own turns.
+    // Start from a timer, because process code must only run in callbacks of its own clock.
     run.clock.setTimer(0, () => {
       const ended = (async () => main(process))()
       ended.then(

@@ -1,4 +1,4 @@
-// One run of a scenario with one seed: starts the cluster, then the faults and the scenario, and judges the end.
+// Runs a scenario with one seed: starts the cluster, then the faults and the scenario, and reports the result.
 
 import { VltavaError } from '../../model/errors.ts'
 import { NodePoison, PoisonError } from '../../platform/node/node-poison.ts'
@@ -12,7 +12,7 @@ import type { ResolvedScenario, SimulateOptions } from './simulate-options.ts'
 import { Simulation } from './simulation.ts'
 import { placeOf, SimulationError } from './simulation-error.ts'
 
-/** The limit in virtual milliseconds for the setup before the scenario. It has no faults. */
+/** The virtual time allowed for cluster startup and topic creation, during which no faults are injected. */
 const SETUP_LIMIT_MS = 120_000
 /** All nodes start within this time. */
 const START_SPREAD_MS = 100
@@ -22,25 +22,25 @@ const OUTSIDE =
   'code of the scenario ran outside of the simulation: it waited for something real, such as I/O, a timer or a worker of ' +
   'this machine, which a simulation knows nothing of'
 
-/** A test that runs in a simulation. The simulation ends when its promise settles. */
+/** The test function to simulate. The simulation ends when it returns or its promise settles. */
 export type Scenario<T> = (sim: Simulation) => Promise<T> | T
 
 /** The report of a successful simulation. */
 export interface SimulationReport<T> {
-  /** The result of the scenario. */
+  /** The scenario's return value. */
   readonly value: T
   readonly seed: number
-  /** SHA-256 of the trace. It is equal for all runs with the same seed, options and code. */
+  /** SHA-256 of the trace. Equal for all runs with the same seed, options and code. */
   readonly digest: string
   readonly events: number
   /** Virtual milliseconds from the start of the cluster to the end of the scenario. */
   readonly virtualMs: number
-  /** The number of times that each fault struck. */
+  /** How many times each fault was injected. */
   readonly faults: Readonly<Record<string, number>>
 }
 
 export interface ScenarioRunOptions<T> {
-  /** The options as the user gave them, for the error. */
+  /** The options as the user passed them, for the reproduction hint in errors. */
   readonly options: SimulateOptions
   readonly resolved: ResolvedScenario
   readonly scenario: Scenario<T>
@@ -59,7 +59,7 @@ export class ScenarioRun<T> {
   readonly #crasher: ProcessCrasher
   readonly #faults: Record<string, number> = {}
   #isInTurn = false
-  /** The first problem. It fails the run. */
+  /** The first failure, which ends the run. */
   #problem: Problem | null = null
 
   constructor(options: ScenarioRunOptions<T>) {
@@ -88,7 +88,7 @@ export class ScenarioRun<T> {
     this.#poison = new NodePoison((error) => this.#fail(this.#describe(error), error))
   }
 
-  /** @throws SimulationError when anything fails; nothing real is left behind in any case. */
+  /** @throws SimulationError on any failure. The patched globals are always restored. */
   async run(): Promise<SimulationReport<T>> {
     const { kernel, trace, nemesis } = this.#world
     const { resolved, scenario } = this.#options
@@ -146,7 +146,7 @@ export class ScenarioRun<T> {
     )
   }
 
-  /** Starts the work in a turn of the simulation, and runs the simulation until the work has settled. */
+  /** Starts `work` as a simulation event, and runs the simulation until its promise settles. */
   async #whenDone<R>(
     work: () => Promise<R>,
     { limitMs, what }: { readonly limitMs: number; readonly what: string },

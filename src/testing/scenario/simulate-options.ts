@@ -1,4 +1,4 @@
-// The options of `simulate` and `simulateMany`, with their checks.
+// The options of `simulate` and `simulateMany`, and their validation.
 import type { CreateTopicOptions } from '../../client/admin/admin-options.ts'
 import {
   customOption,
@@ -13,16 +13,16 @@ import { VltavaError } from '../../model/errors.ts'
 import { PUBLIC_FAULTS } from '../cluster/faults.ts'
 import { checkTestSettings, settingsOption } from '../cluster/test-settings.ts'
 
-/** A fault of brokers, their disks or the network, or `'crash-process'`: the end of a process of the scenario. */
+/** A broker, disk or network fault, or `'crash-process'`, which kills a process started with `sim.process()`. */
 export type SimulationFault = (typeof PUBLIC_FAULTS)[number] | 'crash-process'
 
 /**
- * All faults. The replacement of a disk is not among them: clients cannot tell it from a kill, and several replacements lose a
- * cluster.
+ * All available faults. Disk replacement is not offered: clients cannot tell it from a kill, and repeating it can destroy the
+ * cluster's data.
  */
 export const SIMULATION_FAULTS: readonly SimulationFault[] = [...PUBLIC_FAULTS, 'crash-process']
 
-/** Faults that happen in any data centre and cost a cluster only time. */
+/** The faults injected by default: common failures from which a cluster recovers by itself. */
 export const DEFAULT_FAULTS: readonly SimulationFault[] = [
   'kill',
   'power-loss',
@@ -54,16 +54,16 @@ const meanOption = customOption<number | null>({
 })
 
 const SCENARIO_OPTIONS = {
-  /** The names of the faults that may strike; `[]` for none. Default: DEFAULT_FAULTS. */
+  /** The faults to inject at random; `[]` for none. Default: `DEFAULT_FAULTS`. */
   faults: customOption<readonly SimulationFault[]>({
     fallback: DEFAULT_FAULTS,
     allowed: `a list with names of ${SIMULATION_FAULTS.join(', ')}`,
     check: (value) =>
       Array.isArray(value) && value.every((name) => (SIMULATION_FAULTS as readonly unknown[]).includes(name)),
   }),
-  /** The number of brokers. The first three are controllers too. 1 to 9, default 3. */
+  /** The number of brokers, 1 to 9. The first three are also controllers (only the first, with fewer). Default 3. */
   brokers: integerOption({ min: 1, max: 9, fallback: 3 }),
-  /** Topics that are created before the scenario and the faults begin. Default: none. */
+  /** Topics to create before the scenario and the faults begin, as for `admin.createTopic`. */
   topics: customOption<readonly CreateTopicOptions[]>({
     fallback: [],
     allowed: 'a list of what admin.createTopic takes',
@@ -77,21 +77,21 @@ const SCENARIO_OPTIONS = {
    * 1,000 or 3,000.
    */
   faultLastsMs: meanOption,
-  /** The scenario must end within this virtual time, in milliseconds. 1,000 to 86,400,000, default 300,000. */
+  /** The simulation fails if the scenario takes more virtual milliseconds than this. 1,000 to 86,400,000, default 300,000. */
   limitMs: integerOption({ min: 1_000, max: 1_440 * MINUTE_MS, fallback: 5 * MINUTE_MS }),
-  /** Called with each line of the trace. Default: none. */
+  /** Receives each line of the trace; pass `console.log` to debug a seed. */
   onLine: customOption<((line: string) => void) | null>({
     fallback: null,
     allowed: 'a function or null',
     check: isFunctionOrNull,
   }),
-  /** Settings of every broker. Default: the defaults of a broker in production. */
+  /** Settings for every broker. Default: the production defaults. */
   settings: settingsOption,
 } as const
 
 const SIMULATE_OPTIONS = { seed: seedOption, ...SCENARIO_OPTIONS } as const
 const SIMULATE_MANY_OPTIONS = {
-  /** The number of seeds to run, one after the other. 1 to 1,000,000. */
+  /** How many consecutive seeds to run, 1 to 1,000,000. */
   seeds: { allowed: 'an integer from 1 to 1000000', check: isCount } as Option<number>,
   /** The first seed. 0 to 2^32-1, default 1. */
   from: { ...seedOption, fallback: { value: 1 } } as Option<number>,
@@ -102,7 +102,7 @@ function isCount(value: unknown): boolean {
   return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 1_000_000
 }
 
-/** The options of every simulation. All are optional. */
+/** The options shared by `simulate` and `simulateMany`. */
 export type ScenarioOptions = Given<typeof SCENARIO_OPTIONS>
 /** Only `seed` is required: an integer from 0 to 2^32-1. The same seed gives the same run, event by event. */
 export type SimulateOptions = ScenarioOptions & { readonly seed: number }
@@ -114,13 +114,13 @@ export type SimulateManyOptions = ScenarioOptions & {
 
 export type ResolvedScenario = Resolved<typeof SCENARIO_OPTIONS> & { readonly seed: number }
 
-/** @throws VltavaError INVALID_ARGUMENT, INVALID_CONFIG that say what was wrong and what is allowed. */
+/** @throws VltavaError INVALID_ARGUMENT or INVALID_CONFIG */
 export function resolveSimulate(given: SimulateOptions): ResolvedScenario {
   const resolved = resolveOptions(SIMULATE_OPTIONS, checkObject(given, 'simulate'), 'simulate')
   return { ...resolved, settings: checkTestSettings('simulate', { given: resolved.settings, defaults: {} }) }
 }
 
-/** @throws VltavaError as `resolveSimulate` does; INVALID_ARGUMENT for seeds beyond the last. */
+/** @throws VltavaError INVALID_ARGUMENT, also if the seed range exceeds 2^32-1 */
 export function resolveSimulateMany(given: SimulateManyOptions): {
   readonly seeds: number
   readonly from: number

@@ -1,4 +1,3 @@
-// This room runs tests of producers and consumers under virtual time and seeded faults.
 import { VltavaError } from '../../model/errors.ts'
 import { NodePoison } from '../../platform/node/node-poison.ts'
 import { checkRealTimers } from '../cluster/real-timers-check.ts'
@@ -11,15 +10,14 @@ import {
 } from './simulate-options.ts'
 
 /**
- * Runs a scenario on a simulated cluster: real client, broker, controller and storage code on a simulated clock, network and
- * disks. Time is virtual, faults are drawn from the seed, and the same seed gives the same run.
+ * Runs a scenario against a simulated cluster: the real client and broker code on a simulated clock, network and disks. Time is
+ * virtual, the seed determines the faults, and the same seed reproduces the same run.
  *
- * All time, timers, random numbers and I/O of the scenario must come from `sim`. Their real counterparts throw a PoisonError
- * during the simulation. Only one simulation can run at a time in a process.
- * @param options `seed` is required
- * @param scenario gets the simulation. Faults begin together with it. An error that it throws fails the simulation.
- * @throws SimulationError when the scenario throws, does not end, or uses what is real; it has the seed, the call that
- *   runs it again, and the original error as `cause`. VltavaError INVALID_ARGUMENT, INVALID_CONFIG for the options.
+ * The scenario must get time, timers, random numbers and I/O from `sim`. The real ones (`Date`, `setTimeout`, `Math.random` and
+ * so on) throw a PoisonError meanwhile. Only one simulation can run at a time in a Node process.
+ * @param scenario the test function. Fault injection starts when it is called.
+ * @throws SimulationError if the scenario throws, times out, or uses real time or I/O. It includes the seed, the call that
+ * reproduces the failure, and the original error as `cause`. VltavaError INVALID_ARGUMENT or INVALID_CONFIG for bad options.
  */
 export async function simulate<T>(
   options: SimulateOptions,
@@ -35,20 +33,18 @@ export async function simulate<T>(
   return await new ScenarioRun({ options, resolved, scenario }).run()
 }
 
-/** The totals of a simulation with many seeds. */
+/** The totals of `simulateMany`, over all seeds. */
 export interface SimulationSummary {
   readonly seeds: number
-  /** Events and virtual milliseconds of all seeds. */
   readonly events: number
   readonly virtualMs: number
-  /** The number of times that each fault struck. */
+  /** How many times each fault was injected. */
   readonly faults: Readonly<Record<string, number>>
 }
 
 /**
- * Runs a scenario with many seeds, one after the other, and stops at the first failure.
- * @param options `seeds` is required; `from` is the first one
- * @throws SimulationError of the first seed that fails; VltavaError as `simulate` does.
+ * Runs a scenario once for each of `seeds` consecutive seeds, starting at `from`, and stops at the first failure.
+ * @throws SimulationError for the first failing seed; VltavaError like `simulate`
  */
 export async function simulateMany<T>(
   options: SimulateManyOptions,

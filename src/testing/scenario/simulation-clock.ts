@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts'
 
 /** A clock with virtual time. It advances only while code waits. */
 export interface SimulationClock extends Clock {
-  /** Resolves after this virtual time, unless its process has ended. */
+  /** Resolves after `ms` of virtual time, unless the clock's process is killed first. */
   sleep(ms: number): Promise<void>
 }
 

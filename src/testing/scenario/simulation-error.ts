@@ -3,25 +3,24 @@ import type { SimulateOptions } from './simulate-options.ts'
 const LINE_MAX = 160
 
 export interface SimulationErrorParts {
-  /** The failure as a sentence. */
+  /** Describes the failure. */
   readonly what: string
   readonly options: SimulateOptions
   readonly virtualMs: number
   readonly events: number
-  /** The last lines of the trace, without network and disks. */
+  /** The last trace lines, without network and disk operations. */
   readonly highlights: readonly string[]
-  /** The last lines of the whole trace. */
   readonly trace: readonly string[]
   readonly cause?: unknown
 }
 
-/** A scenario failed. The same seed fails again in the same way. */
+/** Thrown when a simulation fails. Running the same seed again reproduces the failure. */
 export class SimulationError extends Error {
   override readonly name = 'SimulationError'
   readonly seed: number
   /** Virtual milliseconds from the start of the cluster to the failure. */
   readonly virtualMs: number
-  /** The call that repeats the failed run. */
+  /** The `simulate` call that reproduces the failure, as source code. */
   readonly repro: string
   /** The last lines of the trace, oldest first. */
   readonly trace: readonly string[]
@@ -51,10 +50,10 @@ function reproOf(options: SimulateOptions): string {
   return `simulate({ ${texts.join(', ')} }, scenario)`
 }
 
-/** The path of this package in stacks, either src or dist. */
+/** This package's directory (src or dist) as it appears in stack traces. */
 const OWN_CODE = decodeURIComponent(new URL('../..', import.meta.url).pathname)
 
-/** The origin of an error as `file:line:column`: the first line of its stack outside this package and Node; null without one. */
+/** The first stack frame outside this package and Node, as `file:line:column`; null if there is none. */
 export function placeOf(error: Error): string | null {
   for (const line of (error.stack ?? '').split('\n')) {
     if (!/^\s+at /.test(line) || line.includes(OWN_CODE) || /\bnode:/.test(line)) continue

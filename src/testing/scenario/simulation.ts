@@ -1,4 +1,3 @@
-// The object `sim`, through which a scenario controls its simulation.
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -13,40 +12,40 @@ import { type SimulationClock, withSleep } from './simulation-clock.ts'
 const UNTIL_POLL_MS = 20
 const UNTIL_TIMEOUT_MS = 60_000
 const QUIESCE_POLL_MS = 100
-/** A cluster without faults must recover within this time, which covers its longest timeouts. */
+/** Long enough to cover the cluster's longest timeouts. */
 const QUIESCE_TIMEOUT_MS = 180_000
 const PROCESS_NAME = /^[a-z][a-z0-9-]{0,40}$/
 
 export interface SimulationParts {
   readonly seed: number
   readonly world: World
-  /** The processes of the scenario. `process` adds to them. */
+  /** `Simulation.process` appends to this list. */
   readonly processes: ScenarioProcess[]
-  /** Ends all drawn faults for good. */
+  /** Stops random fault injection permanently. */
   readonly endFaults: () => void
   readonly onProblem: (what: string, cause: unknown) => void
 }
 
 export interface UntilOptions {
-  /** A description of the condition for the error. Default: its source text. */
+  /** Describes the condition in the timeout error. Default: its source code. */
   readonly what?: string
   /** The timeout in virtual milliseconds. Default 60,000. */
   readonly timeoutMs?: number
 }
 
-/** The simulation, as the scenario uses it. Made by `simulate()`. */
+/** The `sim` argument of a scenario: clients, processes, virtual time and manual faults. */
 export class Simulation {
   readonly seed: number
   readonly clock: SimulationClock
-  /** Random numbers for the scenario, drawn from the seed. */
+  /** Seeded random numbers. Use them instead of `Math.random`. */
   readonly random: Random
-  /** The brokers, for faults that the scenario injects itself. */
+  /** Injects broker and network faults manually. */
   readonly cluster: ScenarioCluster
   readonly #parts: SimulationParts
   readonly #world: World
   readonly #clock: SimulatedClock
 
-  /** For `simulate()`. */
+  /** Internal; use `simulate()`. */
   constructor(parts: SimulationParts) {
     const { seed, world, processes } = parts
     this.seed = seed
@@ -58,21 +57,21 @@ export class Simulation {
     this.cluster = new ScenarioCluster({ world, processes: () => processes.map(({ name }) => name) })
   }
 
-  /** Makes a client that lives as long as the simulation. @throws VltavaError INVALID_ARGUMENT for an option */
+  /** Creates a client that faults never kill. @throws VltavaError INVALID_ARGUMENT for an invalid option */
   client(options: TestClientOptions = {}): Client {
     return this.#world.cluster.client({ name: SCENARIO, clock: this.#clock, options }).client
   }
 
-  /** Resolves after this virtual time. */
+  /** Resolves after `ms` of virtual time. */
   sleep(ms: number): Promise<void> {
     return this.clock.sleep(ms)
   }
 
   /**
-   * Starts a process: code that can be killed at any moment, by the fault `crash-process` or by the scenario, and then starts
-   * anew. Keep state that must survive outside of `main`, as in a database.
+   * Starts a simulated process. The `crash-process` fault or the scenario can kill it at any `await`, and `main` then runs again
+   * from the start. Keep durable state outside `main`, as you would in a database.
    * @param name a unique name of lower-case letters, digits and hyphens
-   * @throws VltavaError INVALID_ARGUMENT for the name or an option
+   * @throws VltavaError INVALID_ARGUMENT for an invalid name or option
    */
   process(name: string, main: ProcessMain, options: ProcessOptions = {}): ScenarioProcess {
     const { onError = 'fail' } = options
@@ -103,14 +102,14 @@ export class Simulation {
     return process
   }
 
-  /** Adds a line to the trace. Errors show its last lines. */
+  /** Adds a line to the trace. A SimulationError shows the last lines. */
   log(text: string): void {
     this.#world.log(text)
   }
 
   /**
-   * Resolves when the condition holds. It is checked every 20 virtual milliseconds.
-   * @throws Error when it does not hold in time
+   * Resolves once the condition is true. It is checked every 20 virtual milliseconds.
+   * @throws Error after `timeoutMs`
    */
   async until(condition: () => boolean, options: UntilOptions = {}): Promise<void> {
     const { what = condition.toString(), timeoutMs = UNTIL_TIMEOUT_MS } = options
@@ -124,9 +123,9 @@ export class Simulation {
   }
 
   /**
-   * Ends all faults for good, starts everything that is down, and resolves when every broker serves and every replica is in sync.
-   * Check the final state after this call.
-   * @throws Error when the cluster does not become whole within 180 s of virtual time
+   * Stops all faults permanently, restarts everything that is down, and resolves when every broker is ready and every replica is
+   * in sync. Call it before asserting the final state.
+   * @throws Error if the cluster does not recover within 180 s of virtual time
    */
   async quiesce(): Promise<void> {
     const { cluster } = this.#world

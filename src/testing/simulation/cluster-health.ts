@@ -1,22 +1,21 @@
-// Tells whether a simulated cluster has recovered from all faults.
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
 export interface ExpectedHealth {
-  /** A node that stays down; null when all nodes must serve. */
+  /** A node that is allowed to stay down, or null. */
   readonly dead: NodeId | null
   /** Topics that must exist. */
   readonly topics: readonly { readonly name: string }[]
 }
 
-/** The committed metadata of the active controller; null while no node is it. */
+/** The committed metadata of the active controller; null if there is none. */
 export function activeImageOf(cluster: SimulatedCluster): ClusterImage | null {
   const active = cluster.observed().find(({ server }) => server.controller?.isActive === true)
   return active?.server.controller?.image ?? null
 }
 
-/** The first reason why the cluster is not whole. null: all nodes serve, and all replicas are in sync and at their place. */
+/** Describes the first health problem; null if all nodes are ready, all ISRs are full and no reassignment is in progress. */
 export function whyNotWhole(
   cluster: SimulatedCluster,
   { dead, topics }: ExpectedHealth = { dead: null, topics: [] },

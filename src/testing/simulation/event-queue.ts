@@ -1,11 +1,11 @@
-/** A callback at one moment of virtual time. */
+/** A callback scheduled at a point in virtual time. */
 export interface SimulatedEvent {
   readonly atMs: number
-  /** Orders events of the same moment. It is random, so that runs explore all orders. */
+  /** Breaks ties between simultaneous events. It is random, so that different seeds explore different orders. */
   readonly priority: number
   readonly sequence: number
   readonly run: () => void
-  /** Whether the event was taken or cancelled. */
+  /** True once the event has been dequeued or cancelled. */
   isDone: boolean
 }
 
@@ -14,7 +14,7 @@ export class EventQueue {
   readonly #heap: SimulatedEvent[] = []
   #cancelled = 0
 
-  /** The number of events that were neither taken nor cancelled. */
+  /** The number of pending events. */
   get size(): number {
     return this.#heap.length - this.#cancelled
   }
@@ -40,7 +40,6 @@ export class EventQueue {
     if (this.#cancelled > 1_024 && this.#cancelled > this.#heap.length / 2) this.#rebuild()
   }
 
-  /** The earliest event, which stays in the queue; null when it is empty. */
   peek(): SimulatedEvent | null {
     for (let first = this.#heap[0]; first !== undefined; first = this.#heap[0]) {
       if (!first.isDone) return first

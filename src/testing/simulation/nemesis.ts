@@ -1,4 +1,4 @@
-// Injects faults into a simulated cluster at drawn moments, and ends each of them some time later.
+// The nemesis (Jepsen's term) injects faults into a simulated cluster at random times, and heals each after a random delay.
 
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -14,11 +14,11 @@ import type { SimulationKernel } from './simulation-kernel.ts'
 export { FAULT_NAMES, type FaultName } from '../cluster/faults.ts'
 
 export interface FaultPlan {
-  /** The faults that may strike. */
+  /** The enabled faults. */
   readonly faults: readonly FaultName[]
   /** Mean virtual milliseconds between two faults. */
   readonly faultEveryMs: number
-  /** Mean virtual milliseconds until a fault is over, or a dead node starts again. */
+  /** Mean virtual milliseconds until a fault is healed or a dead node is restarted. */
   readonly faultLastsMs: number
   /** The latency of each link without faults. */
   readonly latency: Latency
@@ -42,21 +42,21 @@ export interface FaultHooks {
   readonly mayWipe?: (id: NodeId) => boolean
   readonly onWiped?: (id: NodeId) => void
   /**
-   * Whether other faults may strike after the disk of this node was replaced. With min.insync.replicas=1 they must wait until the
-   * node has registered again: if all other replicas were fenced before, the last member of the ISR would be the one without
-   * data. With 2 the ELR remembers the replicas that have the data.
+   * Whether fault injection may continue after this node's disk was wiped. With min.insync.replicas=1 it must wait until the node
+   * has registered again: if all other replicas were fenced first, the last ISR member would be the one without data. With 2, the
+   * ELR tracks the replicas that have the data.
    */
   readonly mayStrikeAfterWipe?: (id: NodeId) => boolean
   /**
-   * Flips a bit of a committed record on the disk of the node; `end` means one of the last batches.
-   * @returns false when no record was found that other replicas can repair.
+   * Flips a bit of a committed record on the node's disk; `end` picks one of the last batches.
+   * @returns false if there is no record that another replica could repair
    */
   readonly flipBit?: (node: SimulatedNode, where: 'anywhere' | 'end') => boolean
-  /** Puts files of other programs into the data directory of the node. */
+  /** Adds unrelated files to the node's data directory. */
   readonly addForeignFiles?: (node: SimulatedNode) => boolean
 }
 
-/** The length of a blackout. After it, TCP with backoff retransmits only rarely. */
+/** A blackout cuts all links, for long enough that TCP's retransmission backoff grows large. */
 const BLACKOUT_MIN_MS = 3_000
 const BLACKOUT_MAX_MS = 12_000
 
@@ -66,7 +66,7 @@ const STOP_MS = 100
 export class Nemesis {
   readonly #options: NemesisOptions
   #isOver = false
-  /** The node whose disk was replaced last. */
+  /** The node whose disk was wiped most recently. */
   #wiped: NodeId | null = null
 
   constructor(options: NemesisOptions) {
@@ -77,12 +77,12 @@ export class Nemesis {
     if (this.#options.plan.faults.length > 0) this.#scheduleNext()
   }
 
-  /** Starts a node again some time after it ended by itself, as a supervisor would. */
+  /** Restarts a crashed node after a delay, as a supervisor would. */
   nodeEnded(node: SimulatedNode): void {
     this.#startLater(node)
   }
 
-  /** Ends all faults on network, disks and clocks at once, and injects no more. Dead nodes stay down. */
+  /** Stops injecting faults, heals the network and disks, and resumes paused nodes. Dead nodes stay down. */
   stop(): void {
     this.#isOver = true
     const { cluster, network } = this.#options
@@ -111,7 +111,7 @@ export class Nemesis {
     if (this.#act(name, node)) onFault(name)
   }
 
-  /** @returns false when the fault could not strike this node. */
+  /** @returns false if the fault does not apply to the node in its current state */
   #act(name: FaultName, node: SimulatedNode): boolean {
     const { cluster } = this.#options
     switch (name) {
@@ -161,7 +161,7 @@ export class Nemesis {
     }
   }
 
-  /** Damages the last fsynced records and kills the node, so that recovery finds the damage and not the scrub. */
+  /** Corrupts the last fsynced records and kills the node, so that log recovery finds the corruption before the scrubber does. */
   #flipDead(node: SimulatedNode): boolean {
     if (!this.#options.flipBit?.(node, 'end')) return false
     this.#kill(node)
@@ -200,7 +200,7 @@ export class Nemesis {
     return true
   }
 
-  /** Restarts every node, each at its own drawn moment. */
+  /** Restarts every node, each at a random time. */
   #rolling(nodes: readonly SimulatedNode[]): boolean {
     for (const node of shuffled(this.#options.random, nodes)) this.#later(() => this.#restart(node))
     return true
@@ -213,7 +213,7 @@ export class Nemesis {
     return true
   }
 
-  /** Pauses the other nodes while one dies, so that they go on with stale knowledge (JEP-17). */
+  /** Pauses the other nodes while one is killed, so that they resume with stale state (JEP-17). */
   #pauseAroundKill(node: SimulatedNode): boolean {
     for (const other of this.#options.cluster.nodes) if (other !== node) this.#pause(other)
     return this.#kill(node)

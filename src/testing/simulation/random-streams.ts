@@ -3,9 +3,7 @@ import { type Random, seededRandom } from '../../base/random.ts'
 
 const encoder = new TextEncoder()
 
-/**
- * Independent random streams by name, all from one seed. A further draw in one stream does not change the others (SIM-6).
- */
+/** Derives independent named random generators from one seed. Extra calls to one generator do not affect the others (SIM-6). */
 export class RandomStreams {
   readonly #seed: number
 
@@ -14,7 +12,7 @@ export class RandomStreams {
     this.#seed = seed
   }
 
-  /** A new generator. The same name always starts the same numbers. */
+  /** Creates a generator. The same name always yields the same sequence. */
   stream(name: string): Random {
     return seededRandom(crc32c(encoder.encode(`${this.#seed}/${name}`)))
   }

@@ -2,16 +2,15 @@ import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 import type { SimulatedEvent } from './event-queue.ts'
 import type { SimulationKernel } from './simulation-kernel.ts'
 
-/** 2026-01-01T00:00:00Z. */
 const WALL_START_MS = Date.UTC(2026, 0, 1)
 
 export interface SimulatedClockOptions {
   readonly kernel: SimulationKernel
-  /** The speed of this clock: 1.05 gains 5 %. Default 1. */
+  /** Clock drift: 1.05 runs 5 % fast. Default 1. */
   readonly rate?: number
-  /** The offset of the wall clock at the start, in milliseconds. Default 0. */
+  /** The initial offset of the wall clock. Default 0. */
   readonly wallAheadMs?: number
-  /** Called before each callback. The state of the process changes only in callbacks. */
+  /** Called before each callback, which is the only time that the process can change state. */
   readonly onCall?: () => void
 }
 
@@ -21,8 +20,8 @@ interface HeldCall {
 }
 
 /**
- * The clock of one run of a simulated process. Everything that calls into the process goes through it. So a paused clock pauses
- * the process, and a halted clock ends it.
+ * The clock of a simulated process. Every call into the process goes through its clock, so pausing the clock pauses the process
+ * and halting it kills the process.
  */
 export class SimulatedClock implements Clock {
   readonly #kernel: SimulationKernel
@@ -69,12 +68,12 @@ export class SimulatedClock implements Clock {
     this.#wallAheadMs += ms
   }
 
-  /** Pauses the process as SIGSTOP does. Due callbacks wait for `resume`. */
+  /** Like SIGSTOP. Callbacks that become due are deferred until `resume`. */
   pause(): void {
     if (this.#state === 'running') this.#state = 'paused'
   }
 
-  /** Continues the process as SIGCONT does. Held callbacks run now, in a drawn order. */
+  /** Like SIGCONT. Deferred callbacks run now, in random order. */
   resume(): void {
     if (this.#state !== 'paused') return
     this.#state = 'running'
@@ -83,7 +82,7 @@ export class SimulatedClock implements Clock {
     for (const { call, order } of held) this.#kernel.schedule(this.#kernel.nowMs, call, order)
   }
 
-  /** Ends the process: no callback runs any more. */
+  /** Like SIGKILL. No callback runs afterwards. */
   halt(): void {
     this.#state = 'halted'
     this.#held = []
@@ -91,7 +90,7 @@ export class SimulatedClock implements Clock {
     this.#pending.clear()
   }
 
-  /** The first moment at which this clock shows a time. The division alone may round to a slightly earlier moment. */
+  /** Converts this clock's time to kernel time, rounding up: the division alone could make a timer fire slightly early. */
   #shows(monotonicMs: number): number {
     let atMs = monotonicMs / this.#rate
     while (atMs * this.#rate < monotonicMs) atMs += atMs * Number.EPSILON

@@ -1,5 +1,4 @@
-// This room simulates whole clusters: virtual time, clocks, disks, nodes and faults. The cluster itself has the nodes and
-// clients.
+// The nodes and clients of a simulation.
 
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
@@ -20,38 +19,35 @@ const PORT = 1
 export interface SimulatedClusterOptions extends SimulatedNodeOptions {
   readonly nodes: number
   readonly voters: number
-  /** The number of racks, over which the nodes are spread in turn. Default null: nodes have no rack. */
+  /** Nodes are assigned round-robin to this many racks. Default null: no racks. */
   readonly racks?: number | null
-  /** Settings of every node, by names of the configuration table. */
   readonly settings: Readonly<Record<string, string | number>>
-  /** The login of clients that name none, where the nodes require one. Default: the operator. */
+  /** The credentials for clients without `auth`, if the nodes require authentication. Default: the cluster secret. */
   readonly auth?: Auth | null
 }
 
-/** A running node as the checks of a simulation see it. */
+/** The view of a running node that invariant checks get. */
 export interface ObservedNode {
   readonly id: NodeId
-  /** The number of this run of its process, from 1. */
+  /** Counts the starts of this node, from 1. */
   readonly run: number
   readonly server: NodeServer
-  /** Whether the node was told to stop and still runs. */
+  /** Whether a graceful shutdown is in progress. */
   readonly isStopping: boolean
   readonly fileSystem: MemoryFileSystem
   readonly dataDir: string
 }
 
-/** A client and the clock it lives on. */
 export interface SimulatedClient {
   readonly name: string
   readonly client: Client
   readonly clock: SimulatedClock
-  /** The same clock, counting the timers of the client. */
+  /** Wraps `clock` to count the client's pending timers. */
   readonly counted: HaltableClock
 }
 
-/** The process and the options of a client. */
 export interface SimulatedClientOptions {
-  /** The party name for network faults. Default: a new name. */
+  /** Identifies the client in network faults. Default: a unique name. */
   readonly name?: string
   /** The clock of the process that owns the client. Default: a new clock. */
   readonly clock?: SimulatedClock
@@ -63,7 +59,7 @@ export class SimulatedCluster {
   readonly clients: SimulatedClient[] = []
   readonly #options: SimulatedClusterOptions
   readonly #called = new Set<NodeId>()
-  /** Whether the current event called into a node or a client. Other events, such as faults, may change any node. */
+  /** Whether the current event was a callback into a node or client. Other events, such as faults, may change any node. */
   #isCall = false
 
   constructor(options: SimulatedClusterOptions) {
@@ -78,7 +74,7 @@ export class SimulatedCluster {
     return this.nodes.map(({ name }) => `ws://${name}:${PORT}`).join(',')
   }
 
-  /** The names of nodes and clients for network faults. Clients of one process share a name. */
+  /** The names of all nodes and clients on the network. Clients in the same process share a name. */
   get parties(): readonly string[] {
     return [...new Set([...this.nodes, ...this.clients].map(({ name }) => name))]
   }
@@ -87,7 +83,7 @@ export class SimulatedCluster {
     return this.nodes[id - 1]!
   }
 
-  /** The running nodes whose start has completed, for checks. */
+  /** The nodes that have completed startup, for invariant checks. */
   observed(): readonly ObservedNode[] {
     const observed: ObservedNode[] = []
     for (const { id, run, disk } of this.nodes) {
@@ -104,10 +100,7 @@ export class SimulatedCluster {
     return observed
   }
 
-  /**
-   * The nodes that may have changed since the last call, for checks after each event; null when any node may have changed, as
-   * after a fault.
-   */
+  /** The nodes that may have changed since the last call, so that invariant checks can skip the others. null means all. */
   takeChanged(): ReadonlySet<NodeId> | null {
     const changed = this.#isCall ? new Set(this.#called) : null
     this.#isCall = false
@@ -115,7 +108,7 @@ export class SimulatedCluster {
     return changed
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT that names the option */
+  /** @throws VltavaError INVALID_ARGUMENT for an invalid option */
   client(given: SimulatedClientOptions = {}): SimulatedClient {
     const { kernel, network, streams } = this.#options
     const number = this.clients.length + 1

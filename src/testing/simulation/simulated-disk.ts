@@ -1,4 +1,4 @@
-// The disk of one simulated node. Its content outlives processes, operations take virtual time, and faults can be set.
+// The disk of a simulated node. Its content survives restarts, operations take virtual time, and faults can be injected.
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import {
@@ -10,17 +10,17 @@ import {
 } from '../../storage/files/memory-file-system.ts'
 import { exponential } from '../process/random-choices.ts'
 
-/** The current faults of a disk. Chances are per thousand operations of the kind. */
+/** The active faults of a disk. Probabilities are per thousand operations. */
 export interface DiskFaults {
   /** Multiplies all delays; 1 is healthy. */
   readonly slowness: number
-  /** The chance that a write takes fewer bytes than given, which POSIX always allows. */
+  /** The probability of a partial write, which POSIX always allows. */
   readonly shortWrites: number
-  /** The chance that an fsync fails. Its bytes may be lost. */
+  /** The probability that an fsync fails, possibly losing its data. */
   readonly failedSyncs: number
-  /** Whether writes and new names fail with ENOSPC. */
+  /** Whether writes, mkdir and link fail with ENOSPC. */
   readonly full: boolean
-  /** Whether only writes of records fail with ENOSPC. A node refuses records long before its own small files no longer fit. */
+  /** Whether only segment writes fail with ENOSPC. A real node rejects records long before its small files no longer fit. */
   readonly fullForRecords: boolean
 }
 
@@ -48,16 +48,15 @@ export interface SimulatedDiskOptions {
 }
 
 const NEEDS_ROOM: ReadonlySet<FileOperation['kind']> = new Set(['write', 'makeDirectory', 'link'])
-/** The files with the records of topics. */
 const RECORDS = /\/topics\/.*\.log$/
-/** The percentage of operations without a sync that take no time, as the page cache does them at once. */
+/** The share of operations other than fsync that complete instantly, as if served by the page cache. */
 const INSTANT_PERCENT = 40
 
 export class SimulatedDisk {
   faults: DiskFaults = HEALTHY_DISK
   readonly #options: SimulatedDiskOptions
   #fileSystem: MemoryFileSystem
-  /** The clock of the running process; null without one. */
+  /** The clock of the attached process; null before the first start. */
   #clock: Clock | null = null
 
   constructor(options: SimulatedDiskOptions) {
@@ -74,21 +73,20 @@ export class SimulatedDisk {
     this.#clock = clock
   }
 
-  /** Ends the operations of a killed process. Written data stays. */
+  /** Abandons the file operations of a killed process. Written data is kept. */
   afterKill(): void {
     this.#fileSystem = this.#fileSystem.afterKill({
       onOperation: (operation) => this.#onOperation(operation),
     })
   }
 
-  /** Simulates a power loss: each sector that was not synced is lost or kept by chance. */
+  /** Each unsynced sector is randomly lost or kept. */
   afterPowerLoss(): void {
     this.#fileSystem = this.#fileSystem.afterPowerLoss(randomPowerLoss(this.#options.random), {
       onOperation: (operation) => this.#onOperation(operation),
     })
   }
 
-  /** Replaces the disk by an empty one. */
   replace(): void {
     this.#fileSystem.halt()
     this.#fileSystem = this.#empty()

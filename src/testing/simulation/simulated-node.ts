@@ -1,4 +1,4 @@
-// One node of a simulated cluster over all its runs: a real NodeServer on a simulated network, disk and clock.
+// A node of a simulated cluster, across restarts: a real NodeServer on a simulated network, disk and clock.
 
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -82,7 +82,7 @@ export class SimulatedNode {
     return run !== null && !run.clock.isPaused && run.server?.isReady === true
   }
 
-  /** Starts the process; `run` shows the result. Does nothing when the node runs. */
+  /** Begins startup; `server` is set once it completes. Does nothing if the node is running. */
   start(): void {
     if (this.run !== null) return
     const { kernel, streams, network, onTrace, onLoggedError, onLogEvent, onCall, id } = this.#options
@@ -118,12 +118,12 @@ export class SimulatedNode {
     )
   }
 
-  /** Kills the process as SIGKILL does. Written data stays. */
+  /** Like SIGKILL. Written data is kept. */
   kill(): void {
     if (this.run !== null) this.#exit('is killed')
   }
 
-  /** Takes away the power: data that was not synced is lost or kept by chance. This also works on a stopped node. */
+  /** Simulates a power failure, which loses a random part of the unsynced data. Also applies to a stopped node. */
   losePower(): void {
     this.#end('loses power')
     this.disk.afterPowerLoss()
@@ -131,21 +131,21 @@ export class SimulatedNode {
     this.#options.network.powerLost(this.name)
   }
 
-  /** Pauses the process as SIGSTOP does. */
+  /** Like SIGSTOP. */
   pause(): void {
     if (this.run === null) return
     this.#trace('is paused')
     this.run.clock.pause()
   }
 
-  /** Continues the process as SIGCONT does. */
+  /** Like SIGCONT. */
   resume(): void {
     if (this.run?.clock.isPaused !== true) return
     this.#trace('is resumed')
     this.run.clock.resume()
   }
 
-  /** Stops the node as SIGTERM does, which takes time. `run` is null once it has stopped. */
+  /** Begins a graceful shutdown, like SIGTERM. `run` becomes null once it completes. */
   stop(): void {
     const { run } = this
     if (run === null || run.server === null || run.isStopping) return

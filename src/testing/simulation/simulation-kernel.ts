@@ -4,32 +4,32 @@ import type { Random } from '../../base/random.ts'
 import type { Fence } from '../../platform/node/node-fence.ts'
 import { EventQueue, type SimulatedEvent } from './event-queue.ts'
 
-/** The number of events between two turns of the real event loop. */
+/** How many simulated events run in one turn of the real event loop. */
 const EVENTS_PER_TURN = 64
 const PRIORITY_LIMIT = 2 ** 32
-/** After this many events without progress of time the run fails: a timer keeps restarting itself. */
+/** The run fails after this many events at one instant, which indicates a zero-delay timer loop. */
 const EVENTS_PER_INSTANT_MAX = 200_000
 
 export interface SimulationKernelOptions {
-  /** Draws the order of events of the same moment. */
+  /** Orders simultaneous events. */
   readonly random: Random
   readonly fence: Fence
   /** Called before and after every turn in which simulated code runs (see `NodePoison`). */
   readonly onTurn?: { begin(): void; end(): void } | undefined
-  /** Called when an event is scheduled between two turns: something real has called simulated code. */
+  /** Called if an event is scheduled between turns, which means that real I/O or a real timer has called simulated code. */
   readonly onStray?: (() => void) | undefined
 }
 
 export interface RunOptions {
-  /** The virtual time at which to stop. Later events wait. */
+  /** The virtual time at which to stop. Later events stay queued. */
   readonly untilMs: number
-  /** Called after each event and all promise reactions that it caused. true stops the run. */
+  /** Called after each event and the microtasks that it caused. Return true to stop the run. */
   readonly afterEvent?: () => boolean
-  /** Stops at this total number of events since the kernel was made. Default: no limit. */
+  /** Stops once the kernel has run this many events in total. Default: no limit. */
   readonly eventsMax?: number
 }
 
-/** The reason why a run stopped. */
+/** Why `run` returned. */
 export type RunEnd = 'time' | 'condition' | 'events' | 'idle'
 
 export class SimulationKernel {
@@ -56,15 +56,14 @@ export class SimulationKernel {
     return this.#events
   }
 
-  /** The number of waiting events. */
+  /** The number of queued events. */
   get waiting(): number {
     return this.#queue.size
   }
 
   /**
-   * Schedules an event.
-   * @param atMs virtual milliseconds; a past time counts as now
-   * @param order `drawn`: in random order among the events of its moment; `last`: behind all of them
+   * @param atMs virtual time; a time in the past means now
+   * @param order among simultaneous events: at a random position, or after all others
    */
   schedule(atMs: number, run: () => void, order: 'drawn' | 'last' = 'drawn'): SimulatedEvent {
     assert(Number.isFinite(atMs), 'the time of an event is not a number')
@@ -86,7 +85,7 @@ export class SimulationKernel {
 
   /**
    * Runs events until a stop condition holds.
-   * @throws what an event or `afterEvent` throws; AssertionError when time does not go on any more.
+   * @throws any error from an event or `afterEvent`; AssertionError if virtual time stops advancing
    */
   run(options: RunOptions): Promise<RunEnd> {
     assert(!this.#isRunning, 'the kernel runs already')
@@ -114,7 +113,7 @@ export class SimulationKernel {
     else onTurn?.end()
   }
 
-  /** Runs one event, or returns the reason why none may run. */
+  /** Runs the next event and returns null, or returns the reason to stop. */
   #next({ untilMs, eventsMax }: RunOptions): RunEnd | null {
     const event = this.#queue.peek()
     if (event === null || event.atMs > untilMs) {
@@ -146,7 +145,7 @@ interface RunParts {
   }) => void
 }
 
-/** One call of `run`. It consists of turns with many events each. */
+/** Drives one call of `SimulationKernel.run`, with up to EVENTS_PER_TURN events per turn of the real event loop. */
 class Run {
   readonly #parts: RunParts
   readonly #steps: readonly (() => void)[]
@@ -160,7 +159,7 @@ class Run {
     this.#steps = [
       ...Array.from({ length: EVENTS_PER_TURN }, () => step),
       () => this.#lastLook(),
-      // A separate step, so that all reactions to the last look belong to this turn.
+      // A separate step, so that microtasks caused by the last `afterEvent` still run within this turn.
       () => this.#endTurn(),
     ]
   }

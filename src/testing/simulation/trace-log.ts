@@ -5,11 +5,11 @@ export interface TraceLogOptions {
   readonly onLine: (line: string) => void
   /** Called with the name of each event. */
   readonly onEvent: (event: string) => void
-  /** Called with the text of each `error` event. */
+  /** Called with the formatted line of each `error` event. */
   readonly onError: (text: string) => void
 }
 
-/** The log of a simulated process. Each event becomes a line of the trace. The same event always gives the same text. */
+/** A logger that writes each event to the simulation trace, in a deterministic format. */
 export class TraceLog implements Log {
   readonly #options: TraceLogOptions
   readonly #fields: LogFields
@@ -19,7 +19,7 @@ export class TraceLog implements Log {
     this.#fields = fields
   }
 
-  /** Debug events are dropped, because there would be too many. */
+  /** Debug events are dropped because of their volume. */
   debug(): void {}
 
   info(event: string, fields: LogFields = {}): void {
@@ -46,7 +46,7 @@ export class TraceLog implements Log {
   }
 }
 
-/** Formats fields as text. Errors have no stack, because that names lines of the source. */
+/** Omits stack traces, whose line numbers would make the trace depend on the source layout. */
 export function showFields(fields: LogFields): string {
   return Object.entries(fields)
     .map(

@@ -1,13 +1,12 @@
 import type { Digest } from '../../platform/node/node-crypto.ts'
 
-/** The distance between two prefix digests. It narrows down where two runs diverge (SIM-4). */
+/** An intermediate digest is kept every this many lines, to locate where two runs diverge (SIM-4). */
 const PREFIX_LINES = 1_000
 const LINES_SHOWN = 200
 
 export interface TraceOptions {
   readonly digest: Digest
   readonly nowMs: () => number
-  /** Called with each new line. */
   readonly onLine?: ((line: string) => void) | undefined
 }
 
@@ -19,7 +18,7 @@ export class Trace {
   readonly #options: TraceOptions
   readonly #recent: string[] = []
   readonly #prefixes: string[] = []
-  /** Lines that are not digested yet. One long text costs less than many short ones. */
+  /** Lines not hashed yet. Hashing one long string is faster than many short ones. */
   #waiting = ''
   #lines = 0
 
@@ -27,7 +26,6 @@ export class Trace {
     this.#options = options
   }
 
-  /** The number of lines. */
   get lines(): number {
     return this.#lines
   }
