@@ -1,7 +1,7 @@
 // CHK-17: committed transactions of a subscribed process consume every record once.
-import { EVIDENCE_MAX, listed, show, type Tell } from './finding.ts'
+import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { HistoryValue } from './history.ts'
-import { eventOf, type HistoryIndex, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type KeyIndex } from './history-index.ts'
 
 interface Consumed {
   readonly offset: number
@@ -12,7 +12,7 @@ interface Consumed {
 
 type Counts = Map<KeyIndex, Map<HistoryValue, Consumed>>
 
-export function checkConsumeCounts({ operations }: HistoryIndex, tell: Tell): void {
+export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitReport): void {
   const counts = new Map<number, Counts>()
   const subscribed = new Set<number>()
   for (const indexed of operations) {
@@ -29,7 +29,7 @@ export function checkConsumeCounts({ operations }: HistoryIndex, tell: Tell): vo
         const consumed = ofKey.get(value) ?? { offset, count: 0, events: [] }
         ofKey.set(value, consumed)
         consumed.count++
-        if (consumed.events.length < EVIDENCE_MAX) consumed.events.push(eventOf(indexed))
+        if (consumed.events.length < EVIDENCE_MAX) consumed.events.push(eventIndex(indexed))
       }
     }
   }
@@ -37,7 +37,7 @@ export function checkConsumeCounts({ operations }: HistoryIndex, tell: Tell): vo
     for (const [{ key }, ofKey] of ofProcess) {
       for (const [value, { offset, count, events }] of ofKey) {
         if (count === 1) continue
-        tell({
+        emit({
           name: 'consume-count',
           key,
           process,

@@ -1,8 +1,8 @@
 // CHK-15: finds dependency cycles between operations, which no correct log can produce. In Adya's terms, G0 is a cycle of
 // write-write edges, and G1c a cycle with write-read edges. The suffix -process means that the cycle also needs the order within
 // a process, and -realtime that it needs real-time order.
-import type { CycleEdge, CycleName, Excuse, Report, Tell } from './finding.ts'
-import { eventOf, type HistoryIndex } from './history-index.ts'
+import type { CycleEdge, CycleName, EmitReport, Exemption, Report } from './finding.ts'
+import { eventIndex, type HistoryIndex } from './history-index.ts'
 import { EDGE, type OperationGraph, operationGraph } from './operation-graph.ts'
 import { strongComponents } from './strong-components.ts'
 
@@ -11,20 +11,20 @@ interface Family {
   readonly kinds: number
   /** Each cycle of the family has at least one edge of this kind. */
   readonly closing: number
-  readonly excuse?: Excuse
+  readonly exemption?: Exemption
 }
 
 const G0: Family = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
 /** Cycles that depend on write-write edges are allowed by default, so the search without those edges comes first. */
 const G1C: readonly Family[] = [
   { name: 'G1c', kinds: EDGE.wr, closing: EDGE.wr },
-  { name: 'G1c', kinds: EDGE.ww | EDGE.wr, closing: EDGE.wr, excuse: 'write-order' },
+  { name: 'G1c', kinds: EDGE.ww | EDGE.wr, closing: EDGE.wr, exemption: 'write-order' },
 ]
 
 /** From the strongest evidence to the weakest. */
 const ORDERS = [0, EDGE.process, EDGE.process | EDGE.realtime] as const
 
-export function checkCycles(history: HistoryIndex, wwEdges: boolean, tell: Tell): void {
+export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitReport): void {
   const graph = operationGraph(history, wwEdges)
   // If the full graph is acyclic, so is every subgraph.
   const all = EDGE.ww | EDGE.wr | EDGE.process | EDGE.realtime
@@ -35,9 +35,9 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, tell: Tell)
     for (const family of families) {
       for (const order of ORDERS) {
         const { kinds, closing } = family
-        for (const cycle of cyclesOf(graph, { mask: kinds | order, closing, known })) {
+        for (const cycle of findCycles(graph, { mask: kinds | order, closing, known })) {
           for (const { node } of cycle) known.add(node)
-          tellCycle(graph, { family, cycle }, tell)
+          reportCycle(graph, { family, cycle }, emit)
         }
       }
     }
@@ -51,7 +51,7 @@ interface Step {
 }
 
 /** Yields one cycle per strongly connected component that has a `closing` edge and no already reported node. */
-function* cyclesOf(
+function* findCycles(
   graph: OperationGraph,
   search: { readonly mask: number; readonly closing: number; readonly known: ReadonlySet<number> },
 ): Generator<readonly Step[]> {
@@ -85,7 +85,7 @@ function shortestPath(
   const { starts, targets, kinds, operations } = graph
   const { from, to, mask, components } = search
   const cameBy = new Map<number, Step | null>()
-  const isEnd = (node: number): boolean => node >= operations.length
+  const isCompletion = (node: number): boolean => node >= operations.length
   let level: { readonly node: number; readonly by: Step | null }[] = [{ node: from, by: null }]
   while (!cameBy.has(to)) {
     const next: typeof level = []
@@ -97,7 +97,7 @@ function shortestPath(
         const target = targets[edge]!
         if ((kinds[edge]! & mask) === 0 || components[target] !== components[from]) continue
         const reached = { node: target, by: { node, edge } }
-        if (isEnd(node)) level.push(reached)
+        if (isCompletion(node)) level.push(reached)
         else next.push(reached)
       }
     }
@@ -108,12 +108,12 @@ function shortestPath(
   return path.toReversed()
 }
 
-function tellCycle(
+function reportCycle(
   graph: OperationGraph,
   found: { readonly family: Family; readonly cycle: readonly Step[] },
-  tell: Tell,
+  emit: EmitReport,
 ): void {
-  const edges = edgesOf(graph, found.cycle)
+  const edges = cycleEdges(graph, found.cycle)
   const types = new Set(edges.map(({ type }) => type))
   const suffix = types.has('realtime') ? '-realtime' : types.has('process') ? '-process' : ''
   const name: CycleName = `${found.family.name}${suffix}`
@@ -125,13 +125,13 @@ function tellCycle(
     process: null,
     events: events.toSorted((a, b) => a - b),
     evidence: { edges },
-    message: `A circle, so that no order of the operations explains what was seen: ${edges.map(inWords).join('; ')}.`,
+    message: `A circle, so that no order of the operations explains what was seen: ${edges.map(describeEdge).join('; ')}.`,
   }
-  tell(report, found.family.excuse)
+  emit(report, found.family.exemption)
 }
 
 /** Converts a cycle to edges between operations, skipping the completion nodes. */
-function edgesOf(
+function cycleEdges(
   { operations, kinds, reasons, targets }: OperationGraph,
   cycle: readonly Step[],
 ): readonly CycleEdge[] {
@@ -140,22 +140,22 @@ function edgesOf(
   for (const { edge } of cycle) {
     const to = targets[edge]!
     if (to >= operations.length) continue
-    const ends = { from: eventOf(operations[from]!), to: eventOf(operations[to]!) }
+    const ends = { from: eventIndex(operations[from]!), to: eventIndex(operations[to]!) }
     const reason = reasons[edge]
-    const type = typeOf(kinds[edge]!)
+    const type = edgeType(kinds[edge]!)
     edges.push(reason == null ? { type, ...ends } : { type, ...ends, ...reason })
     from = to
   }
   return edges
 }
 
-function typeOf(kind: number): CycleEdge['type'] {
+function edgeType(kind: number): CycleEdge['type'] {
   if (kind === EDGE.ww) return 'ww'
   if (kind === EDGE.wr) return 'wr'
   return kind === EDGE.process ? 'process' : 'realtime'
 }
 
-function inWords({ type, from, to, key, value }: CycleEdge): string {
+function describeEdge({ type, from, to, key, value }: CycleEdge): string {
   switch (type) {
     case 'ww':
       return `event ${from} wrote to ${key} just before ${JSON.stringify(value)} of event ${to}`

@@ -7,7 +7,7 @@ import { checkLostWrites, checkUnseen } from './check-losses.ts'
 import { checkBetweenPolls, checkInsidePolls } from './check-poll-order.ts'
 import { checkSendOrder } from './check-send-order.ts'
 import { checkDuplicates, checkOffsets, checkPrecommittedReads, checkSources } from './check-values.ts'
-import type { CheckName, Finding, Tell } from './finding.ts'
+import type { CheckName, EmitReport, Finding } from './finding.ts'
 import { FindingList, type FindingRules, type NameCount } from './finding-list.ts'
 import type { HistoryEvent, HistoryKey } from './history.ts'
 import { type HistoryIndex, indexHistory } from './history-index.ts'
@@ -69,30 +69,30 @@ export interface CheckedHistory {
 export function checkHistory(events: readonly HistoryEvent[], options: CheckOptions = {}): CheckedHistory {
   const history = indexHistory(events)
   const list = new FindingList(options)
-  const tell: Tell = (report, excuse) => list.add(report, excuse)
-  checkOffsets(history, tell)
-  checkSources(history, tell)
+  const emit: EmitReport = (report, exemption) => list.add(report, exemption)
+  checkOffsets(history, emit)
+  checkSources(history, emit)
   const logStarts = options.logStartOffsets ?? new Map<HistoryKey, number>()
   const superseded = new Superseded(history, options.recordKeyOf ?? null, logStarts)
-  const lost = checkLostWrites(history, { logStarts, superseded }, tell)
-  checkDuplicates(history, tell)
-  checkInsidePolls(history, superseded, tell)
-  checkBetweenPolls(history, superseded, tell)
-  checkSendOrder(history, { logStarts, superseded }, tell)
-  checkPrecommittedReads(history, tell)
-  const unread = checkUnseen(history, { lost, logStarts, superseded }, tell)
-  checkCycles(history, options.wwEdges ?? false, tell)
-  const worstLagMs = checkLag(history, options.finalLagMaxMs ?? null, tell)
-  checkConsumeCounts(history, tell)
+  const lost = checkLostWrites(history, { logStarts, superseded }, emit)
+  checkDuplicates(history, emit)
+  checkInsidePolls(history, superseded, emit)
+  checkBetweenPolls(history, superseded, emit)
+  checkSendOrder(history, { logStarts, superseded }, emit)
+  checkPrecommittedReads(history, emit)
+  const unread = checkUnseen(history, { lost, logStarts, superseded }, emit)
+  checkCycles(history, options.wwEdges ?? false, emit)
+  const worstLagMs = checkLag(history, options.finalLagMaxMs ?? null, emit)
+  checkConsumeCounts(history, emit)
   return {
     valid: !list.hasErrors,
     findings: list.findings,
     counts: list.counts,
-    statistics: { ...countsOf(history), unread, worstLagMs },
+    statistics: { ...countOperations(history), unread, worstLagMs },
   }
 }
 
-function countsOf({
+function countOperations({
   events,
   operations,
   keys,

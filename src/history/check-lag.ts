@@ -1,17 +1,17 @@
 // CHK-16: a lower bound on consumer lag. A record is known to exist once any event has shown it or a later offset. If a poll
 // starts after that and does not return the record, the consumer lags by at least the time in between.
-import type { Tell } from './finding.ts'
+import type { EmitReport } from './finding.ts'
 import type { HistoryKey } from './history.ts'
-import { eventOf, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
 
 /** The time by which each offset is known to have existed. Both lists are ascending. */
-interface Births {
+interface FirstSeen {
   readonly offsets: number[]
   readonly timesMs: number[]
 }
 
 /** A consumer's position in one assigned partition. */
-interface Reading {
+interface ReadPosition {
   readonly log: KeyIndex
   /** The last offset read; -1 if the consumer has been reset to the beginning and has read nothing yet. */
   readonly position: number
@@ -20,7 +20,7 @@ interface Reading {
 }
 
 interface Reader {
-  readings: Map<KeyIndex, Reading>
+  readings: Map<KeyIndex, ReadPosition>
   /** When each partition was assigned. */
   assignedMs: ReadonlyMap<HistoryKey, number>
   lastPoll: IndexedOperation | null
@@ -30,19 +30,19 @@ interface Reader {
  * @param maxMs the lag allowed in the final phase, counted from no earlier than the start of that phase; null for no limit
  * @returns the worst lag of any consumer
  */
-export function checkLag(history: HistoryIndex, maxMs: number | null, tell: Tell): number {
-  const births = birthsOf(history)
+export function checkLag(history: HistoryIndex, maxMs: number | null, emit: EmitReport): number {
+  const firstSeen = firstSeenTimes(history)
   const readers = new Map<number, Reader>()
   let worstMs = 0
   // While the position does not change, the lag grows. So only the last poll at each position matters.
-  const settle = ({ log, position, sinceMs }: Reading, poll: IndexedOperation | null): void => {
+  const settle = ({ log, position, sinceMs }: ReadPosition, poll: IndexedOperation | null): void => {
     if (poll === null) return
-    const bornMs = Math.max(sinceMs, bornAt(births.get(log), position + 1))
-    worstMs = Math.max(worstMs, poll.invoked.timeMs - bornMs)
+    const availableMs = Math.max(sinceMs, firstSeenMs(firstSeen.get(log), position + 1))
+    worstMs = Math.max(worstMs, poll.invoked.timeMs - availableMs)
     const { finalPhase } = history
     if (maxMs === null || finalPhase === null || poll.invoked.index < finalPhase.index) return
-    const lagMs = poll.invoked.timeMs - Math.max(bornMs, finalPhase.timeMs)
-    if (lagMs > maxMs) tellLate(tell, { log, poll, position, lagMs, maxMs })
+    const lagMs = poll.invoked.timeMs - Math.max(availableMs, finalPhase.timeMs)
+    if (lagMs > maxMs) reportLate(emit, { log, poll, position, lagMs, maxMs })
   }
   for (const operation of history.completed) {
     const { f } = operation.operation
@@ -65,12 +65,12 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, tell: Tell
   return worstMs
 }
 
-function birthsOf({ completed }: HistoryIndex): ReadonlyMap<KeyIndex, Births> {
-  const births = new Map<KeyIndex, Births>()
+function firstSeenTimes({ completed }: HistoryIndex): ReadonlyMap<KeyIndex, FirstSeen> {
+  const firstSeen = new Map<KeyIndex, FirstSeen>()
   const see = (log: KeyIndex, offset: number, timeMs: number): void => {
-    const { offsets, timesMs } = births.get(log) ?? { offsets: [], timesMs: [] }
+    const { offsets, timesMs } = firstSeen.get(log) ?? { offsets: [], timesMs: [] }
     if (offset <= (offsets.at(-1) ?? -1)) return
-    if (offsets.length === 0) births.set(log, { offsets, timesMs })
+    if (offsets.length === 0) firstSeen.set(log, { offsets, timesMs })
     offsets.push(offset)
     timesMs.push(timeMs)
   }
@@ -79,19 +79,19 @@ function birthsOf({ completed }: HistoryIndex): ReadonlyMap<KeyIndex, Births> {
     if (!isCommitted) continue
     for (const { log, offset } of writes) if (offset !== null) see(log, offset, end!.timeMs)
   }
-  return births
+  return firstSeen
 }
 
 /** When this offset or a later one was first observed; Infinity if never. */
-function bornAt(births: Births | undefined, offset: number): number {
-  if (births === undefined) return Number.POSITIVE_INFINITY
-  let [low, high] = [0, births.offsets.length]
+function firstSeenMs(firstSeen: FirstSeen | undefined, offset: number): number {
+  if (firstSeen === undefined) return Number.POSITIVE_INFINITY
+  let [low, high] = [0, firstSeen.offsets.length]
   while (low < high) {
     const middle = (low + high) >>> 1
-    if (births.offsets[middle]! < offset) low = middle + 1
+    if (firstSeen.offsets[middle]! < offset) low = middle + 1
     else high = middle
   }
-  return births.timesMs[low] ?? Number.POSITIVE_INFINITY
+  return firstSeen.timesMs[low] ?? Number.POSITIVE_INFINITY
 }
 
 /**
@@ -104,7 +104,7 @@ function assign(reader: Reader, { operation, completed }: IndexedOperation, { ke
   const { timeMs } = completed!
   const before = startsAnew ? new Map<HistoryKey, number>() : reader.assignedMs
   reader.assignedMs = new Map(given.map((key) => [key, before.get(key) ?? timeMs]))
-  const readings = new Map<KeyIndex, Reading>()
+  const readings = new Map<KeyIndex, ReadPosition>()
   for (const key of given) {
     const log = keys.get(key)
     if (log === undefined) continue
@@ -117,7 +117,7 @@ function assign(reader: Reader, { operation, completed }: IndexedOperation, { ke
 function read(
   reader: Reader,
   poll: IndexedOperation,
-  settle: (reading: Reading, poll: IndexedOperation | null) => void,
+  settle: (reading: ReadPosition, poll: IndexedOperation | null) => void,
 ): void {
   for (const { log, records } of poll.reads) {
     const sinceMs = reader.assignedMs.get(log.key)
@@ -129,8 +129,8 @@ function read(
   reader.lastPoll = poll
 }
 
-function tellLate(
-  tell: Tell,
+function reportLate(
+  emit: EmitReport,
   late: {
     readonly log: KeyIndex
     readonly poll: IndexedOperation
@@ -140,9 +140,9 @@ function tellLate(
   },
 ): void {
   const { log, poll, position, lagMs, maxMs } = late
-  const event = eventOf(poll)
+  const event = eventIndex(poll)
   const where = position === -1 ? 'nothing' : `up to offset ${position}`
-  tell({
+  emit({
     name: 'realtime-lag',
     key: log.key,
     process: poll.process,

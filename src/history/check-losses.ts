@@ -1,7 +1,7 @@
 // Checks for lost records.
-import { EVIDENCE_MAX, listed, show, type Tell } from './finding.ts'
+import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { HistoryValue } from './history.ts'
-import { eventOf, type HistoryIndex, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type KeyIndex } from './history-index.ts'
 import type { LogStarts, Superseded } from './superseded.ts'
 
 /** Values that were reported as lost, so that they are not reported as unread too. */
@@ -15,8 +15,8 @@ export interface Removals {
 
 /** Whether retention or compaction may have removed all copies of a value. */
 function mayBeDeleted(log: KeyIndex, value: HistoryValue, { logStarts, superseded }: Removals): boolean {
-  const place = log.order.lastPlaceOf(value)
-  const isBelow = place !== undefined && log.order.offsetAt(place) < (logStarts.get(log.key) ?? 0)
+  const rank = log.order.lastRankOf(value)
+  const isBelow = rank !== undefined && log.order.offsetAt(rank) < (logStarts.get(log.key) ?? 0)
   return isBelow || superseded.has(log, value)
 }
 
@@ -24,28 +24,28 @@ function mayBeDeleted(log: KeyIndex, value: HistoryValue, { logStarts, supersede
  * CHK-4: a committed record was never read, although a later one was. A value counts as earlier only if all its copies are, so
  * that duplicates and conflicting offsets cause no false positives.
  */
-export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, tell: Tell): LostValues {
+export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, emit: EmitReport): LostValues {
   const lost = new Map<KeyIndex, Set<HistoryValue>>()
   for (const log of keys.values()) {
     const { key, order, okReads, writers } = log
     let bound = -1
     let boundValue: HistoryValue = ''
     for (const value of okReads) {
-      const place = order.firstPlaceOf(value)!
-      if (place <= bound) continue
-      bound = place
+      const rank = order.firstRankOf(value)!
+      if (rank <= bound) continue
+      bound = rank
       boundValue = value
     }
     for (const value of order.values()) {
       const writer = writers.get(value)
-      if (order.lastPlaceOf(value)! > bound || okReads.has(value) || writer?.isCommitted !== true) continue
+      if (order.lastRankOf(value)! > bound || okReads.has(value) || writer?.isCommitted !== true) continue
       if (mayBeDeleted(log, value, removals)) continue
       const values = lost.get(log) ?? new Set()
       lost.set(log, values.add(value))
-      const [offset, sendEvent] = [order.offsetAt(order.firstPlaceOf(value)!), eventOf(writer)]
+      const [offset, sendEvent] = [order.offsetAt(order.firstRankOf(value)!), eventIndex(writer)]
       const readUpTo = [order.offsetAt(bound), boundValue] as const
       const how = writer.type === 'ok' ? 'was acknowledged' : 'has taken place, as other reads show,'
-      tell({
+      emit({
         name: 'lost-write',
         key,
         process: writer.process,
@@ -66,7 +66,7 @@ export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, tell
 export function checkUnseen(
   history: HistoryIndex,
   removals: Removals & { readonly lost: LostValues },
-  tell: Tell,
+  emit: EmitReport,
 ): number {
   const reread = rereadValues(history)
   let unseenCount = 0
@@ -83,12 +83,12 @@ export function checkUnseen(
         if (removals.lost.get(log)?.has(value) === true) continue
       }
       if (mayBeDeleted(log, value, removals)) continue
-      unseen.push({ value, event: eventOf(writer) })
+      unseen.push({ value, event: eventIndex(writer) })
     }
     if (history.finalPhase === null || unseen.length === 0) continue
     const list = unseen.slice(0, EVIDENCE_MAX)
     const values = list.map(({ value, event }) => `${show(value)} (event ${event})`)
-    tell({
+    emit({
       name: 'unseen',
       key: log.key,
       process: null,

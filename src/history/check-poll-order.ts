@@ -1,48 +1,56 @@
 // Checks that a consumer gets the records of a partition in order, without gaps or repeats.
-import { EVIDENCE_MAX, type Gap, listed, type Pair, show, type Tell } from './finding.ts'
+import { type EmitReport, EVIDENCE_MAX, type Gap, listed, type Pair, show } from './finding.ts'
 import type { HistoryKey, SeenRecord } from './history.ts'
-import { eventOf, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
 import type { Superseded } from './superseded.ts'
 
 /** CHK-6 and CHK-7: skipped records and backward jumps within one operation. */
-export function checkInsidePolls({ operations }: HistoryIndex, superseded: Superseded, tell: Tell): void {
+export function checkInsidePolls(
+  { operations }: HistoryIndex,
+  superseded: Superseded,
+  emit: EmitReport,
+): void {
   for (const operation of operations) {
     if (operation.reads.length === 0) continue
-    const rebalanced = rebalancedOf(operation)
+    const rebalanced = rebalancedKeys(operation)
     for (const { log, records } of operation.reads) {
       if (rebalanced.includes(log.key)) continue
       for (let i = 1; i < records.length; i++) {
-        const delta = deltaOf(log, records[i - 1]!, records[i]!)
+        const delta = rankDelta(log, records[i - 1]!, records[i]!)
         if (delta === 1 || isCompacted(superseded, log, [records[i - 1]!, records[i]!])) continue
         const pair = { from: records[i - 1]!, to: records[i]!, delta }
-        const where = `${log.key}: one poll of process ${operation.process} (event ${eventOf(operation)})`
-        const place = { key: log.key, process: operation.process, events: [eventOf(operation)] }
+        const where = `${log.key}: one poll of process ${operation.process} (event ${eventIndex(operation)})`
+        const origin = { key: log.key, process: operation.process, events: [eventIndex(operation)] }
         if (delta < 1) {
-          const message = `${where} returned ${text(pair.to)} after ${text(pair.from)}.`
-          tell({ name: 'int-nonmonotonic-poll', ...place, evidence: pair, message })
+          const message = `${where} returned ${describeRecord(pair.to)} after ${describeRecord(pair.from)}.`
+          emit({ name: 'int-nonmonotonic-poll', ...origin, evidence: pair, message })
         } else {
-          const gap = gapOf(log, pair)
-          const message = `${where} returned ${text(pair.to)} after ${text(pair.from)} and left out ${listOf(gap)}.`
-          tell({ name: 'int-poll-skip', ...place, evidence: gap, message })
+          const gap = skippedRecords(log, pair)
+          const message = `${where} returned ${describeRecord(pair.to)} after ${describeRecord(pair.from)} and left out ${describeGap(gap)}.`
+          emit({ name: 'int-poll-skip', ...origin, evidence: gap, message })
         }
       }
     }
   }
 }
 
-interface Left {
+interface LastRead {
   readonly record: SeenRecord
   readonly event: number
 }
 
 /** The positions of one process's consumer, derived from its `ok` operations. */
 interface Reader {
-  lastReads: Map<KeyIndex, Left>
+  lastReads: Map<KeyIndex, LastRead>
   isSubscribed: boolean
 }
 
 /** CHK-8 and CHK-9: skipped records and backward jumps between two operations of a process. */
-export function checkBetweenPolls({ operations }: HistoryIndex, superseded: Superseded, tell: Tell): void {
+export function checkBetweenPolls(
+  { operations }: HistoryIndex,
+  superseded: Superseded,
+  emit: EmitReport,
+): void {
   const readers = new Map<number, Reader>()
   for (const operation of operations) {
     let reader = readers.get(operation.process)
@@ -50,21 +58,21 @@ export function checkBetweenPolls({ operations }: HistoryIndex, superseded: Supe
       reader = { lastReads: new Map(), isSubscribed: false }
       readers.set(operation.process, reader)
     }
-    move(reader, operation)
+    applyAssignment(reader, operation)
     for (const { log, records } of operation.reads) {
-      const left = reader.lastReads.get(log)
+      const lastRead = reader.lastReads.get(log)
       const next = records[0]!
-      if (left !== undefined && !isCompacted(superseded, log, [left.record, next]))
-        checkStep(reader, { log, left, operation, next }, tell)
+      if (lastRead !== undefined && !isCompacted(superseded, log, [lastRead.record, next]))
+        checkStep(reader, { log, lastRead, operation, next }, emit)
       // After a failed operation the consumer must continue from its previous position.
       if (operation.type !== 'ok') continue
-      reader.lastReads.set(log, { record: records[records.length - 1]!, event: eventOf(operation) })
+      reader.lastReads.set(log, { record: records[records.length - 1]!, event: eventIndex(operation) })
     }
   }
 }
 
 /** Forgets the positions that an assignment, a subscription or a crash has reset. */
-function move(reader: Reader, { operation, type }: IndexedOperation): void {
+function applyAssignment(reader: Reader, { operation, type }: IndexedOperation): void {
   if (operation.f === 'crash') reader.lastReads = new Map()
   if (!('keys' in operation) || type === 'fail') return
   reader.isSubscribed = operation.f === 'subscribe'
@@ -76,33 +84,33 @@ function checkStep(
   { isSubscribed }: Reader,
   step: {
     readonly log: KeyIndex
-    readonly left: Left
+    readonly lastRead: LastRead
     readonly operation: IndexedOperation
     readonly next: SeenRecord
   },
-  tell: Tell,
+  emit: EmitReport,
 ): void {
-  const { log, left, operation, next } = step
-  const delta = deltaOf(log, left.record, next)
+  const { log, lastRead, operation, next } = step
+  const delta = rankDelta(log, lastRead.record, next)
   if (delta === 1) return
-  const excuse = isSubscribed ? 'rebalance' : undefined
-  const event = eventOf(operation)
-  const pair = { from: left.record, to: next, delta }
-  const place = { key: log.key, process: operation.process, events: [left.event, event] }
-  const where = `${log.key}: process ${operation.process} had read up to ${text(left.record)} (event ${left.event})`
+  const exemption = isSubscribed ? 'rebalance' : undefined
+  const event = eventIndex(operation)
+  const pair = { from: lastRead.record, to: next, delta }
+  const origin = { key: log.key, process: operation.process, events: [lastRead.event, event] }
+  const where = `${log.key}: process ${operation.process} had read up to ${describeRecord(lastRead.record)} (event ${lastRead.event})`
   if (delta < 1) {
-    const message = `${where} and then got ${text(next)} (event ${event}), which is not behind it.`
-    tell({ name: 'nonmonotonic-poll', ...place, evidence: pair, message }, excuse)
+    const message = `${where} and then got ${describeRecord(next)} (event ${event}), which is not behind it.`
+    emit({ name: 'nonmonotonic-poll', ...origin, evidence: pair, message }, exemption)
   } else {
-    const gap = gapOf(log, pair)
-    const message = `${where} and then got ${text(next)} (event ${event}), without ${listOf(gap)}.`
-    tell({ name: 'poll-skip', ...place, evidence: gap, message }, excuse)
+    const gap = skippedRecords(log, pair)
+    const message = `${where} and then got ${describeRecord(next)} (event ${event}), without ${describeGap(gap)}.`
+    emit({ name: 'poll-skip', ...origin, evidence: gap, message }, exemption)
   }
 }
 
 const NO_KEYS: readonly HistoryKey[] = []
 
-function rebalancedOf({ operation }: IndexedOperation): readonly HistoryKey[] {
+function rebalancedKeys({ operation }: IndexedOperation): readonly HistoryKey[] {
   return 'rebalanced' in operation ? (operation.rebalanced ?? NO_KEYS) : NO_KEYS
 }
 
@@ -112,17 +120,17 @@ function isCompacted(
   log: KeyIndex,
   [from, to]: readonly [SeenRecord, SeenRecord],
 ): boolean {
-  const [fromPlace, toPlace] = [log.order.placeOf(from[0])!, log.order.placeOf(to[0])!]
-  return toPlace > fromPlace && superseded.hasAllBetween(log, fromPlace, toPlace)
+  const [fromRank, toRank] = [log.order.rankOf(from[0])!, log.order.rankOf(to[0])!]
+  return toRank > fromRank && superseded.hasAllBetween(log, fromRank, toRank)
 }
 
 /** The difference in rank (see `VersionOrder`) between two records; 1 if they are adjacent. */
-function deltaOf({ order }: KeyIndex, previous: SeenRecord, next: SeenRecord): number {
-  return order.placeOf(next[0])! - order.placeOf(previous[0])!
+function rankDelta({ order }: KeyIndex, previous: SeenRecord, next: SeenRecord): number {
+  return order.rankOf(next[0])! - order.rankOf(previous[0])!
 }
 
-export function gapOf({ order }: KeyIndex, pair: Pair): Gap {
-  const start = order.placeOf(pair.from[0])! + 1
+export function skippedRecords({ order }: KeyIndex, pair: Pair): Gap {
+  const start = order.rankOf(pair.from[0])! + 1
   const skippedCount = pair.delta - 1
   const skipped = Array.from({ length: Math.min(skippedCount, EVIDENCE_MAX) }, (_, i): SeenRecord => {
     return [order.offsetAt(start + i), order.valueAt(start + i)]
@@ -130,10 +138,10 @@ export function gapOf({ order }: KeyIndex, pair: Pair): Gap {
   return { ...pair, skipped, skippedCount }
 }
 
-export function listOf({ skipped, skippedCount }: Gap): string {
-  return listed(skipped.map(text), skippedCount)
+export function describeGap({ skipped, skippedCount }: Gap): string {
+  return listed(skipped.map(describeRecord), skippedCount)
 }
 
-export function text([offset, value]: SeenRecord): string {
+export function describeRecord([offset, value]: SeenRecord): string {
   return `${show(value)} at offset ${offset}`
 }

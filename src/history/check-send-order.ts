@@ -1,10 +1,10 @@
 // Checks that a process's records appear in the log in the order in which it sent them.
 import type { Removals } from './check-losses.ts'
-import { gapOf, listOf, text } from './check-poll-order.ts'
-import type { Tell } from './finding.ts'
+import { describeGap, describeRecord, skippedRecords } from './check-poll-order.ts'
+import type { EmitReport } from './finding.ts'
 import type { SeenRecord } from './history.ts'
 import {
-  eventOf,
+  eventIndex,
   type HistoryIndex,
   type IndexedOperation,
   type KeyIndex,
@@ -20,19 +20,19 @@ interface Sent {
 }
 
 /** CHK-10 compares an operation with the previous one of the process, CHK-11 the records of one operation. Failed sends are skipped. */
-export function checkSendOrder({ operations }: HistoryIndex, removals: Removals, tell: Tell): void {
+export function checkSendOrder({ operations }: HistoryIndex, removals: Removals, emit: EmitReport): void {
   const lastSends = new Map<number, Map<KeyIndex, Sent>>()
   for (const operation of operations) {
     if (operation.writes.length === 0 || operation.type === 'fail') continue
     const before = lastSends.get(operation.process) ?? new Map<KeyIndex, Sent>()
     lastSends.set(operation.process, before)
     const now = new Map<KeyIndex, Sent>()
-    const event = eventOf(operation)
+    const event = eventIndex(operation)
     for (const write of operation.writes) {
-      const sent = { record: recordOf(write), mayBeCopy: mayBeCopy(write, removals), event }
+      const sent = { record: locateWrite(write), mayBeCopy: mayBeCopy(write, removals), event }
       const inside = now.get(write.log)
-      if (inside !== undefined) checkInside(operation, { log: write.log, from: inside, to: sent }, tell)
-      else checkBetween(operation, { log: write.log, from: before.get(write.log), to: sent }, tell)
+      if (inside !== undefined) checkInside(operation, { log: write.log, from: inside, to: sent }, emit)
+      else checkBetween(operation, { log: write.log, from: before.get(write.log), to: sent }, emit)
       now.set(write.log, sent)
     }
     for (const [log, sent] of now) before.set(log, sent)
@@ -45,47 +45,47 @@ interface Step {
   readonly to: Sent
 }
 
-function pairOf({ log, from, to }: Step) {
+function orderedPair({ log, from, to }: Step) {
   if (from === undefined || from.record === null || to.record === null || from.mayBeCopy) return null
-  const delta = log.order.placeOf(to.record[0])! - log.order.placeOf(from.record[0])!
+  const delta = log.order.rankOf(to.record[0])! - log.order.rankOf(from.record[0])!
   return { from: from.record, to: to.record, delta }
 }
 
-function checkInside({ process }: IndexedOperation, step: Step, tell: Tell): void {
-  const pair = pairOf(step)
+function checkInside({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
+  const pair = orderedPair(step)
   if (pair === null || pair.delta === 1) return
   const { key } = step.log
-  const place = { key, process, events: [step.to.event] }
+  const origin = { key, process, events: [step.to.event] }
   const where = `${key}: one operation of process ${process} (event ${step.to.event}) sent`
   if (pair.delta < 1) {
-    const message = `${where} ${text(pair.to)} after ${text(pair.from)}: the order was turned round.`
-    tell({ name: 'int-nonmonotonic-send', ...place, evidence: pair, message })
+    const message = `${where} ${describeRecord(pair.to)} after ${describeRecord(pair.from)}: the order was turned round.`
+    emit({ name: 'int-nonmonotonic-send', ...origin, evidence: pair, message })
   } else {
-    const gap = gapOf(step.log, pair)
-    const message = `${where} ${text(pair.from)} and ${text(pair.to)}; in between stands ${listOf(gap)}.`
-    tell({ name: 'int-send-skip', ...place, evidence: gap, message })
+    const gap = skippedRecords(step.log, pair)
+    const message = `${where} ${describeRecord(pair.from)} and ${describeRecord(pair.to)}; in between stands ${describeGap(gap)}.`
+    emit({ name: 'int-send-skip', ...origin, evidence: gap, message })
   }
 }
 
-function checkBetween({ process }: IndexedOperation, step: Step, tell: Tell): void {
-  const pair = pairOf(step)
+function checkBetween({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
+  const pair = orderedPair(step)
   if (pair === null || pair.delta >= 1) return
   const { key } = step.log
-  tell({
+  emit({
     name: 'nonmonotonic-send',
     key,
     process,
     events: [step.from!.event, step.to.event],
     evidence: pair,
-    message: `${key}: process ${process} sent ${text(pair.from)} (event ${step.from!.event}) and after it ${text(pair.to)} (event ${step.to.event}): the order was turned round.`,
+    message: `${key}: process ${process} sent ${describeRecord(pair.from)} (event ${step.from!.event}) and after it ${describeRecord(pair.to)} (event ${step.to.event}): the order was turned round.`,
   })
 }
 
 /** The record at its acknowledged offset, or else at the lowest offset at which it was read. */
-function recordOf({ log, value, offset }: KeyWrite): SeenRecord | null {
-  if (offset !== null && log.order.placeOf(offset) !== undefined) return [offset, value]
-  const place = log.order.firstPlaceOf(value)
-  return place === undefined ? null : [log.order.offsetAt(place), value]
+function locateWrite({ log, value, offset }: KeyWrite): SeenRecord | null {
+  if (offset !== null && log.order.rankOf(offset) !== undefined) return [offset, value]
+  const rank = log.order.firstRankOf(value)
+  return rank === undefined ? null : [log.order.offsetAt(rank), value]
 }
 
 /**

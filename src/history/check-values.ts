@@ -1,17 +1,17 @@
 // Checks of single values: each offset has one value, each value one offset, and each value that was read has a sender.
-import { EVIDENCE_MAX, listed, show, type Tell } from './finding.ts'
+import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { SeenRecord } from './history.ts'
-import { eventOf, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
 
 /** CHK-2: an offset with several values. */
-export function checkOffsets({ keys }: HistoryIndex, tell: Tell): void {
+export function checkOffsets({ keys }: HistoryIndex, emit: EmitReport): void {
   for (const { key, order } of keys.values()) {
-    for (const place of order.conflicts()) {
-      const offset = order.offsetAt(place)
-      const all = order.valuesAt(place)
+    for (const rank of order.conflicts()) {
+      const offset = order.offsetAt(rank)
+      const all = order.valuesAt(rank)
       const values = all.slice(0, EVIDENCE_MAX)
       const list = values.map(({ value, event }) => `${show(value)} (event ${event})`)
-      tell({
+      emit({
         name: 'inconsistent-offsets',
         key,
         process: null,
@@ -24,18 +24,18 @@ export function checkOffsets({ keys }: HistoryIndex, tell: Tell): void {
 }
 
 /** CHK-5: a value at several offsets of its partition. */
-export function checkDuplicates({ keys }: HistoryIndex, tell: Tell): void {
+export function checkDuplicates({ keys }: HistoryIndex, emit: EmitReport): void {
   for (const { key, order } of keys.values()) {
-    for (const [value, places] of order.duplicates) {
-      const shown = places.slice(0, EVIDENCE_MAX)
-      const offsets = shown.map((place) => order.offsetAt(place))
-      tell({
+    for (const [value, ranks] of order.duplicates) {
+      const shown = ranks.slice(0, EVIDENCE_MAX)
+      const offsets = shown.map((rank) => order.offsetAt(rank))
+      emit({
         name: 'duplicate',
         key,
         process: null,
-        events: shown.map((place) => order.eventOf(value, place)).toSorted((a, b) => a - b),
-        evidence: { value, offsets, count: places.length },
-        message: `${key}: ${show(value)} was sent once and stands at the offsets ${listed(offsets, places.length)}.`,
+        events: shown.map((rank) => order.eventOf(value, rank)).toSorted((a, b) => a - b),
+        evidence: { value, offsets, count: ranks.length },
+        message: `${key}: ${show(value)} was sent once and stands at the offsets ${listed(offsets, ranks.length)}.`,
       })
     }
   }
@@ -44,19 +44,19 @@ export function checkDuplicates({ keys }: HistoryIndex, tell: Tell): void {
 /**
  * CHK-3: a read of a value whose send definitely failed. CHK-14: a read of a value that was never sent. One finding per value.
  */
-export function checkSources({ operations }: HistoryIndex, tell: Tell): void {
-  const told = new Map<KeyIndex, Set<unknown>>()
+export function checkSources({ operations }: HistoryIndex, emit: EmitReport): void {
+  const reported = new Map<KeyIndex, Set<unknown>>()
   for (const operation of operations) {
     for (const { log, records } of operation.reads) {
       for (const record of records) {
         const writer = log.writers.get(record[1])
         if (writer !== undefined && (writer.type !== 'fail' || operation.type !== 'ok')) continue
-        const values = told.get(log) ?? new Set()
-        told.set(log, values)
+        const values = reported.get(log) ?? new Set()
+        reported.set(log, values)
         if (values.has(record[1])) continue
         values.add(record[1])
-        if (writer === undefined) tellPhantom(tell, { log, record, operation })
-        else tellAborted(tell, { log, record, operation, writer })
+        if (writer === undefined) reportPhantom(emit, { log, record, operation })
+        else reportAborted(emit, { log, record, operation, writer })
       }
     }
   }
@@ -68,10 +68,10 @@ interface SeenValue {
   readonly operation: IndexedOperation
 }
 
-function tellPhantom(tell: Tell, { log, record, operation }: SeenValue): void {
+function reportPhantom(emit: EmitReport, { log, record, operation }: SeenValue): void {
   const [offset, value] = record
-  const event = eventOf(operation)
-  tell({
+  const event = eventIndex(operation)
+  emit({
     name: 'phantom',
     key: log.key,
     process: operation.process,
@@ -81,11 +81,11 @@ function tellPhantom(tell: Tell, { log, record, operation }: SeenValue): void {
   })
 }
 
-function tellAborted(tell: Tell, seen: SeenValue & { readonly writer: IndexedOperation }): void {
+function reportAborted(emit: EmitReport, seen: SeenValue & { readonly writer: IndexedOperation }): void {
   const { log, record, operation, writer } = seen
   const [offset, value] = record
-  const [event, sendEvent] = [eventOf(operation), eventOf(writer)]
-  tell({
+  const [event, sendEvent] = [eventIndex(operation), eventIndex(writer)]
+  emit({
     name: 'G1a',
     key: log.key,
     process: operation.process,
@@ -96,14 +96,14 @@ function tellAborted(tell: Tell, seen: SeenValue & { readonly writer: IndexedOpe
 }
 
 /** CHK-12: a transaction reads its own value before it is committed. */
-export function checkPrecommittedReads({ operations }: HistoryIndex, tell: Tell): void {
+export function checkPrecommittedReads({ operations }: HistoryIndex, emit: EmitReport): void {
   for (const operation of operations) {
     if (operation.writes.length === 0) continue
     for (const { log, records } of operation.reads) {
       for (const [offset, value] of records) {
         if (log.writers.get(value) !== operation) continue
-        const event = eventOf(operation)
-        tell({
+        const event = eventIndex(operation)
+        emit({
           name: 'precommitted-read',
           key: log.key,
           process: operation.process,

@@ -33,7 +33,7 @@ const OPERATION_FIELDS: Readonly<Record<HistoryOperation['f'], readonly string[]
 
 /** @throws DecodeError */
 export function decodeEvent(json: unknown): HistoryEvent {
-  const fields = fieldsOf(json, { at: 'the event', allowed: EVENT_FIELDS })
+  const fields = decodeFields(json, { at: 'the event', allowed: EVENT_FIELDS })
   const type = oneOf(fields['type'], { at: 'type', allowed: TYPES })
   const event: HistoryEvent = {
     index: natural(fields['index'], 'index'),
@@ -44,7 +44,7 @@ export function decodeEvent(json: unknown): HistoryEvent {
   }
   const { error } = fields as { readonly error?: unknown }
   if (error === undefined) return event
-  if (type === 'invoke' || type === 'ok') refuse('error', 'must be absent where nothing failed', error)
+  if (type === 'invoke' || type === 'ok') reject('error', 'must be absent where nothing failed', error)
   return { ...event, error: text(error, 'error') }
 }
 
@@ -52,60 +52,60 @@ function decodeOperation(json: unknown, type: HistoryEventType): HistoryOperatio
   const all = Object.keys(OPERATION_FIELDS) as readonly HistoryOperation['f'][]
   const any = object(json, 'operation')
   const f = oneOf(any['f'], { at: 'operation.f', allowed: all })
-  const fields = fieldsOf(json, { at: 'operation', allowed: ['f', ...OPERATION_FIELDS[f]] })
+  const fields = decodeFields(json, { at: 'operation', allowed: ['f', ...OPERATION_FIELDS[f]] })
   if (f === 'crash' || f === 'final-phase') return { f }
   if (f === 'assign' || f === 'subscribe') {
-    const keys = keysOf(fields['keys'], 'operation.keys')
+    const keys = decodeKeys(fields['keys'], 'operation.keys')
     const { seekToBeginning } = fields as { readonly seekToBeginning?: unknown }
     if (seekToBeginning === undefined) return { f, keys }
     if (typeof seekToBeginning === 'boolean') return { f, keys, seekToBeginning }
-    return refuse('operation.seekToBeginning', 'must be true or false', seekToBeginning)
+    return reject('operation.seekToBeginning', 'must be true or false', seekToBeginning)
   }
   const steps = list(fields['steps'], 'operation.steps').map((step, i) =>
     decodeStep(step, { at: `operation.steps[${i}]`, f, type }),
   )
   const { rebalanced } = fields as { readonly rebalanced?: unknown }
   if (rebalanced === undefined) return { f, steps }
-  return { f, steps, rebalanced: keysOf(rebalanced, 'operation.rebalanced') }
+  return { f, steps, rebalanced: decodeKeys(rebalanced, 'operation.rebalanced') }
 }
 
-interface StepPlace {
+interface StepContext {
   readonly at: string
   readonly f: 'send' | 'poll' | 'txn'
   readonly type: HistoryEventType
 }
 
-function decodeStep(json: unknown, place: StepPlace): HistoryStep {
-  const { at, f } = place
+function decodeStep(json: unknown, context: StepContext): HistoryStep {
+  const { at, f } = context
   const parts = list(json, at)
   const kind = oneOf(parts[0], { at: `${at}[0]`, allowed: f === 'txn' ? ['send', 'poll'] : [f] })
-  return kind === 'send' ? decodeSend(parts, place) : decodePoll(parts, place)
+  return kind === 'send' ? decodeSend(parts, context) : decodePoll(parts, context)
 }
 
-function decodeSend(parts: readonly unknown[], { at, type }: StepPlace): SendStep {
+function decodeSend(parts: readonly unknown[], { at, type }: StepContext): SendStep {
   if (parts.length < 3 || parts.length > 4)
-    refuse(at, 'must be ["send", key, value] or have an offset behind', parts)
-  const key = keyOf(parts[1], `${at}[1]`)
+    reject(at, 'must be ["send", key, value] or have an offset behind', parts)
+  const key = decodeKey(parts[1], `${at}[1]`)
   const value = historyValue(parts[2], `${at}[2]`)
   if (parts[3] === undefined || parts[3] === null) return ['send', key, value]
-  if (type === 'invoke') refuse(`${at}[3]`, 'must be absent: an offset is known only afterwards', parts[3])
+  if (type === 'invoke') reject(`${at}[3]`, 'must be absent: an offset is known only afterwards', parts[3])
   return ['send', key, value, natural(parts[3], `${at}[3]`)]
 }
 
-function decodePoll(parts: readonly unknown[], { at, type }: StepPlace): HistoryStep {
-  if (parts.length > 2) refuse(at, 'must be ["poll"] or ["poll", {key: [[offset, value], ...]}]', parts)
+function decodePoll(parts: readonly unknown[], { at, type }: StepContext): HistoryStep {
+  if (parts.length > 2) reject(at, 'must be ["poll"] or ["poll", {key: [[offset, value], ...]}]', parts)
   if (parts[1] === undefined) {
-    if (type === 'ok') refuse(at, 'must say what it returned, an empty object for nothing', parts)
+    if (type === 'ok') reject(at, 'must say what it returned, an empty object for nothing', parts)
     return ['poll']
   }
   if (type === 'invoke')
-    refuse(`${at}[1]`, 'must be absent: what a poll returns is known only afterwards', parts[1])
+    reject(`${at}[1]`, 'must be absent: what a poll returns is known only afterwards', parts[1])
   const records: [HistoryKey, readonly SeenRecord[]][] = []
   for (const [key, seen] of Object.entries(object(parts[1], `${at}[1]`))) {
-    const place = `${at}[1][${JSON.stringify(key)}]`
+    const path = `${at}[1][${JSON.stringify(key)}]`
     records.push([
-      keyOf(key, place),
-      list(seen, place).map((record, i) => decodeRecord(record, `${place}[${i}]`)),
+      decodeKey(key, path),
+      list(seen, path).map((record, i) => decodeRecord(record, `${path}[${i}]`)),
     ])
   }
   return ['poll', Object.fromEntries(records)]
@@ -113,24 +113,27 @@ function decodePoll(parts: readonly unknown[], { at, type }: StepPlace): History
 
 function decodeRecord(json: unknown, at: string): SeenRecord {
   const parts = list(json, at)
-  if (parts.length !== 2) refuse(at, 'must be [offset, value]', json)
+  if (parts.length !== 2) reject(at, 'must be [offset, value]', json)
   return [natural(parts[0], `${at}[0]`), historyValue(parts[1], `${at}[1]`)]
 }
 
-function fieldsOf(json: unknown, rule: { readonly at: string; readonly allowed: readonly string[] }): Fields {
+function decodeFields(
+  json: unknown,
+  rule: { readonly at: string; readonly allowed: readonly string[] },
+): Fields {
   const fields = object(json, rule.at)
   const unknown = Object.keys(fields).find((name) => !rule.allowed.includes(name))
   if (unknown === undefined) return fields
-  return refuse(rule.at, `must have no fields but ${rule.allowed.join(', ')}`, unknown)
+  return reject(rule.at, `must have no fields but ${rule.allowed.join(', ')}`, unknown)
 }
 
 function object(json: unknown, at: string): Fields {
   if (typeof json === 'object' && json !== null && !Array.isArray(json)) return json as Fields
-  return refuse(at, 'must be an object', json)
+  return reject(at, 'must be an object', json)
 }
 
 function list(json: unknown, at: string): readonly unknown[] {
-  return Array.isArray(json) ? json : refuse(at, 'must be a list', json)
+  return Array.isArray(json) ? json : reject(at, 'must be a list', json)
 }
 
 function oneOf<T extends string>(
@@ -140,38 +143,38 @@ function oneOf<T extends string>(
   const { at, allowed } = rule
   if (allowed.includes(json as T)) return json as T
   const names = allowed.map((name) => JSON.stringify(name)).join(', ')
-  return refuse(at, allowed.length === 1 ? `must be ${names}` : `must be one of ${names}`, json)
+  return reject(at, allowed.length === 1 ? `must be ${names}` : `must be one of ${names}`, json)
 }
 
 function natural(json: unknown, at: string): number {
   if (Number.isSafeInteger(json) && (json as number) >= 0) return json as number
-  return refuse(at, 'must be an integer from 0 to 2^53-1', json)
+  return reject(at, 'must be an integer from 0 to 2^53-1', json)
 }
 
 function timeMs(json: unknown): number {
   if (typeof json === 'number' && json >= 0) return json
-  return refuse('timeMs', 'must be a number of milliseconds from 0', json)
+  return reject('timeMs', 'must be a number of milliseconds from 0', json)
 }
 
-function keysOf(json: unknown, at: string): readonly HistoryKey[] {
-  return list(json, at).map((key, i) => keyOf(key, `${at}[${i}]`))
+function decodeKeys(json: unknown, at: string): readonly HistoryKey[] {
+  return list(json, at).map((key, i) => decodeKey(key, `${at}[${i}]`))
 }
 
-function keyOf(json: unknown, at: string): HistoryKey {
+function decodeKey(json: unknown, at: string): HistoryKey {
   if (typeof json === 'string' && json !== '') return json
-  return refuse(at, 'must be a key: text such as "orders/0"', json)
+  return reject(at, 'must be a key: text such as "orders/0"', json)
 }
 
 function historyValue(json: unknown, at: string): HistoryValue {
   if (typeof json === 'string' || typeof json === 'number') return json
-  return refuse(at, 'must be a value: text or a number', json)
+  return reject(at, 'must be a value: text or a number', json)
 }
 
 function text(json: unknown, at: string): string {
-  return typeof json === 'string' ? json : refuse(at, 'must be text', json)
+  return typeof json === 'string' ? json : reject(at, 'must be text', json)
 }
 
-function refuse(at: string, rule: string, got: unknown): never {
+function reject(at: string, rule: string, got: unknown): never {
   throw new DecodeError(`${at} ${rule}, got ${showJson(got)}`)
 }
 

@@ -1,9 +1,9 @@
-import { type CheckName, type Excuse, type Finding, findingOf, type Report } from './finding.ts'
+import { type CheckName, type Exemption, type Finding, type Report, toFinding } from './finding.ts'
 
 /** Not errors by default, because interleaved transactions of different producers cause them legitimately (CHK-15). */
 const ALWAYS_ALLOWED: readonly CheckName[] = ['int-send-skip', 'G0', 'G0-process', 'G0-realtime']
 
-const EXCUSED: Readonly<Record<Excuse, readonly CheckName[]>> = {
+const EXEMPT: Readonly<Record<Exemption, readonly CheckName[]>> = {
   rebalance: ['poll-skip', 'nonmonotonic-poll'],
   'write-order': ['G1c', 'G1c-process', 'G1c-realtime'],
 }
@@ -50,16 +50,16 @@ export class FindingList {
     return [...this.#counts.values()].some(({ errors }) => errors > 0)
   }
 
-  add(report: Report, excuse?: Excuse): void {
-    const isAllowed = this.#isAllowed(report.name, excuse)
+  add(report: Report, exemption?: Exemption): void {
+    const isAllowed = this.#isAllowed(report.name, exemption)
     const count = this.#counts.get(report.name) ?? { errors: 0, allowed: 0 }
     this.#counts.set(report.name, count)
     const kept = isAllowed ? ++count.allowed : ++count.errors
-    if (kept <= this.#findingsMax) this.#findings.push(findingOf(report, isAllowed))
+    if (kept <= this.#findingsMax) this.#findings.push(toFinding(report, isAllowed))
   }
 
-  #isAllowed(name: CheckName, excuse: Excuse | undefined): boolean {
+  #isAllowed(name: CheckName, exemption: Exemption | undefined): boolean {
     if (this.#forbidden.has(name)) return false
-    return this.#allowed.has(name) || (excuse !== undefined && EXCUSED[excuse].includes(name))
+    return this.#allowed.has(name) || (exemption !== undefined && EXEMPT[exemption].includes(name))
   }
 }

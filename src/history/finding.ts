@@ -146,12 +146,12 @@ export type Finding<Name extends CheckName = CheckName> = Extract<Report, { read
  * Why an anomaly may be legitimate. `rebalance`: the consumer is in a group, and a rebalance can move its position.
  * `write-order`: the cycle depends on the offset order of writes, which is not a serialization order of transactions.
  */
-export type Excuse = 'rebalance' | 'write-order'
+export type Exemption = 'rebalance' | 'write-order'
 
 /** The callback through which checks report anomalies. */
-export type Tell = (report: Report, excuse?: Excuse) => void
+export type EmitReport = (report: Report, exemption?: Exemption) => void
 
-export function findingOf(report: Report, isAllowed: boolean): Finding {
+export function toFinding(report: Report, isAllowed: boolean): Finding {
   return { ...report, check: CHECKS[report.name], isAllowed }
 }
 

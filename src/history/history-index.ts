@@ -54,13 +54,13 @@ export interface HistoryIndex {
 }
 
 /** The index of an operation's completion event, or of its invocation if it never completed. */
-export function eventOf(operation: IndexedOperation): number {
+export function eventIndex(operation: IndexedOperation): number {
   return (operation.completed ?? operation.invoked).index
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the history is malformed, or a value was sent twice to one partition */
 export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
-  const ends = endsOf(events)
+  const ends = completionsByInvocation(events)
   const builder = new IndexBuilder()
   const operations: IndexedOperation[] = []
   const byInvocation = new Map<number, IndexedOperation>()
@@ -83,7 +83,7 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
 }
 
 /** Maps each invocation's index to its completion event, in completion order. */
-function endsOf(events: readonly HistoryEvent[]): ReadonlyMap<number, HistoryEvent> {
+function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<number, HistoryEvent> {
   const pairing = new HistoryPairing()
   const ends = new Map<number, HistoryEvent>()
   for (const event of events) {
@@ -131,13 +131,13 @@ class IndexBuilder {
       if (operation.type === 'info') {
         operation.isCommitted = operation.writes.some(({ log, value }) => log.okReads.has(value))
       }
-      const event = eventOf(operation)
+      const event = eventIndex(operation)
       for (const { log, records } of operation.reads) {
-        for (const [offset, value] of records) log.order.see(offset, { value, event })
+        for (const [offset, value] of records) log.order.observe(offset, { value, event })
       }
       if (!operation.isCommitted) continue
       for (const { log, value, offset } of operation.writes)
-        if (offset !== null) log.order.see(offset, { value, event })
+        if (offset !== null) log.order.observe(offset, { value, event })
     }
     for (const { order } of this.keys.values()) order.seal()
   }

@@ -39,13 +39,13 @@ export class HistoryPairing {
     if (invoked === undefined) {
       return `process ${process} completes ${operation.f} as ${type}, but it has invoked nothing`
     }
-    const difference = differenceOf(invoked.operation, operation)
+    const difference = describeMismatch(invoked.operation, operation)
     if (difference === null) return null
     return `process ${process} completes another operation than it invoked (event ${invoked.index}): ${difference}`
   }
 }
 
-function differenceOf(invoked: HistoryOperation, completed: HistoryOperation): string | null {
+function describeMismatch(invoked: HistoryOperation, completed: HistoryOperation): string | null {
   if (invoked.f !== completed.f) return `${invoked.f} became ${completed.f}`
   if ('keys' in invoked && 'keys' in completed) {
     const isSame =

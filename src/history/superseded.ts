@@ -19,20 +19,20 @@ export class Superseded {
     if (recordKeyOf === null) return
     for (const log of keys.values()) {
       const last = new Map<string, number>()
-      const note = (value: HistoryValue, place: number): void => {
+      const track = (value: HistoryValue, rank: number): void => {
         const recordKey = recordKeyOf(value)
-        if (recordKey !== null) last.set(recordKey, Math.max(place, last.get(recordKey) ?? -1))
+        if (recordKey !== null) last.set(recordKey, Math.max(rank, last.get(recordKey) ?? -1))
       }
-      for (const value of log.okReads) note(value, log.order.lastPlaceOf(value)!)
-      noteDeleted(log, logStarts.get(log.key) ?? 0, note)
+      for (const value of log.okReads) track(value, log.order.lastRankOf(value)!)
+      trackDeleted(log, logStarts.get(log.key) ?? 0, track)
       this.#last.set(log, last)
     }
   }
 
   /** Whether compaction may have removed all copies of this value. */
   has(log: KeyIndex, value: HistoryValue): boolean {
-    const place = log.order.lastPlaceOf(value)
-    return place !== undefined && this.#hasAt(log, value, place)
+    const rank = log.order.lastRankOf(value)
+    return rank !== undefined && this.#hasAt(log, value, rank)
   }
 
   /** Whether compaction may remove earlier copies of a value that was written several times. */
@@ -41,17 +41,17 @@ export class Superseded {
   }
 
   /** Whether compaction may have removed everything strictly between two ranks. */
-  hasAllBetween(log: KeyIndex, lowPlace: number, highPlace: number): boolean {
+  hasAllBetween(log: KeyIndex, lowRank: number, highRank: number): boolean {
     if (this.#recordKeyOf === null) return false
-    for (let place = lowPlace + 1; place < highPlace; place++)
-      if (!log.order.valuesAt(place).every(({ value }) => this.#hasAt(log, value, place))) return false
+    for (let rank = lowRank + 1; rank < highRank; rank++)
+      if (!log.order.valuesAt(rank).every(({ value }) => this.#hasAt(log, value, rank))) return false
     return true
   }
 
   /** Whether a later record has the same key. The last copy of a value supersedes its earlier copies. */
-  #hasAt(log: KeyIndex, value: HistoryValue, place: number): boolean {
+  #hasAt(log: KeyIndex, value: HistoryValue, rank: number): boolean {
     const recordKey = this.#recordKeyOf?.(value) ?? null
-    return recordKey !== null && (this.#last.get(log)!.get(recordKey) ?? -1) > place
+    return recordKey !== null && (this.#last.get(log)!.get(recordKey) ?? -1) > rank
   }
 }
 
@@ -59,17 +59,17 @@ export class Superseded {
  * A deleted record below the log start offset may have superseded earlier ones, even if no client read it. A value that was
  * neither acknowledged nor read has no known rank, so it counts as the last deleted record.
  */
-function noteDeleted(
+function trackDeleted(
   { order, writers }: KeyIndex,
   logStart: number,
-  note: (value: HistoryValue, place: number) => void,
+  track: (value: HistoryValue, rank: number) => void,
 ): void {
   let deleted = 0
   while (deleted < order.length && order.offsetAt(deleted) < logStart) deleted++
   if (deleted === 0) return
   for (const [value, { type }] of writers) {
     if (type === 'fail') continue
-    const place = order.lastPlaceOf(value) ?? deleted - 0.5
-    if (place < deleted) note(value, place)
+    const rank = order.lastRankOf(value) ?? deleted - 0.5
+    if (rank < deleted) track(value, rank)
   }
 }

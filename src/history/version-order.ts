@@ -2,12 +2,12 @@ import { assert } from '../base/assert.ts'
 import type { HistoryValue } from './history.ts'
 
 /** A value at an offset, and the event that first observed it. */
-export interface Shown {
+export interface Observation {
   readonly value: HistoryValue
   readonly event: number
 }
 
-interface Slot extends Shown {
+interface Slot extends Observation {
   /** Conflicting values at the same offset, with their events; null in a correct log. */
   others: Map<HistoryValue, number> | null
 }
@@ -19,18 +19,18 @@ interface Slot extends Shown {
 export class VersionOrder {
   readonly #slots = new Map<number, Slot>()
   #offsets: readonly number[] = []
-  readonly #places = new Map<number, number>()
-  readonly #firstPlaces = new Map<HistoryValue, number>()
+  readonly #ranks = new Map<number, number>()
+  readonly #firstRanks = new Map<HistoryValue, number>()
   /** The ranks of duplicated values. */
-  readonly #allPlaces = new Map<HistoryValue, number[]>()
+  readonly #allRanks = new Map<HistoryValue, number[]>()
 
-  see(offset: number, shown: Shown): void {
+  observe(offset: number, observation: Observation): void {
     const slot = this.#slots.get(offset)
     if (slot === undefined) {
-      this.#slots.set(offset, { ...shown, others: null })
+      this.#slots.set(offset, { ...observation, others: null })
       return
     }
-    const { value, event } = shown
+    const { value, event } = observation
     if (slot.value === value || slot.others?.has(value) === true) return
     slot.others ??= new Map()
     slot.others.set(value, event)
@@ -40,20 +40,20 @@ export class VersionOrder {
   seal(): void {
     assert(this.#offsets.length === 0, 'an order is sealed once')
     this.#offsets = [...this.#slots.keys()].sort((a, b) => a - b)
-    for (const [place, offset] of this.#offsets.entries()) {
+    for (const [rank, offset] of this.#offsets.entries()) {
       const { value, others } = this.#slots.get(offset)!
-      this.#places.set(offset, place)
-      this.#place(value, place)
-      for (const other of others?.keys() ?? []) this.#place(other, place)
+      this.#ranks.set(offset, rank)
+      this.#addRank(value, rank)
+      for (const other of others?.keys() ?? []) this.#addRank(other, rank)
     }
   }
 
-  #place(value: HistoryValue, place: number): void {
-    const first = this.#firstPlaces.get(value)
-    const all = this.#allPlaces.get(value)
-    if (first === undefined) this.#firstPlaces.set(value, place)
-    else if (all === undefined) this.#allPlaces.set(value, [first, place])
-    else all.push(place)
+  #addRank(value: HistoryValue, rank: number): void {
+    const first = this.#firstRanks.get(value)
+    const all = this.#allRanks.get(value)
+    if (first === undefined) this.#firstRanks.set(value, rank)
+    else if (all === undefined) this.#allRanks.set(value, [first, rank])
+    else all.push(rank)
   }
 
   /** The number of offsets with a value. */
@@ -61,17 +61,17 @@ export class VersionOrder {
     return this.#offsets.length
   }
 
-  offsetAt(place: number): number {
-    return this.#offsets[place]!
+  offsetAt(rank: number): number {
+    return this.#offsets[rank]!
   }
 
-  placeOf(offset: number): number | undefined {
-    return this.#places.get(offset)
+  rankOf(offset: number): number | undefined {
+    return this.#ranks.get(offset)
   }
 
   /** All values at a rank, in the order in which they were observed. More than one is an error. */
-  valuesAt(place: number): readonly Shown[] {
-    const { value, event, others } = this.#slots.get(this.#offsets[place]!)!
+  valuesAt(rank: number): readonly Observation[] {
+    const { value, event, others } = this.#slots.get(this.#offsets[rank]!)!
     return [
       { value, event },
       ...[...(others ?? [])].map(([other, seenBy]) => ({ value: other, event: seenBy })),
@@ -79,38 +79,38 @@ export class VersionOrder {
   }
 
   /** The event that first observed this value at this rank. The value must be there. */
-  eventOf(value: HistoryValue, place: number): number {
-    const slot = this.#slots.get(this.#offsets[place]!)!
+  eventOf(value: HistoryValue, rank: number): number {
+    const slot = this.#slots.get(this.#offsets[rank]!)!
     return slot.value === value ? slot.event : slot.others!.get(value)!
   }
 
   /** The first value observed at a rank. */
-  valueAt(place: number): HistoryValue {
-    return this.#slots.get(this.#offsets[place]!)!.value
+  valueAt(rank: number): HistoryValue {
+    return this.#slots.get(this.#offsets[rank]!)!.value
   }
 
   /** The ranks that have more than one value. */
   *conflicts(): Generator<number> {
-    for (const [place, offset] of this.#offsets.entries()) {
-      if (this.#slots.get(offset)!.others !== null) yield place
+    for (const [rank, offset] of this.#offsets.entries()) {
+      if (this.#slots.get(offset)!.others !== null) yield rank
     }
   }
 
   /** The values in the order of their first copies. */
   values(): Iterable<HistoryValue> {
-    return this.#firstPlaces.keys()
+    return this.#firstRanks.keys()
   }
 
   /** The values that have several copies, with the ranks of those. */
   get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
-    return this.#allPlaces
+    return this.#allRanks
   }
 
-  firstPlaceOf(value: HistoryValue): number | undefined {
-    return this.#firstPlaces.get(value)
+  firstRankOf(value: HistoryValue): number | undefined {
+    return this.#firstRanks.get(value)
   }
 
-  lastPlaceOf(value: HistoryValue): number | undefined {
-    return this.#allPlaces.get(value)?.at(-1) ?? this.#firstPlaces.get(value)
+  lastRankOf(value: HistoryValue): number | undefined {
+    return this.#allRanks.get(value)?.at(-1) ?? this.#firstRanks.get(value)
   }
 }

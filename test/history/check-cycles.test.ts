@@ -5,7 +5,7 @@ import { checkHistory } from '../../src/history/check-history.ts'
 import type { CycleEdge, Report } from '../../src/history/finding.ts'
 import type { HistoryEvent, HistoryStep } from '../../src/history/history.ts'
 import {
-  eventOf,
+  eventIndex,
   type HistoryIndex,
   type IndexedOperation,
   indexHistory,
@@ -257,7 +257,7 @@ function naiveEdges({ operations, keys }: HistoryIndex, wwEdges: boolean): reado
   const nodes = operations.filter(({ isCommitted }) => isCommitted)
   const edges: Edge[] = []
   const add = (type: CycleEdge['type'], a: IndexedOperation, b: IndexedOperation): void => {
-    if (a !== b) edges.push({ type, from: eventOf(a), to: eventOf(b) })
+    if (a !== b) edges.push({ type, from: eventIndex(a), to: eventIndex(b) })
   }
   for (const a of nodes) {
     for (const b of nodes) {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { ERRORS, type ErrorName } from '../../src/model/error-codes.ts'
 import { VltavaError } from '../../src/model/errors.ts'
-import { failureOf } from '../../src/testing/recording/recorded-process.ts'
+import { errorOutcome } from '../../src/testing/recording/recorded-process.ts'
 
 /** After these, records may have been appended, or may be later. */
 const INDEFINITE: readonly ErrorName[] = [
@@ -122,17 +122,17 @@ describe('errors as outcomes', () => {
 
   it.each(INDEFINITE)('CHK-0: %s -> indefinite, recorded as info', (name) => {
     expect(ERRORS[name].definite).toBe(false)
-    expect(failureOf(new VltavaError(name)).type).toBe('info')
+    expect(errorOutcome(new VltavaError(name)).type).toBe('info')
   })
 
   it.each(DEFINITE)('CHK-0: %s -> definite, recorded as fail', (name) => {
     expect(ERRORS[name].definite).toBe(true)
-    expect(failureOf(new VltavaError(name)).type).toBe('fail')
+    expect(errorOutcome(new VltavaError(name)).type).toBe('fail')
   })
 
   it('CHK-0: an error that knows better than its code, and one that is not ours -> info', () => {
-    expect(failureOf(new VltavaError('DELIVERY_TIMEOUT', 'sent', { definite: false })).type).toBe('info')
-    expect(failureOf(new TypeError('x is undefined'))).toMatchObject({
+    expect(errorOutcome(new VltavaError('DELIVERY_TIMEOUT', 'sent', { definite: false })).type).toBe('info')
+    expect(errorOutcome(new TypeError('x is undefined'))).toMatchObject({
       type: 'info',
       error: { code: 'UNKNOWN_SERVER_ERROR' },
     })

@@ -1,18 +1,25 @@
 // Certificates for tests, made anew in a few milliseconds, so that none expires in the repository.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type CertificateWish, type Issued, issueCertificate } from '../../src/cli/local/certificates.ts'
+import {
+  type CertificateRequest,
+  type IssuedCertificate,
+  issueCertificate,
+} from '../../src/cli/local/certificates.ts'
 
 export const DAY_MS = 86_400_000
 
 export interface TestAuthority {
   readonly ca: string
   /** By default a valid certificate for both ends on loopback. */
-  readonly issue: (wish?: Partial<CertificateWish>) => { readonly cert: string; readonly key: string }
+  readonly issue: (wish?: Partial<CertificateRequest>) => { readonly cert: string; readonly key: string }
 }
 
 /** @param issuer null: self-signed */
-export function testCertificate(wish: Partial<CertificateWish>, issuer: Issued | null): Issued {
+export function testCertificate(
+  wish: Partial<CertificateRequest>,
+  issuer: IssuedCertificate | null,
+): IssuedCertificate {
   const life = { fromMs: Date.now() - 2 * DAY_MS, untilMs: Date.now() + 30 * DAY_MS }
   const hosts = ['localhost', '127.0.0.1']
   return issueCertificate(

@@ -8,7 +8,7 @@ import { ChaosNetwork } from './chaos-network.ts'
 const WATCH_INTERVAL_MS = 100
 const STOP_TIMEOUT_MS = 30_000
 /** A node that has crashed this many times is not restarted again. */
-const UNEXPECTED_ENDS_MAX = 5
+const UNEXPECTED_EXITS_MAX = 5
 const LAST_LINES = 5
 
 export interface ChaosClusterOptions {
@@ -19,7 +19,7 @@ export interface ChaosClusterOptions {
 }
 
 /** A node exit that no injected fault caused. */
-export interface UnexpectedEnd {
+export interface UnexpectedExit {
   readonly node: number
   /** The tail of the node's log. */
   readonly lastLines: readonly string[]
@@ -32,10 +32,10 @@ export class ChaosCluster {
   /** The nodes that should be running. A node is removed before it is killed or stopped on purpose. */
   readonly #expected = new Set<number>()
   readonly #paused = new Set<number>()
-  readonly #unexpectedEnds: UnexpectedEnd[] = []
+  readonly #unexpectedEnds: UnexpectedExit[] = []
   readonly #hadToBeKilled: number[] = []
   readonly #watch: NodeJS.Timeout
-  readonly #letLive: () => void
+  readonly #removeExitHook: () => void
 
   private constructor(parts: {
     readonly cluster: LocalCluster
@@ -45,9 +45,9 @@ export class ChaosCluster {
     this.#cluster = parts.cluster
     this.network = parts.network
     this.#settings = parts.settings
-    this.#watch = setInterval(() => this.#restartTheDead(), WATCH_INTERVAL_MS)
+    this.#watch = setInterval(() => this.#restartCrashed(), WATCH_INTERVAL_MS)
     // The nodes are detached processes, and would otherwise outlive this command if it crashed.
-    this.#letLive = parts.cluster.killAtExit()
+    this.#removeExitHook = parts.cluster.killAtExit()
   }
 
   /** Creates the directories and opens the proxies, without starting the nodes. */
@@ -71,7 +71,7 @@ export class ChaosCluster {
     return this.nodes.map(({ id }) => this.#clientUrl(id)).join(',')
   }
 
-  get unexpectedEnds(): readonly UnexpectedEnd[] {
+  get unexpectedEnds(): readonly UnexpectedExit[] {
     return this.#unexpectedEnds
   }
 
@@ -87,7 +87,7 @@ export class ChaosCluster {
   start(id: number): void {
     this.#cluster.start(id, {
       ...this.#settings,
-      'controller.quorum.voters': this.#votersOf(id),
+      'controller.quorum.voters': this.#voterList(id),
       'advertised.url': this.#clientUrl(id),
     })
     this.#expected.add(id)
@@ -146,11 +146,11 @@ export class ChaosCluster {
     this.network.heal()
     await this.killAll()
     await this.network.close()
-    this.#letLive()
+    this.#removeExitHook()
   }
 
   /** The voter list as one node sees it: every other voter is reached through the proxy of that link. */
-  #votersOf(id: number): string {
+  #voterList(id: number): string {
     return this.nodes
       .map((node) => `${node.id}@127.0.0.1:${node.id === id ? node.port : this.network.port(id, node.id)}`)
       .join(',')
@@ -160,7 +160,7 @@ export class ChaosCluster {
     return `ws://127.0.0.1:${this.network.port('clients', id)}`
   }
 
-  #restartTheDead(): void {
+  #restartCrashed(): void {
     for (const id of [...this.#expected]) {
       if (this.isRunning(id)) continue
       this.#expected.delete(id)
@@ -169,12 +169,12 @@ export class ChaosCluster {
         lastLines: lastLines(this.#cluster.node(id).logFile, LAST_LINES),
       })
       const ends = this.#unexpectedEnds.filter(({ node }) => node === id).length
-      if (ends < UNEXPECTED_ENDS_MAX) this.start(id)
+      if (ends < UNEXPECTED_EXITS_MAX) this.start(id)
     }
   }
 }
 
 /** Waits, but ends early when the signal aborts. */
-export async function pause(ms: number, signal: AbortSignal): Promise<void> {
+export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
   await delay(ms, undefined, { signal }).catch(() => {})
 }

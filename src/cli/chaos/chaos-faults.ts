@@ -1,4 +1,4 @@
-import { type ChaosCluster, pause } from './chaos-cluster.ts'
+import { type ChaosCluster, sleep } from './chaos-cluster.ts'
 import { type ChaosFaultName, describeFault, type Fault, type ScheduledFault } from './chaos-schedule.ts'
 
 export interface FaultsOptions {
@@ -21,7 +21,7 @@ export async function injectFaults(options: FaultsOptions): Promise<ReadonlyMap<
   const startMs = performance.now()
   const running: Promise<void>[] = []
   for (const { atMs, fault } of schedule) {
-    await pause(startMs + atMs - performance.now(), signal)
+    await sleep(startMs + atMs - performance.now(), signal)
     if (signal.aborted) break
     onFault(describeFault(fault))
     injected.set(fault.kind, (injected.get(fault.kind) ?? 0) + 1)
@@ -31,63 +31,59 @@ export async function injectFaults(options: FaultsOptions): Promise<ReadonlyMap<
   return injected
 }
 
-async function inject(fault: Fault, { cluster, signal }: FaultsOptions): Promise<void> {
+async function inject(fault: Fault, options: FaultsOptions): Promise<void> {
+  const { cluster, signal } = options
   const { network } = cluster
   switch (fault.kind) {
     case 'kill':
       await cluster.kill(fault.node)
-      return startLater([fault.node], fault.downMs, { cluster, signal })
+      return startLater([fault.node], fault.downMs, options)
     case 'kill-all':
       await cluster.killAll()
       return startLater(
         cluster.nodes.map(({ id }) => id),
         fault.downMs,
-        { cluster, signal },
+        options,
       )
     case 'restart':
       await cluster.stop(fault.node)
-      return startLater([fault.node], fault.downMs, { cluster, signal })
+      return startLater([fault.node], fault.downMs, options)
     case 'pause':
       cluster.pause(fault.node)
-      await pause(fault.pausedMs, signal)
+      await sleep(fault.pausedMs, signal)
       return cluster.resume(fault.node)
     case 'pause-kill':
-      return pauseAroundKill(fault, { cluster, signal })
+      for (const id of fault.paused) cluster.pause(id)
+      await sleep(fault.beforeMs, signal)
+      await inject({ kind: 'kill', node: fault.killed, downMs: fault.downMs }, options)
+      await sleep(fault.afterMs, signal)
+      for (const id of fault.paused) cluster.resume(id)
+      return
     case 'partition': {
       const end = network.disturb({ cut: fault.cut })
-      await pause(fault.durationMs, signal)
+      await sleep(fault.durationMs, signal)
       return end()
     }
     case 'reset': {
       const end = network.disturb({ refuse: fault.refusedMs > 0 ? fault.dialled : [] })
       network.reset(fault.dialled, fault.afterBytes)
-      await pause(fault.refusedMs, signal)
+      await sleep(fault.refusedMs, signal)
       return end()
     }
     case 'slow': {
       const { between, delayMs, bytesPerSecond } = fault
       const end = network.disturb({ slow: { between, delayMs, bytesPerSecond } })
-      await pause(fault.durationMs, signal)
+      await sleep(fault.durationMs, signal)
       return end()
     }
   }
 }
 
-type At = Pick<FaultsOptions, 'cluster' | 'signal'>
-
-async function startLater(nodes: readonly number[], afterMs: number, { cluster, signal }: At): Promise<void> {
-  await pause(afterMs, signal)
-  if (!signal.aborted) for (const id of nodes) cluster.start(id)
-}
-
-async function pauseAroundKill(
-  fault: Extract<Fault, { kind: 'pause-kill' }>,
-  { cluster, signal }: At,
+async function startLater(
+  nodes: readonly number[],
+  afterMs: number,
+  { cluster, signal }: FaultsOptions,
 ): Promise<void> {
-  for (const id of fault.paused) cluster.pause(id)
-  await pause(fault.beforeMs, signal)
-  await cluster.kill(fault.killed)
-  await startLater([fault.killed], fault.downMs, { cluster, signal })
-  await pause(fault.afterMs, signal)
-  for (const id of fault.paused) cluster.resume(id)
+  await sleep(afterMs, signal)
+  if (!signal.aborted) for (const id of nodes) cluster.start(id)
 }

@@ -1,26 +1,26 @@
 // The network of a chaos run: one proxy for each pair of nodes, and one between the clients and each node.
-import { ChaosProxy, CLEAR, type LinkConditions } from './chaos-proxy.ts'
+import { ChaosProxy, HEALTHY_LINK, type LinkConditions } from './chaos-proxy.ts'
 
 /** A node id, or all clients together. */
-export type Place = number | 'clients'
+export type Endpoint = number | 'clients'
 
 /** The direction in which packets travel. */
 export interface Direction {
-  readonly from: Place
-  readonly to: Place
+  readonly from: Endpoint
+  readonly to: Endpoint
 }
 
 /** The direction in which connections are opened: from a node or the clients to a node. */
-export interface Dialled extends Direction {
+export interface DialDirection extends Direction {
   readonly to: number
 }
 
 /** A network fault. Several can be active at once, and their effects add up. */
-export interface Disturbance {
+export interface NetworkFault {
   /** Directions in which all traffic is blocked. */
   readonly cut?: readonly Direction[]
   /** Directions in which new connections are reset at once. */
-  readonly refuse?: readonly Dialled[]
+  readonly refuse?: readonly DialDirection[]
   /** Pairs of endpoints with high latency and low bandwidth in both directions. */
   readonly slow?: {
     readonly between: readonly Direction[]
@@ -29,7 +29,7 @@ export interface Disturbance {
   }
 }
 
-interface Link extends Dialled {
+interface Link extends DialDirection {
   readonly proxy: ChaosProxy
 }
 
@@ -40,16 +40,16 @@ export interface NetworkNode {
 
 export class ChaosNetwork {
   readonly #links: readonly Link[]
-  readonly #disturbances = new Set<Disturbance>()
+  readonly #faults = new Set<NetworkFault>()
 
   private constructor(links: readonly Link[]) {
     this.#links = links
   }
 
   static async open(nodes: readonly NetworkNode[]): Promise<ChaosNetwork> {
-    const places: readonly Place[] = ['clients', ...nodes.map(({ id }) => id)]
+    const endpoints: readonly Endpoint[] = ['clients', ...nodes.map(({ id }) => id)]
     const directions = nodes.flatMap(({ id, port }) =>
-      places.filter((source) => source !== id).map((source) => ({ from: source, to: id, port })),
+      endpoints.filter((source) => source !== id).map((source) => ({ from: source, to: id, port })),
     )
     const links: Link[] = []
     try {
@@ -64,16 +64,16 @@ export class ChaosNetwork {
   }
 
   /** The proxy port through which `source` reaches the node `target`. */
-  port(source: Place, target: number): number {
+  port(source: Endpoint, target: number): number {
     return this.#link(source, target).proxy.port
   }
 
   /** Applies a fault until the returned function or `heal` is called. */
-  disturb(disturbance: Disturbance): () => void {
-    this.#disturbances.add(disturbance)
+  disturb(fault: NetworkFault): () => void {
+    this.#faults.add(fault)
     this.#apply()
     return () => {
-      if (this.#disturbances.delete(disturbance)) this.#apply()
+      if (this.#faults.delete(fault)) this.#apply()
     }
   }
 
@@ -82,7 +82,7 @@ export class ChaosNetwork {
    * @param afterBytes null resets all immediately. A number breaks one connection per link, after that many more bytes.
    * @returns the number of connections reset immediately
    */
-  reset(directions: readonly Dialled[], afterBytes: number | null): number {
+  reset(directions: readonly DialDirection[], afterBytes: number | null): number {
     const proxies = directions.map(({ from, to }) => this.#link(from, to).proxy)
     if (afterBytes === null) return proxies.reduce((count, proxy) => count + proxy.reset(), 0)
     for (const proxy of proxies) proxy.breakAfter(afterBytes)
@@ -90,8 +90,8 @@ export class ChaosNetwork {
   }
 
   heal(): void {
-    this.#disturbances.clear()
-    for (const { proxy } of this.#links) proxy.keepWhole()
+    this.#faults.clear()
+    for (const { proxy } of this.#links) proxy.cancelBreak()
     this.#apply()
   }
 
@@ -99,26 +99,26 @@ export class ChaosNetwork {
     await Promise.all(this.#links.map(({ proxy }) => proxy.close()))
   }
 
-  #link(source: Place, target: number): Link {
+  #link(source: Endpoint, target: number): Link {
     const link = this.#links.find((candidate) => candidate.from === source && candidate.to === target)
     if (link === undefined) throw new Error(`there is no link from ${source} to ${target}`)
     return link
   }
 
   #apply(): void {
-    const disturbances = [...this.#disturbances]
+    const faults = [...this.#faults]
     for (const { from, to, proxy } of this.#links) {
-      const conditions = conditionsOf({ from, to }, disturbances)
+      const conditions = linkConditions({ from, to }, faults)
       if (!sameConditions(conditions, proxy.conditions)) proxy.setConditions(conditions)
     }
   }
 }
 
 /** Combines the faults on one link: any cut blocks it, delays add up, and the lowest bandwidth wins. */
-export function conditionsOf(link: Direction, disturbances: readonly Disturbance[]): LinkConditions {
+export function linkConditions(link: Direction, faults: readonly NetworkFault[]): LinkConditions {
   const back = { from: link.to, to: link.from }
-  let { holdsForward, holdsBackward, refuses, delayMs, bytesPerSecond } = CLEAR
-  for (const { cut = [], refuse = [], slow } of disturbances) {
+  let { holdsForward, holdsBackward, refuses, delayMs, bytesPerSecond } = HEALTHY_LINK
+  for (const { cut = [], refuse = [], slow } of faults) {
     holdsForward ||= includes(cut, link)
     holdsBackward ||= includes(cut, back)
     refuses ||= includes(refuse, link)

@@ -6,7 +6,7 @@ import { unknownSetting } from '../../server/setting-names.ts'
 import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseDuration, parseInteger, parsePair } from '../terminal/text-options.ts'
-import { type ChaosFaultName, FAULT_NAMES } from './chaos-schedule.ts'
+import { CHAOS_FAULT_NAMES, type ChaosFaultName } from './chaos-schedule.ts'
 
 export interface GivenChaosOptions {
   readonly duration: string
@@ -76,14 +76,14 @@ export function parseChaosOptions(given: GivenChaosOptions): ChaosOptions {
 export function parseFaults(text: string): readonly ChaosFaultName[] {
   const aliases = new Map<string, string>(Object.entries(FAULT_ALIASES))
   const names = new Set(listEntries(text).map((name) => aliases.get(name) ?? name))
-  if (names.has('all')) return FAULT_NAMES
+  if (names.has('all')) return CHAOS_FAULT_NAMES
   for (const name of names.size === 0 ? [''] : names) {
-    if ((FAULT_NAMES as readonly string[]).includes(name)) continue
+    if ((CHAOS_FAULT_NAMES as readonly string[]).includes(name)) continue
     throw new UsageError(
-      `--faults: there is no fault ${JSON.stringify(name)}; there are ${FAULT_NAMES.join(', ')}, and all`,
+      `--faults: there is no fault ${JSON.stringify(name)}; there are ${CHAOS_FAULT_NAMES.join(', ')}, and all`,
     )
   }
-  return FAULT_NAMES.filter((name) => names.has(name))
+  return CHAOS_FAULT_NAMES.filter((name) => names.has(name))
 }
 
 function parseSettings(pairs: readonly string[]): Readonly<Record<string, string>> {

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 /** A pipe that holds this many bytes stops reading, so the sender feels back pressure as on a real slow link. */
 const QUEUE_MAX_BYTES = 256 * 1024
 /** A throttled link forwards this many milliseconds' worth of bytes at a time, to avoid bursts. */
-const PIECE_MS = 20
+const CHUNK_MS = 20
 
 export interface PipeConditions {
   /** Blocks both data and the close of the connection. Buffered bytes are delivered afterwards. */
@@ -34,7 +34,7 @@ export class ChaosPipe {
   #queuedBytes = 0
   #isBlocked = false
   /** Whether the receiving socket is closed. */
-  #isGone = false
+  #isReceiverClosed = false
   /** When a throttled link finishes transmitting its last chunk. */
   #freeAtMs = 0
   #timer: NodeJS.Timeout | null = null
@@ -51,25 +51,25 @@ export class ChaosPipe {
       this.#pump()
     })
     to.on('close', () => this.#drop())
-    this.#readOrNot()
+    this.#updateBackpressure()
   }
 
   setConditions(conditions: PipeConditions): void {
     this.#conditions = conditions
-    this.#readOrNot()
+    this.#updateBackpressure()
     this.#pump()
   }
 
   #add(item: Item): void {
-    if (this.#isGone) return
+    if (this.#isReceiverClosed) return
     this.#queue.push(item)
     if (item.kind === 'bytes') this.#queuedBytes += item.bytes.length
-    this.#readOrNot()
+    this.#updateBackpressure()
     this.#pump()
   }
 
   /** Pausing the socket fills the kernel's buffers and hides its close, just like a real network partition. */
-  #readOrNot(): void {
+  #updateBackpressure(): void {
     if (this.#conditions.isHeld || this.#queuedBytes >= QUEUE_MAX_BYTES) this.#options.from.pause()
     else this.#options.from.resume()
   }
@@ -102,7 +102,7 @@ export class ChaosPipe {
     const { bytesPerSecond } = this.#conditions
     let piece = bytes
     if (bytesPerSecond !== null) {
-      piece = bytes.subarray(0, Math.max(1, Math.floor((bytesPerSecond * PIECE_MS) / 1_000)))
+      piece = bytes.subarray(0, Math.max(1, Math.floor((bytesPerSecond * CHUNK_MS) / 1_000)))
       this.#freeAtMs = performance.now() + (piece.length / bytesPerSecond) * 1_000
       if (piece.length < bytes.length) {
         this.#queue.unshift({ kind: 'bytes', bytes: bytes.subarray(piece.length), arrivedMs })
@@ -116,17 +116,17 @@ export class ChaosPipe {
       return
     }
     this.#isBlocked = !to.write(piece)
-    this.#readOrNot()
+    this.#updateBackpressure()
   }
 
   /** Discards the queue once the receiver has closed. The pipe of the other direction notifies the sender. */
   #drop(): void {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null
-    this.#isGone = true
+    this.#isReceiverClosed = true
     this.#queue.length = 0
     this.#queuedBytes = 0
-    this.#readOrNot()
+    this.#updateBackpressure()
   }
 }
 

@@ -18,7 +18,7 @@ export interface LinkConditions {
   readonly bytesPerSecond: number | null
 }
 
-export const CLEAR: LinkConditions = {
+export const HEALTHY_LINK: LinkConditions = {
   holdsForward: false,
   holdsBackward: false,
   refuses: false,
@@ -31,7 +31,7 @@ interface Pair {
   readonly outbound: Socket
 }
 
-interface Joined extends Pair {
+interface ProxiedConnection extends Pair {
   readonly forward: ChaosPipe
   readonly backward: ChaosPipe
 }
@@ -43,8 +43,8 @@ export class ChaosProxy {
   readonly #targetPort: number
   readonly #waiting = new Set<Socket>()
   readonly #dialling = new Set<Pair>()
-  readonly #joined = new Set<Joined>()
-  #conditions = CLEAR
+  readonly #joined = new Set<ProxiedConnection>()
+  #conditions = HEALTHY_LINK
   /** How many more bytes are forwarded before a connection is broken; null if no break is pending. */
   #bytesToBreak: number | null = null
 
@@ -119,7 +119,7 @@ export class ChaosProxy {
   }
 
   /** Cancels `breakAfter` if no connection has broken yet. */
-  keepWhole(): void {
+  cancelBreak(): void {
     this.#bytesToBreak = null
   }
 
@@ -170,7 +170,7 @@ export class ChaosProxy {
   #join({ inbound, outbound }: Pair): void {
     const passable = (bytes: number): number => this.#passable(bytes)
     const { holdsForward, holdsBackward } = this.#conditions
-    const joined: Joined = {
+    const joined: ProxiedConnection = {
       inbound,
       outbound,
       forward: new ChaosPipe({

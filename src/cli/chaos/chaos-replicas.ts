@@ -5,7 +5,7 @@ import type { TopicDescription } from '../../client/admin/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { LocalNode } from '../local/local-cluster.ts'
-import { pause } from './chaos-cluster.ts'
+import { sleep } from './chaos-cluster.ts'
 
 const POLL_MS = 200
 const REQUEST_TIMEOUT_MS = 3_000
@@ -19,7 +19,7 @@ export interface ReplicasOptions {
 
 /** Waits until every partition has a leader and a full ISR. @returns the problems left at the timeout, if any */
 export function whenInSync(options: ReplicasOptions): Promise<readonly string[]> {
-  return untilNothing(options, notInSync)
+  return pollUntilNoProblems(options, notInSync)
 }
 
 /**
@@ -29,9 +29,9 @@ export function whenInSync(options: ReplicasOptions): Promise<readonly string[]>
 export function whenEqual(
   options: ReplicasOptions & { readonly nodes: readonly LocalNode[] },
 ): Promise<readonly string[]> {
-  return untilNothing(options, (topic) => {
+  return pollUntilNoProblems(options, (topic) => {
     const absent = notInSync(topic)
-    return absent.length > 0 ? absent : different(topic, options.nodes)
+    return absent.length > 0 ? absent : replicaDifferences(topic, options.nodes)
   })
 }
 
@@ -45,13 +45,13 @@ function notInSync(topic: TopicDescription): readonly string[] {
   })
 }
 
-function different(topic: TopicDescription, nodes: readonly LocalNode[]): readonly string[] {
+function replicaDifferences(topic: TopicDescription, nodes: readonly LocalNode[]): readonly string[] {
   return topic.partitions.flatMap(({ partition, highWatermark, logEndOffset, replicas }) => {
     if (highWatermark === null || highWatermark !== logEndOffset) {
       return [`partition ${partition}: high watermark ${highWatermark}, log end offset ${logEndOffset}`]
     }
-    const holders = nodes.filter(({ id }) => replicas.includes(id))
-    const [first, ...others] = holders.map((node) => ({
+    const replicaNodes = nodes.filter(({ id }) => replicas.includes(id))
+    const [first, ...others] = replicaNodes.map((node) => ({
       id: node.id,
       bytes: logBytes(node.dataDir, { topicId: topic.id, partition }),
     }))
@@ -64,7 +64,7 @@ function different(topic: TopicDescription, nodes: readonly LocalNode[]): readon
   })
 }
 
-async function untilNothing(
+async function pollUntilNoProblems(
   { client, topic, timeoutMs, signal }: ReplicasOptions,
   problemsOf: (topic: TopicDescription) => readonly string[],
 ): Promise<readonly string[]> {
@@ -77,7 +77,7 @@ async function untilNothing(
       problems = [`the cluster does not answer: ${toVltavaError(thrown).message}`]
     }
     if (problems.length === 0 || signal.aborted || performance.now() > deadlineMs) return problems
-    await pause(POLL_MS, signal)
+    await sleep(POLL_MS, signal)
   }
 }
 

@@ -10,12 +10,12 @@ import { HistoryRecorder } from '../../history/history-recorder.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { seconds } from '../terminal/output.ts'
-import { ChaosCluster, pause } from './chaos-cluster.ts'
+import { ChaosCluster, sleep } from './chaos-cluster.ts'
 import { injectFaults } from './chaos-faults.ts'
 import { scanLogs } from './chaos-logs.ts'
 import type { ChaosOptions } from './chaos-options.ts'
 import { whenEqual, whenInSync } from './chaos-replicas.ts'
-import { type ChaosFaultName, drawSchedule } from './chaos-schedule.ts'
+import { type ChaosFaultName, generateSchedule } from './chaos-schedule.ts'
 import type { ChaosStatistics } from './chaos-statistics.ts'
 import type { ChaosReport } from './chaos-verdict.ts'
 import { ChaosWorkload } from './chaos-workload.ts'
@@ -36,7 +36,7 @@ export interface ChaosRunOptions {
   /** Aborts the run: the nodes are stopped, and the history file is kept. */
   readonly signal: AbortSignal
   /** Prints a progress message. */
-  readonly tell: (text: string) => void
+  readonly announce: (text: string) => void
   /** Updated during the run. */
   readonly statistics: ChaosStatistics
 }
@@ -49,7 +49,7 @@ export async function runChaos(run: ChaosRunOptions): Promise<ChaosReport> {
     writeSync(file, HISTORY_HEADER)
     const cluster = await ChaosCluster.create({ dataDir, brokers, settings })
     try {
-      return await new ChaosRun(run, { cluster, file }).toTheEnd()
+      return await new ChaosRun(run, { cluster, file }).execute()
     } finally {
       await cluster.close()
     }
@@ -78,17 +78,17 @@ class ChaosRun {
     })
   }
 
-  async toTheEnd(): Promise<ChaosReport> {
-    const { signal, tell } = this.#run
+  async execute(): Promise<ChaosReport> {
+    const { signal, announce } = this.#run
     this.#cluster.startAll()
     await this.#cluster.whenReady(READY_TIMEOUT_MS, signal)
-    tell(`${this.#cluster.nodes.length} nodes are up; clients reach them at ${this.#cluster.bootstrap}`)
+    announce(`${this.#cluster.nodes.length} nodes are up; clients reach them at ${this.#cluster.bootstrap}`)
     const client = createClient({ bootstrap: this.#cluster.bootstrap, log: null })
     try {
       const { brokers, partitions } = this.#run.options
       const replicationFactor = Math.min(REPLICATION_FACTOR_MAX, brokers)
       await client.admin.createTopic({ name: TOPIC, partitions, replicationFactor })
-      await this.#workAmongFaults(client)
+      await this.#runWorkload(client)
     } finally {
       await client.close()
     }
@@ -97,7 +97,7 @@ class ChaosRun {
     return this.#report()
   }
 
-  async #workAmongFaults(client: Client): Promise<void> {
+  async #runWorkload(client: Client): Promise<void> {
     const { options, seed, statistics, signal } = this.#run
     const workload = new ChaosWorkload({
       bootstrap: this.#cluster.bootstrap,
@@ -121,39 +121,39 @@ class ChaosRun {
       await workload.stopConsuming()
       this.#problems.push(...workload.failures)
     }
-    if (!signal.aborted) await this.#settle(client, workload)
+    if (!signal.aborted) await this.#verifyReplicas(client, workload)
   }
 
   async #inject(): Promise<void> {
-    const { options, seed, signal, tell } = this.#run
+    const { options, seed, signal, announce } = this.#run
     const nodes = this.#cluster.nodes.map(({ id }) => id)
     const over = new AbortController()
     const timer = setTimeout(() => over.abort(), options.durationMs)
     const untilOver = AbortSignal.any([signal, over.signal])
     this.#faults = await injectFaults({
       cluster: this.#cluster,
-      schedule: drawSchedule({ ...options, seed, nodes }),
+      schedule: generateSchedule({ ...options, seed, nodes }),
       signal: untilOver,
-      onFault: tell,
+      onFault: announce,
     })
-    await pause(options.durationMs, untilOver)
+    await sleep(options.durationMs, untilOver)
     clearTimeout(timer)
   }
 
   /** Ends all faults, and waits until the cluster has recovered and every partition accepts records. */
   async #recover(client: Client, workload: ChaosWorkload): Promise<void> {
-    const { signal, tell } = this.#run
+    const { signal, announce } = this.#run
     const healedMs = this.#nowMs()
     this.#cluster.network.heal()
     this.#cluster.startAll()
-    tell('the faults are over: everything is healed and started')
+    announce('the faults are over: everything is healed and started')
     await this.#attempt(() => this.#cluster.whenReady(RECOVERY_TIMEOUT_MS, signal))
     const missing = await whenInSync({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal })
     const silent = await this.#whenAcknowledged(workload.keys)
     if (signal.aborted) return
     this.#problems.push(...missing, ...silent)
     if (missing.length === 0 && silent.length === 0) {
-      tell(
+      announce(
         `all replicas are in sync and all partitions take records, ${seconds(this.#nowMs() - healedMs)} later`,
       )
     }
@@ -171,24 +171,24 @@ class ChaosRun {
           (key) => `${key}: no send was acknowledged within ${seconds(RECOVERY_TIMEOUT_MS)} after the faults`,
         )
       }
-      await pause(PROGRESS_POLL_MS, signal)
+      await sleep(PROGRESS_POLL_MS, signal)
     }
   }
 
   /** After the producers have stopped: waits until all replicas are equal, and reads everything. */
-  async #settle(client: Client, workload: ChaosWorkload): Promise<void> {
-    const { signal, tell } = this.#run
+  async #verifyReplicas(client: Client, workload: ChaosWorkload): Promise<void> {
+    const { signal, announce } = this.#run
     const { nodes } = this.#cluster
     const unequal = await whenEqual({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal, nodes })
     if (signal.aborted) return
     this.#problems.push(...unequal)
-    if (unequal.length === 0) tell('the replicas have the same bytes')
+    if (unequal.length === 0) announce('the replicas have the same bytes')
     for (const { behind } of await workload.readAll(READ_ALL_TIMEOUT_MS)) {
       for (const [key, { position, largestOffset }] of behind) {
         this.#problems.push(`${key}: read up to ${position}, but offset ${largestOffset} is known to exist`)
       }
     }
-    if (!signal.aborted) tell('everything was read once more from the beginning')
+    if (!signal.aborted) announce('everything was read once more from the beginning')
   }
 
   #report(): ChaosReport {

@@ -4,7 +4,7 @@
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { FaultAlias, FaultName } from '../../testing/cluster/faults.ts'
 import { oneOf, shuffled } from '../../testing/process/random-choices.ts'
-import type { Dialled, Direction, Place } from './chaos-network.ts'
+import type { DialDirection, Direction, Endpoint } from './chaos-network.ts'
 
 /** The faults that work on real processes, with their help texts. */
 export const FAULTS = {
@@ -19,7 +19,7 @@ export const FAULTS = {
 } as const satisfies Partial<Record<FaultName | FaultAlias, string>>
 
 export type ChaosFaultName = keyof typeof FAULTS
-export const FAULT_NAMES = Object.keys(FAULTS) as readonly ChaosFaultName[]
+export const CHAOS_FAULT_NAMES = Object.keys(FAULTS) as readonly ChaosFaultName[]
 
 export type Fault =
   | { readonly kind: 'kill' | 'restart'; readonly node: number; readonly downMs: number }
@@ -43,7 +43,7 @@ export type Fault =
     }
   | {
       readonly kind: 'reset'
-      readonly dialled: readonly Dialled[]
+      readonly dialled: readonly DialDirection[]
       /** null to reset the connections at once. */
       readonly afterBytes: number | null
       readonly refusedMs: number
@@ -77,21 +77,21 @@ const LONGEST_MS = 6_000
 const MAJORITY_HIT_ONE_IN = 4
 
 /** Faults may overlap, but each node has at most one process fault at a time, and the network at most one partition. */
-export function drawSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
+export function generateSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
   const { seed, faults, durationMs, intervalMs } = options
   const random = seededRandom(seed)
-  const drawing = new Drawing(random, options.nodes)
+  const generator = new FaultGenerator(random, options.nodes)
   const schedule: ScheduledFault[] = []
-  let atMs = drawing.gapMs(intervalMs)
+  let atMs = generator.gapMs(intervalMs)
   while (atMs < durationMs) {
-    const fault = drawing.fault(oneOf(random, faults), atMs)
+    const fault = generator.fault(oneOf(random, faults), atMs)
     if (fault !== null) schedule.push({ atMs, fault })
-    atMs += drawing.gapMs(intervalMs)
+    atMs += generator.gapMs(intervalMs)
   }
   return schedule
 }
 
-class Drawing {
+class FaultGenerator {
   readonly #random: Random
   readonly #nodes: readonly number[]
   /** When the current fault of each node, and the current network partition, ends. */
@@ -133,8 +133,8 @@ class Drawing {
         return { kind, dialled: this.#links(), afterBytes, refusedMs }
       }
       case 'slow': {
-        const delayMs = this.#between(1, 500)
-        const bytesPerSecond = this.#chance(2) ? this.#between(2_000, 1_000_000) : null
+        const delayMs = this.#logUniform(1, 500)
+        const bytesPerSecond = this.#chance(2) ? this.#logUniform(2_000, 1_000_000) : null
         return { kind, between: this.#links(), delayMs, bytesPerSecond, durationMs: this.#durationMs() }
       }
     }
@@ -187,13 +187,13 @@ class Drawing {
     const middle = Math.floor(nodes.length / 2)
     switch (name) {
       case 'halves':
-        return this.#apart(nodes.slice(0, middle), nodes.slice(middle))
+        return this.#split(nodes.slice(0, middle), nodes.slice(middle))
       case 'alone':
-        return this.#apart([first!], rest)
+        return this.#split([first!], rest)
       case 'bridge': {
         // The first node reaches all others, but these reach only their own side. With three nodes this is one missing link.
         const half = Math.floor(rest.length / 2)
-        const cut = between(rest.slice(0, half), rest.slice(half))
+        const cut = cutBetween(rest.slice(0, half), rest.slice(half))
         return { shape: `${names(rest.slice(0, half))} | ${names(rest.slice(half))} over ${first}`, cut }
       }
       case 'one-way': {
@@ -205,33 +205,33 @@ class Drawing {
         }
       }
       default:
-        return { shape: `clients | ${first}`, cut: between(['clients'], [first!]) }
+        return { shape: `clients | ${first}`, cut: cutBetween(['clients'], [first!]) }
     }
   }
 
   /** Separates two groups of nodes. The clients reach both groups, or only one. */
-  #apart(
+  #split(
     left: readonly number[],
     right: readonly number[],
   ): { readonly shape: string; readonly cut: readonly Direction[] } {
-    const cut = between(left, right)
+    const cut = cutBetween(left, right)
     const clientsSee = this.#random.below(3)
     if (clientsSee === 0) return { shape: `${names(left)} | ${names(right)}`, cut }
     const unseen = clientsSee === 1 ? right : left
-    const sides: readonly (readonly Place[])[] =
+    const sides: readonly (readonly Endpoint[])[] =
       clientsSee === 1 ? [['clients', ...left], right] : [left, ['clients', ...right]]
     return {
       shape: sides.map((side) => names(side)).join(' | '),
-      cut: [...cut, ...between(['clients'], unseen)],
+      cut: [...cut, ...cutBetween(['clients'], unseen)],
     }
   }
 
   /** Picks the links into one node, all links of one node, a single link, or all links. */
-  #links(): readonly Dialled[] {
+  #links(): readonly DialDirection[] {
     const all = (['clients', ...this.#nodes] as const).flatMap((source) =>
       this.#nodes
         .filter((target) => target !== source)
-        .map((target): Dialled => ({ from: source, to: target })),
+        .map((target): DialDirection => ({ from: source, to: target })),
     )
     const node = oneOf(this.#random, this.#nodes)
     switch (this.#random.below(4)) {
@@ -255,16 +255,16 @@ class Drawing {
   }
 
   #durationMs(): number {
-    return this.#between(SHORTEST_MS, LONGEST_MS)
+    return this.#logUniform(SHORTEST_MS, LONGEST_MS)
   }
 
   /** Log-uniform, because the timeouts under test also differ by orders of magnitude. */
-  #between(least: number, most: number): number {
+  #logUniform(least: number, most: number): number {
     return Math.round(least * (most / least) ** (this.#random.below(1_001) / 1_000))
   }
 }
 
-function between(left: readonly Place[], right: readonly Place[]): readonly Direction[] {
+function cutBetween(left: readonly Endpoint[], right: readonly Endpoint[]): readonly Direction[] {
   return left.flatMap((a) =>
     right.flatMap((b) => [
       { from: a, to: b },
@@ -273,8 +273,8 @@ function between(left: readonly Place[], right: readonly Place[]): readonly Dire
   )
 }
 
-function names(places: readonly Place[]): string {
-  return places.map(String).toSorted().join(', ')
+function names(endpoints: readonly Endpoint[]): string {
+  return endpoints.map(String).toSorted().join(', ')
 }
 
 export function describeFault(fault: Fault): string {

@@ -13,8 +13,9 @@ export function paddedCodec(random: Random, paddingMax: number): ValueCodec {
       const end = text.indexOf(' ')
       const value = text.slice(0, end)
       const length = Number(text.slice(end + 1, text.indexOf(' ', end + 1)))
-      const isWhole = end > 0 && Number.isSafeInteger(length) && length >= 0 && text === padded(value, length)
-      return isWhole ? value : `damaged record of ${bytes.length} bytes: ${text.slice(0, 80)}`
+      const isIntact =
+        end > 0 && Number.isSafeInteger(length) && length >= 0 && text === padded(value, length)
+      return isIntact ? value : `damaged record of ${bytes.length} bytes: ${text.slice(0, 80)}`
     },
   }
 }

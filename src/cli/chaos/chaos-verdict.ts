@@ -2,7 +2,7 @@
 import type { CheckedHistory } from '../../history/check-history.ts'
 import { count, plural, seconds } from '../terminal/output.ts'
 import { EXIT } from '../terminal/terminal.ts'
-import { type ChaosFaultName, FAULT_NAMES } from './chaos-schedule.ts'
+import { CHAOS_FAULT_NAMES, type ChaosFaultName } from './chaos-schedule.ts'
 import type { ChaosStatistics } from './chaos-statistics.ts'
 
 const FINDINGS_SHOWN_MAX = 20
@@ -31,7 +31,7 @@ export function isClean({ isInterrupted, check, problems }: ChaosReport): boolea
   return !isInterrupted && check !== null && check.valid && problems.length === 0
 }
 
-export function exitCodeOf(report: ChaosReport): number {
+export function chaosExitCode(report: ChaosReport): number {
   if (report.isInterrupted) return EXIT.interrupted
   return isClean(report) ? EXIT.done : EXIT.failed
 }
@@ -50,7 +50,7 @@ export function reportAsJson(report: ChaosReport): unknown {
     indefinite,
     failed,
     read,
-    duplicates: duplicatesOf(report),
+    duplicates: duplicateCount(report),
     worstGapMs: Math.round(worstGapMs),
     faults,
     findings: check?.findings ?? [],
@@ -62,7 +62,7 @@ export function reportAsJson(report: ChaosReport): unknown {
 
 export function reportAsText(report: ChaosReport): string {
   const { statistics, faults, check, problems, historyFile } = report
-  const injected = FAULT_NAMES.flatMap((name) =>
+  const injected = CHAOS_FAULT_NAMES.flatMap((name) =>
     faults[name] === undefined ? [] : [`${name} ${faults[name]}`],
   )
   const findings = check?.findings ?? []
@@ -73,7 +73,7 @@ export function reportAsText(report: ChaosReport): string {
     `indefinite         ${count(statistics.indefinite)} (no answer: they may have been appended)`,
     `failed             ${count(statistics.failed)} (surely not appended)`,
     `read               ${count(statistics.read)} records, those that were read more than once included`,
-    `duplicates         ${count(duplicatesOf(report))}`,
+    `duplicates         ${count(duplicateCount(report))}`,
     `worst gap          ${seconds(statistics.worstGapMs)} without an acknowledgement`,
     `faults             ${injected.length === 0 ? 'none' : injected.join(', ')}`,
     `findings           ${check === null ? 'not checked' : findings.length === 0 ? 'none' : ''}`,
@@ -86,17 +86,17 @@ export function reportAsText(report: ChaosReport): string {
     ...(problems.length === 0 ? [] : [`other problems     ${plural(problems.length, 'problem')}`]),
     ...problems.map((problem) => `  ${problem.replaceAll('\n', '\n    ')}`),
     `history            ${historyFile}`,
-    `verdict            ${verdictOf(report)}`,
+    `verdict            ${verdictText(report)}`,
     '',
   ]
   return lines.map((line) => `${line.trimEnd()}\n`).join('')
 }
 
-function verdictOf(report: ChaosReport): string {
+function verdictText(report: ChaosReport): string {
   if (report.isInterrupted) return 'none: interrupted'
   return isClean(report) ? 'clean' : 'NOT CLEAN'
 }
 
-function duplicatesOf({ check }: ChaosReport): number {
+function duplicateCount({ check }: ChaosReport): number {
   return check?.counts.get('duplicate')?.errors ?? 0
 }

@@ -1,6 +1,7 @@
 // The workload of a chaos run (JEP-1): producers send unique values, consumers read them, and clients are randomly closed
 // mid-operation.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import type { Clock } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
@@ -8,11 +9,11 @@ import { createClient } from '../../client/node.ts'
 import type { HistoryKey } from '../../history/history.ts'
 import { historyKey } from '../../history/history-key.ts'
 import type { HistoryRecorder } from '../../history/history-recorder.ts'
-import { type Drained, finalPhase } from '../../testing/recording/final-phase.ts'
+import { type DrainResult, finalPhase } from '../../testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../testing/recording/recorded-consumer.ts'
+import type { Outcome } from '../../testing/recording/recorded-process.ts'
 import { RecordedProducer } from '../../testing/recording/recorded-producer.ts'
 import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
-import { pause } from './chaos-cluster.ts'
 import { paddedCodec } from './chaos-values.ts'
 
 /** The mean lifetime of a client. */
@@ -58,10 +59,10 @@ export class ChaosWorkload {
     this.#recording = { recorder, nowMs }
     this.keys = Array.from({ length: partitions }, (_, partition) => historyKey(topic, partition))
     this.#producers = Array.from({ length: options.producers }, (_, i) =>
-      this.#watch(this.#produce(`p${i + 1}`, seededRandom(seed + 1_000 + i))),
+      this.#produce(`p${i + 1}`, seededRandom(seed + 1_000 + i)),
     )
     this.#consumers = Array.from({ length: options.consumers }, (_, i) =>
-      this.#watch(this.#consume(seededRandom(seed + 2_000 + i))),
+      this.#consume(seededRandom(seed + 2_000 + i)),
     )
   }
 
@@ -81,10 +82,10 @@ export class ChaosWorkload {
   }
 
   /** Reads everything once more from the beginning, with new clients (JEP-2). */
-  async readAll(timeoutMs: number): Promise<readonly Drained[]> {
+  async readAll(timeoutMs: number): Promise<readonly DrainResult[]> {
     const { clock, consumers, seed, signal } = this.#options
     // Make all deadlines expire once the run is interrupted.
-    const impatient: Clock = {
+    const abortableClock: Clock = {
       ...clock,
       monotonicMs: () => (signal.aborted ? Infinity : clock.monotonicMs()),
     }
@@ -93,23 +94,13 @@ export class ChaosWorkload {
     try {
       return await finalPhase({
         ...this.#recording,
-        clock: impatient,
+        clock: abortableClock,
         keys: this.keys,
         timeoutMs,
         consumers: readers,
       })
     } finally {
       await Promise.all(clients.map((client) => client.close()))
-    }
-  }
-
-  async #watch(work: Promise<void>): Promise<void> {
-    try {
-      await work
-    } catch (thrown) {
-      this.#failures.push(
-        `a client failed: ${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}`,
-      )
     }
   }
 
@@ -132,15 +123,13 @@ export class ChaosWorkload {
     })
   }
 
-  async #produce(name: string, random: Random): Promise<void> {
-    const signal = AbortSignal.any([this.#producersEnd.signal, this.#options.signal])
+  #produce(name: string, random: Random): Promise<void> {
     let sent = 0
     const nextValue = (): string => `${name}-${++sent}`
-    while (!signal.aborted) {
-      const life = new ClientLife(this.#client(), { random, signal: this.#options.signal })
+    return this.#withCrashingClients(this.#producersEnd.signal, random, async (client, isRunning) => {
       const producer = new RecordedProducer({
         ...this.#recording,
-        client: life.client,
+        client,
         codec: paddedCodec(random, PADDING_MAX),
         producer: {
           deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
@@ -148,58 +137,52 @@ export class ChaosWorkload {
           maxBlockMs: DELIVERY_TIMEOUT_MS,
         },
       })
-      const isRunning = (): boolean => !signal.aborted && !life.isOver
       const loop = { random, keys: this.keys, isRunning, valuesMax: VALUES_PER_SEND_MAX, nextValue }
-      await produceLoop(producer, loop, async (key, values) => {
-        const { type } = await producer.send(key, values)
-        if (type !== 'ok') await pause(PAUSE_AFTER_FAILURE_MS, signal)
-      })
-      await (life.isOver ? producer.crash() : producer.close())
-      await life.end()
-    }
+      await produceLoop(producer, loop, (key, values) => backOffOnFailure(producer.send(key, values)))
+      return producer
+    })
   }
 
-  async #consume(random: Random): Promise<void> {
-    const signal = AbortSignal.any([this.#consumersEnd.signal, this.#options.signal])
-    while (!signal.aborted) {
-      const life = new ClientLife(this.#client(), { random, signal: this.#options.signal })
-      const consumer = this.#consumer(life.client, random)
-      const isRunning = (): boolean => !signal.aborted && !life.isOver
-      await consumeLoop(consumer, { random, keys: this.keys, isRunning, from: ['last'] }, async () => {
-        const { type } = await consumer.poll({ timeoutMs: POLL_TIMEOUT_MS })
-        if (type !== 'ok') await pause(PAUSE_AFTER_FAILURE_MS, signal)
-      })
-      await (life.isOver ? consumer.crash() : consumer.close())
-      await life.end()
+  #consume(random: Random): Promise<void> {
+    return this.#withCrashingClients(this.#consumersEnd.signal, random, async (client, isRunning) => {
+      const consumer = this.#consumer(client, random)
+      const poll = (): Promise<void> => backOffOnFailure(consumer.poll({ timeoutMs: POLL_TIMEOUT_MS }))
+      await consumeLoop(consumer, { random, keys: this.keys, isRunning, from: ['last'] }, poll)
+      return consumer
+    })
+  }
+
+  /** Runs `work` with one client after another until `stop`. Each is closed at a random time, even with operations in flight. */
+  async #withCrashingClients(
+    stop: AbortSignal,
+    random: Random,
+    work: (client: Client, isRunning: () => boolean) => Promise<RecordedProducer | RecordedConsumer>,
+  ): Promise<void> {
+    const { signal } = this.#options
+    try {
+      while (!stop.aborted && !signal.aborted) {
+        const client = this.#client()
+        let hasCrashed = false
+        const crash = (): void => {
+          hasCrashed = true
+          client.close({ timeoutMs: 0 }).catch(() => {})
+        }
+        const timer = setTimeout(crash, CRASH_INTERVAL_MS / 2 + random.below(CRASH_INTERVAL_MS))
+        signal.addEventListener('abort', crash)
+        const recorded = await work(client, () => !stop.aborted && !hasCrashed)
+        await (hasCrashed ? recorded.crash() : recorded.close())
+        clearTimeout(timer)
+        signal.removeEventListener('abort', crash)
+        await client.close({ timeoutMs: 0 })
+      }
+    } catch (thrown) {
+      this.#failures.push(
+        `a client failed: ${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}`,
+      )
     }
   }
 }
 
-/** Closes a client after a random time, even with operations in flight. */
-class ClientLife {
-  readonly client: Client
-  readonly #signal: AbortSignal
-  readonly #timer: NodeJS.Timeout
-  readonly #finish = (): void => {
-    this.#isOver = true
-    this.client.close({ timeoutMs: 0 }).catch(() => {})
-  }
-  #isOver = false
-
-  constructor(client: Client, run: { readonly random: Random; readonly signal: AbortSignal }) {
-    this.client = client
-    this.#signal = run.signal
-    this.#timer = setTimeout(this.#finish, CRASH_INTERVAL_MS / 2 + run.random.below(CRASH_INTERVAL_MS))
-    this.#signal.addEventListener('abort', this.#finish)
-  }
-
-  get isOver(): boolean {
-    return this.#isOver
-  }
-
-  async end(): Promise<void> {
-    clearTimeout(this.#timer)
-    this.#signal.removeEventListener('abort', this.#finish)
-    await this.client.close({ timeoutMs: 0 })
-  }
+async function backOffOnFailure(operation: Promise<Outcome>): Promise<void> {
+  if ((await operation).type !== 'ok') await delay(PAUSE_AFTER_FAILURE_MS)
 }

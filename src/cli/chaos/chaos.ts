@@ -10,11 +10,11 @@ import { LocalCluster } from '../local/local-cluster.ts'
 import { columns, count, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { type ChaosOptions, type GivenChaosOptions, parseChaosOptions } from './chaos-options.ts'
-import { runChaos } from './chaos-run.ts'
+import { type GivenChaosOptions, parseChaosOptions } from './chaos-options.ts'
+import { type ChaosRunOptions, runChaos } from './chaos-run.ts'
 import { FAULTS } from './chaos-schedule.ts'
 import { ChaosStatistics } from './chaos-statistics.ts'
-import { exitCodeOf, isClean, reportAsJson, reportAsText } from './chaos-verdict.ts'
+import { chaosExitCode, isClean, reportAsJson, reportAsText } from './chaos-verdict.ts'
 
 /** Messages are padded to this width to overwrite the progress line. */
 const PROGRESS_WIDTH = 100
@@ -58,28 +58,28 @@ The seed reproduces the schedule of the faults, not how it interleaves with the 
 }
 
 /** An empty path counts as not set. */
-function pathGiven(path: string | undefined, option: string): string | null {
+function resolvePathOption(path: string | undefined, option: string): string | null {
   return path === undefined || path.trim() === '' ? null : resolve(homePath(path, option))
 }
 
 async function chaos(given: GivenChaosOptions, terminal: Terminal): Promise<number> {
   const options = parseChaosOptions(given)
   const seed = options.seed ?? createNodeEnvironment(silentLog).random.u32()
-  const givenDir = pathGiven(given.dataDir, '--data-dir')
+  const givenDir = resolvePathOption(given.dataDir, '--data-dir')
   if (givenDir !== null && LocalCluster.exists(givenDir)) {
     throw new UsageError(`--data-dir: there is a cluster in ${givenDir} already; name another directory`)
   }
-  const historyFile = pathGiven(given.history, '--history') ?? resolve(`chaos-${seed}.jsonl`)
+  const historyFile = resolvePathOption(given.history, '--history') ?? resolve(`chaos-${seed}.jsonl`)
   const dataDir = givenDir ?? mkdtempSync(join(tmpdir(), 'vltava-chaos-'))
-  let isWanted = true
+  let keepsDataDir = true
   try {
-    const report = await observed({ options, seed, dataDir, historyFile, terminal })
+    const report = await runWithProgress({ options, seed, dataDir, historyFile, terminal })
     if (given.json === true) terminal.stdout.write(`${JSON.stringify(reportAsJson(report))}\n`)
     else terminal.stdout.write(reportAsText(report))
-    isWanted = givenDir !== null || given.keep === true || !(isClean(report) || report.isInterrupted)
-    return exitCodeOf(report)
+    keepsDataDir = givenDir !== null || given.keep === true || !(isClean(report) || report.isInterrupted)
+    return chaosExitCode(report)
   } finally {
-    if (isWanted) say(terminal, `The data and the logs of the nodes are in ${dataDir}`)
+    if (keepsDataDir) say(terminal, `The data and the logs of the nodes are in ${dataDir}`)
     else rmSync(dataDir, { recursive: true, force: true })
     if (existsSync(historyFile)) {
       say(terminal, `The history is in ${historyFile}`)
@@ -88,28 +88,24 @@ async function chaos(given: GivenChaosOptions, terminal: Terminal): Promise<numb
   }
 }
 
-async function observed(run: {
-  readonly options: ChaosOptions
-  readonly seed: number
-  readonly dataDir: string
-  readonly historyFile: string
-  readonly terminal: Terminal
-}): ReturnType<typeof runChaos> {
+async function runWithProgress(
+  run: Omit<ChaosRunOptions, 'signal' | 'announce' | 'statistics'> & { readonly terminal: Terminal },
+): ReturnType<typeof runChaos> {
   const { options, seed, terminal } = run
   const statistics = new ChaosStatistics()
   const startMs = performance.now()
   const elapsed = (): string => `${((performance.now() - startMs) / 1_000).toFixed(2).padStart(6)} s`
-  const tell = (text: string): void => {
+  const announce = (text: string): void => {
     const line = `${elapsed()}  ${text}`
     say(terminal, terminal.isErrorTty ? `\r${line.padEnd(PROGRESS_WIDTH)}` : line)
   }
-  tell(`seed ${seed}: ${options.faults.join(', ')}, ${plural(options.brokers, 'node')}`)
+  announce(`seed ${seed}: ${options.faults.join(', ')}, ${plural(options.brokers, 'node')}`)
   const progress = new ProgressLine(terminal, () => {
     const { acknowledged, indefinite, failed, read } = statistics
     return `${elapsed()}  ${count(acknowledged)} acknowledged, ${count(indefinite)} indefinite, ${count(failed)} failed, ${count(read)} read`
   })
   try {
-    return await runChaos({ ...run, signal: terminal.interrupted, tell, statistics })
+    return await runChaos({ ...run, signal: terminal.interrupted, announce, statistics })
   } finally {
     progress.end()
   }

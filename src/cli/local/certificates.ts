@@ -3,7 +3,7 @@
 import { createHash, createPublicKey, generateKeyPairSync, randomBytes, sign } from 'node:crypto'
 import { isIPv4 } from 'node:net'
 
-export interface CertificateWish {
+export interface CertificateRequest {
   readonly name: string
   readonly organization?: string
   /** DNS names and IPv4 addresses. */
@@ -13,7 +13,7 @@ export interface CertificateWish {
   readonly untilMs: number
 }
 
-export interface Issued {
+export interface IssuedCertificate {
   /** `cert` and `key` are PEM. */
   readonly cert: string
   readonly key: string
@@ -59,20 +59,23 @@ const SIGNS_CERTIFICATES = [2, 0x04] as const
 const SIGNS_HANDSHAKES = [7, 0x80] as const
 
 /** @param issuer null for a self-signed certificate */
-export function issueCertificate(wish: CertificateWish, issuer: Issued | null): Issued {
+export function issueCertificate(
+  request: CertificateRequest,
+  issuer: IssuedCertificate | null,
+): IssuedCertificate {
   const { publicKey, privateKey: key } = generateKeyPairSync('ec', {
     namedCurve: 'P-256',
     publicKeyEncoding: { type: 'spki', format: 'der' },
     privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
   })
-  const subject = nameOf(wish)
+  const subject = distinguishedName(request)
   const signer = issuer ?? { subject, key }
   const algorithm = sequence(oid('ecdsaWithSha256'))
   const extensions = sequence(
     // Strict verifiers, such as Python 3.13 and later, require both key identifiers.
-    extension('subjectKeyId', der(TAG.bytes, keyIdOf(key))),
-    extension('authorityKeyId', sequence(der(TAG.keyId, keyIdOf(signer.key)))),
-    ...usageOf(wish),
+    extension('subjectKeyId', der(TAG.bytes, keyIdentifier(key))),
+    extension('authorityKeyId', sequence(der(TAG.keyId, keyIdentifier(signer.key)))),
+    ...usageExtensions(request),
   )
   const body = sequence(
     der(TAG.version, der(TAG.integer, Buffer.of(VERSION_3))),
@@ -80,7 +83,7 @@ export function issueCertificate(wish: CertificateWish, issuer: Issued | null): 
     der(TAG.integer, Buffer.of(1), randomBytes(15)),
     algorithm,
     signer.subject,
-    sequence(time(wish.fromMs), time(wish.untilMs)),
+    sequence(time(request.fromMs), time(request.untilMs)),
     subject,
     publicKey,
     der(TAG.extensions, extensions),
@@ -90,7 +93,7 @@ export function issueCertificate(wish: CertificateWish, issuer: Issued | null): 
   return { cert: `-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`, key, subject }
 }
 
-function nameOf({ name, organization }: CertificateWish): Buffer {
+function distinguishedName({ name, organization }: CertificateRequest): Buffer {
   const part = (kind: keyof typeof OID, text: string): Buffer =>
     der(TAG.set, sequence(oid(kind), der(TAG.utf8, Buffer.from(text))))
   return sequence(
@@ -99,7 +102,7 @@ function nameOf({ name, organization }: CertificateWish): Buffer {
   )
 }
 
-function usageOf({ use, hosts = [] }: CertificateWish): readonly Buffer[] {
+function usageExtensions({ use, hosts = [] }: CertificateRequest): readonly Buffer[] {
   const yes = der(TAG.boolean, Buffer.of(0xff))
   const critical = (kind: keyof typeof OID, value: Buffer): Buffer =>
     sequence(oid(kind), yes, der(TAG.bytes, value))
@@ -121,7 +124,7 @@ function usageOf({ use, hosts = [] }: CertificateWish): readonly Buffer[] {
   ]
 }
 
-function keyIdOf(key: string): Buffer {
+function keyIdentifier(key: string): Buffer {
   const publicKey = createPublicKey(key).export({ type: 'spki', format: 'der' })
   return createHash('sha256').update(publicKey).digest().subarray(0, 20)
 }

@@ -32,7 +32,7 @@ export interface ClusterContent {
   readonly original: readonly LocalNode['process'][] | null
 }
 
-export function clusterFileOf(dataDir: string): string {
+export function clusterFilePath(dataDir: string): string {
   return join(dataDir, 'cluster.json')
 }
 
@@ -55,7 +55,7 @@ export function localNode(
 
 /** @throws Error when the file cannot be read. */
 export function readClusterFile(dataDir: string): ClusterContent {
-  const content = JSON.parse(readFileSync(clusterFileOf(dataDir), 'utf8')) as ClusterFile
+  const content = JSON.parse(readFileSync(clusterFilePath(dataDir), 'utf8')) as ClusterFile
   if (content.formatVersion !== 1)
     throw new Error(`format version ${String(content.formatVersion)} is not known`)
   const isCopy = isCopyOf(content, dataDir)
@@ -71,23 +71,23 @@ export function readClusterFile(dataDir: string): ClusterContent {
 }
 
 export function writeClusterFile(dataDir: string, nodes: readonly LocalNode[]): void {
-  const file = clusterFileOf(dataDir)
-  const content: ClusterFile = { formatVersion: 1, directory: identityOf(dataDir), nodes }
+  const file = clusterFilePath(dataDir)
+  const content: ClusterFile = { formatVersion: 1, directory: directoryIdentity(dataDir), nodes }
   writeFileSync(`${file}.tmp`, `${JSON.stringify(content, null, 2)}\n`)
   renameSync(`${file}.tmp`, file)
 }
 
 /** The directory's device and inode, which survive a rename but differ in a copy. */
-function identityOf(path: string): string {
+function directoryIdentity(path: string): string {
   const { dev, ino } = statSync(path, { bigint: true })
   return `${dev}:${ino}`
 }
 
 function isCopyOf({ directory, nodes }: ClusterFile, dataDir: string): boolean {
-  const here = identityOf(dataDir)
+  const here = directoryIdentity(dataDir)
   if (directory !== undefined) return directory !== here
   const written = nodes[0] === undefined ? dataDir : dirname(nodes[0].dataDir)
-  return existsSync(written) && identityOf(written) !== here
+  return existsSync(written) && directoryIdentity(written) !== here
 }
 
 /** Guards against pid reuse on systems that do not report a process's start time, by checking its command line. */

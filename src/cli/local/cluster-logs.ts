@@ -25,7 +25,7 @@ export class LogTail {
   #position = 0
   #rest = Buffer.alloc(0)
   /** Whether reading started mid-line, so that the first line must be skipped. */
-  #beginsCut = false
+  #startsMidLine = false
 
   /** Starts at most TAIL_MAX_BYTES before the end of the file. The file may not exist yet. */
   constructor(path: string) {
@@ -34,7 +34,7 @@ export class LogTail {
     const file = openSync(path, 'r')
     this.#position = Math.max(0, fstatSync(file).size - TAIL_MAX_BYTES)
     closeSync(file)
-    this.#beginsCut = this.#position > 0
+    this.#startsMidLine = this.#position > 0
   }
 
   /** Returns the complete lines since the last call. */
@@ -53,8 +53,8 @@ export class LogTail {
       this.#rest = text.subarray(end)
       if (end === 0) return []
       const lines = text.toString('utf8', 0, end - 1).split('\n')
-      if (this.#beginsCut) lines.shift()
-      this.#beginsCut = false
+      if (this.#startsMidLine) lines.shift()
+      this.#startsMidLine = false
       return lines
     } finally {
       closeSync(file)
@@ -78,16 +78,16 @@ export async function printLogs(
         .map((line) => (isJson ? jsonForOutput(terminal, `${line}\n`) : readableLine(`${line}\n`)))
         .join(''),
     )
-  await print(lines === 0 ? [] : inOrder(tails).slice(-lines))
+  await print(lines === 0 ? [] : mergeByTime(tails).slice(-lines))
   while (isFollowing && !terminal.interrupted.aborted && !terminal.isOutputClosed()) {
     await delay(FOLLOW_INTERVAL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
-    const some = inOrder(tails)
+    const some = mergeByTime(tails)
     if (some.length > 0) await print(some)
   }
 }
 
 /** Merges the new lines of all files by timestamp. A line without one, such as a stack frame, stays after its predecessor. */
-function inOrder(tails: readonly LogTail[]): readonly string[] {
+function mergeByTime(tails: readonly LogTail[]): readonly string[] {
   const timed = tails.flatMap((tail) => {
     let time = ''
     return tail.next().map((line) => {

@@ -21,7 +21,7 @@ import { parseHolder } from '../../storage/directory/directory-lock.ts'
 import { wallMs } from '../terminal/terminal.ts'
 import {
   type ClusterContent,
-  clusterFileOf,
+  clusterFilePath,
   type LocalNode,
   localNode,
   readClusterFile,
@@ -61,7 +61,7 @@ export class LocalCluster {
   }
 
   static exists(dataDir: string): boolean {
-    return existsSync(clusterFileOf(resolve(dataDir)))
+    return existsSync(clusterFilePath(resolve(dataDir)))
   }
 
   /** @throws VltavaError INVALID_ARGUMENT if the directory holds no readable cluster */
@@ -76,7 +76,7 @@ export class LocalCluster {
     try {
       return new LocalCluster(directory, readClusterFile(directory))
     } catch (cause) {
-      const message = `${clusterFileOf(directory)} cannot be read: ${(cause as Error).message}`
+      const message = `${clusterFilePath(directory)} cannot be read: ${(cause as Error).message}`
       throw new VltavaError('INVALID_ARGUMENT', message, { cause })
     }
   }
@@ -134,7 +134,7 @@ export class LocalCluster {
   start(id: number, settings: Readonly<Record<string, string>> = {}): void {
     const node = this.node(id)
     if (this.isRunning(node)) return
-    this.#leaveOriginal()
+    this.#detachFromOriginal()
     const args = [
       'serve',
       '--node-id',
@@ -183,7 +183,7 @@ export class LocalCluster {
       for (const node of waiting) if (await this.#isReady(node)) waiting.delete(node)
       // Check all nodes, because one that was ready may have exited since.
       const dead = expected.find((node) => !this.isRunning(node))
-      if (dead !== undefined) throw new VltavaError('CONNECTION_FAILED', this.#deathOf(dead))
+      if (dead !== undefined) throw new VltavaError('CONNECTION_FAILED', this.#exitMessage(dead))
       if (waiting.size > 0 && performance.now() > deadlineMs) {
         const ids = [...waiting].map((node) => node.id).join(', ')
         throw new VltavaError(
@@ -242,18 +242,18 @@ export class LocalCluster {
   }
 
   async #isReady(node: LocalNode): Promise<boolean> {
-    const answer = await askNode(node.port)
-    if (typeof answer === 'string' || !answer.ready) return false
+    const response = await askNode(node.port)
+    if (typeof response === 'string' || !response.ready) return false
     // Nodes of release 0.1.0 do not report a run id.
-    if (answer.runId === undefined) return !this.#started.has(node)
-    return answer.runId === lockOf(node)?.id
+    if (response.runId === undefined) return !this.#started.has(node)
+    return response.runId === readLockOwner(node)?.id
   }
 
   /**
    * A copy of a running cluster contains the original's lock files, which are removed here. A hard-linked copy is rejected,
    * because both clusters would write to the same files.
    */
-  #leaveOriginal(): void {
+  #detachFromOriginal(): void {
     if (this.#original === null) return
     for (const node of this.nodes) {
       const meta = join(node.dataDir, 'meta.json')
@@ -264,16 +264,16 @@ export class LocalCluster {
             'other. Make a copy with files of its own, such as with "cp -r".',
         )
       }
-      const holder = lockOf(node)
+      const owner = readLockOwner(node)
       const isCopied = this.#original.some(
-        (process) => process?.pid === holder?.pid && process?.startTime === holder?.startTime,
+        (process) => process?.pid === owner?.pid && process?.startTime === owner?.startTime,
       )
-      if (holder !== null && isCopied) rmSync(join(node.dataDir, 'lock'))
+      if (owner !== null && isCopied) rmSync(join(node.dataDir, 'lock'))
     }
     this.#original = null
   }
 
-  #deathOf(node: LocalNode): string {
+  #exitMessage(node: LocalNode): string {
     const lines = lastLines(node.logFile, LAST_LINES)
     return `Node ${node.id} ended by itself. The end of ${node.logFile}:\n${lines.join('\n')}`
   }
@@ -284,7 +284,7 @@ export class LocalCluster {
 }
 
 /** The owner of the lock on a node's data directory; null if the lock file is missing or being rewritten. */
-function lockOf({ dataDir }: LocalNode): ReturnType<typeof parseHolder> {
+function readLockOwner({ dataDir }: LocalNode): ReturnType<typeof parseHolder> {
   try {
     return parseHolder(readFileSync(join(dataDir, 'lock'), 'utf8'))
   } catch {

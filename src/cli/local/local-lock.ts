@@ -3,7 +3,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { localCaFileOf } from '../terminal/tls-options.ts'
 
-export function lockMarkOf(dataDir: string): string {
+export function lockedMarkerPath(dataDir: string): string {
   return join(dataDir, 'locked')
 }
 
@@ -12,11 +12,14 @@ export function secretFileOf(dataDir: string): string {
 }
 
 export function isLocked(dataDir: string): boolean {
-  return existsSync(lockMarkOf(dataDir))
+  return existsSync(lockedMarkerPath(dataDir))
 }
 
 export function lock(dataDir: string): void {
-  writeFileSync(lockMarkOf(dataDir), 'While this file exists, the brokers start with logins and rules.\n')
+  writeFileSync(
+    lockedMarkerPath(dataDir),
+    'While this file exists, the brokers start with logins and rules.\n',
+  )
 }
 
 export function lockSettings(dataDir: string): Readonly<Record<string, string>> {

@@ -8,46 +8,46 @@ import { issueCertificate } from './certificates.ts'
 
 const DAY_MS = 86_400_000
 /** Apple platforms reject server certificates that are valid for more than 825 days. */
-const LIFE_MS = 800 * DAY_MS
+const VALIDITY_MS = 800 * DAY_MS
 const RENEW_BEFORE_MS = 90 * DAY_MS
 
 export function hasLocalTls(dataDir: string): boolean {
   // Check the directory rather than a file in it: losing one file must not turn TLS off.
-  return existsSync(fileOf(dataDir, '.'))
+  return existsSync(tlsFilePath(dataDir, '.'))
 }
 
 /** Issues new certificates if they are missing or expire soon. All nodes must be stopped. */
 export function ensureLocalTls(dataDir: string, nowMs: number): void {
   const caFile = localCaFileOf(dataDir)
-  if (endMsOf(caFile) - nowMs > RENEW_BEFORE_MS) return
-  const life = { fromMs: nowMs - DAY_MS, untilMs: nowMs + LIFE_MS }
+  if (expiryMs(caFile) - nowMs > RENEW_BEFORE_MS) return
+  const validity = { fromMs: nowMs - DAY_MS, untilMs: nowMs + VALIDITY_MS }
   // The CA's key is never stored, so trusting this CA trusts only the two certificates below.
-  const authority = issueCertificate(
-    { ...life, name: `Vltava local ${randomBytes(4).toString('hex')}`, use: 'authority' },
+  const ca = issueCertificate(
+    { ...validity, name: `Vltava local ${randomBytes(4).toString('hex')}`, use: 'authority' },
     null,
   )
   mkdirSync(dirname(caFile), { recursive: true })
-  for (const wish of [
+  for (const request of [
     { name: 'node', hosts: ['localhost', '127.0.0.1'], use: ['serverAuth', 'clientAuth'] },
     { name: 'client', use: ['clientAuth'] },
   ] as const) {
-    const { cert, key } = issueCertificate({ ...life, ...wish }, authority)
-    const keyFile = fileOf(dataDir, `${wish.name}.key`)
+    const { cert, key } = issueCertificate({ ...validity, ...request }, ca)
+    const keyFile = tlsFilePath(dataDir, `${request.name}.key`)
     // `mode` applies only to newly created files.
     rmSync(keyFile, { force: true })
     writeFileSync(keyFile, key, { mode: 0o600 })
-    writeFileSync(fileOf(dataDir, `${wish.name}.pem`), cert)
+    writeFileSync(tlsFilePath(dataDir, `${request.name}.pem`), cert)
   }
   // Write the CA last, so that an interrupted attempt is redone next time.
-  writeFileSync(caFile, authority.cert)
+  writeFileSync(caFile, ca.cert)
 }
 
 /** The TLS settings for each node; empty without TLS. */
 export function localTlsSettings(dataDir: string): Readonly<Record<string, string>> {
   if (!hasLocalTls(dataDir)) return {}
   return {
-    'ssl.certificate.location': fileOf(dataDir, 'node.pem'),
-    'ssl.key.location': fileOf(dataDir, 'node.key'),
+    'ssl.certificate.location': tlsFilePath(dataDir, 'node.pem'),
+    'ssl.key.location': tlsFilePath(dataDir, 'node.key'),
     'ssl.ca.location': localCaFileOf(dataDir),
   }
 }
@@ -57,8 +57,8 @@ export async function localClientTls(dataDir: string): Promise<ClientTls | undef
   if (!hasLocalTls(dataDir)) return undefined
   return await readClientTls({
     ca: localCaFileOf(dataDir),
-    cert: fileOf(dataDir, 'client.pem'),
-    key: fileOf(dataDir, 'client.key'),
+    cert: tlsFilePath(dataDir, 'client.pem'),
+    key: tlsFilePath(dataDir, 'client.key'),
   })
 }
 
@@ -75,12 +75,12 @@ export function trustAdvice(dataDir: string): string {
   ].join('\n')
 }
 
-function fileOf(dataDir: string, name: string): string {
+function tlsFilePath(dataDir: string, name: string): string {
   return join(dirname(localCaFileOf(dataDir)), name)
 }
 
 /** The certificate's expiry time; 0 if the file is missing or corrupt. */
-function endMsOf(file: string): number {
+function expiryMs(file: string): number {
   try {
     return Date.parse(new X509Certificate(readFileSync(file)).validTo)
   } catch {

@@ -3,26 +3,26 @@ import { readdirSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { UsageError } from '../terminal/terminal.ts'
 import { localCaFileOf } from '../terminal/tls-options.ts'
-import { clusterFileOf } from './cluster-file.ts'
+import { clusterFilePath } from './cluster-file.ts'
 import type { LocalCluster } from './local-cluster.ts'
-import { lockMarkOf, secretFileOf } from './local-lock.ts'
+import { lockedMarkerPath, secretFileOf } from './local-lock.ts'
 import { hasLocalTls } from './local-tls.ts'
 
-const tlsFolderOf = (dataDir: string): string => dirname(localCaFileOf(dataDir))
+const tlsDirectory = (dataDir: string): string => dirname(localCaFileOf(dataDir))
 
 /** @throws UsageError if an unrelated tls/ directory exists, into which a new cluster would write its certificates */
 export function expectNoForeignTls(dataDir: string): void {
   if (!hasLocalTls(dataDir)) return
-  throw new UsageError(`--data-dir: ${tlsFolderOf(dataDir)} belongs to no cluster; name another directory`)
+  throw new UsageError(`--data-dir: ${tlsDirectory(dataDir)} belongs to no cluster; name another directory`)
 }
 
 /** Deletes the files of a stopped cluster. @returns whether the directory was then empty and was deleted too */
 export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
   const own = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
-    ...[tlsFolderOf(dataDir), lockMarkOf(dataDir), secretFileOf(dataDir)],
+    ...[tlsDirectory(dataDir), lockedMarkerPath(dataDir), secretFileOf(dataDir)],
     // cluster.json goes last, so that an interrupted deletion can be retried.
-    ...[`${clusterFileOf(dataDir)}.tmp`, clusterFileOf(dataDir)],
+    ...[`${clusterFilePath(dataDir)}.tmp`, clusterFilePath(dataDir)],
   ]
   for (const path of own) rmSync(path, { recursive: true, force: true })
   if (readdirSync(dataDir).length > 0) return false

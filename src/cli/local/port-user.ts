@@ -4,12 +4,12 @@ import { createServer } from 'node:net'
 import { VltavaError } from '../../model/errors.ts'
 
 const HOST = '127.0.0.1'
-const ANSWER_TIMEOUT_MS = 1_000
+const RESPONSE_TIMEOUT_MS = 1_000
 /** The maximum response size. A node's response to GET /readyz is a few hundred bytes. */
-const ANSWER_MAX_LENGTH = 64 * 1024
+const RESPONSE_MAX_LENGTH = 64 * 1024
 
 /** The body of a node's response to GET /readyz. Release 0.1.0 did not include the node id. */
-export interface NodeAnswer {
+export interface ReadyzResponse {
   readonly ready: boolean
   readonly nodeId?: number
   readonly clusterId?: string | null
@@ -23,7 +23,7 @@ export async function expectFreePorts(ports: readonly number[]): Promise<void> {
     if (!(await isInUse(port))) continue
     throw new VltavaError(
       'CONNECTION_FAILED',
-      `Port ${port} is in use: ${describeUser(await askNode(port))} there. Nothing was started. ` +
+      `Port ${port} is in use: ${describeListener(await askNode(port))} there. Nothing was started. ` +
         'Stop that program, or choose other ports with --base-port.',
     )
   }
@@ -38,17 +38,17 @@ export function isInUse(port: number): Promise<boolean> {
   })
 }
 
-function describeUser(answer: NodeAnswer | 'http' | 'silence'): string {
-  if (answer === 'silence') return 'a program that does not speak HTTP listens'
-  if (answer === 'http') return 'another HTTP server answers'
-  const { nodeId, clusterId } = answer
+function describeListener(response: ReadyzResponse | 'http' | 'silence'): string {
+  if (response === 'silence') return 'a program that does not speak HTTP listens'
+  if (response === 'http') return 'another HTTP server answers'
+  const { nodeId, clusterId } = response
   if (nodeId === undefined) return 'a Vltava node that was not started from here answers'
   const cluster = typeof clusterId === 'string' ? `of cluster ${clusterId}` : 'of a cluster that is starting'
   return `Vltava node ${nodeId} ${cluster}, which was not started from here, answers`
 }
 
 /** Requests /readyz on a local port. Resolves to 'http' for another HTTP server, and to 'silence' without an HTTP response. */
-export function askNode(port: number): Promise<NodeAnswer | 'http' | 'silence'> {
+export function askNode(port: number): Promise<ReadyzResponse | 'http' | 'silence'> {
   return new Promise((resolve) => {
     let text: string | null = null
     const request = get({ host: HOST, port, path: '/readyz' }, (response) => {
@@ -56,23 +56,23 @@ export function askNode(port: number): Promise<NodeAnswer | 'http' | 'silence'> 
       response.setEncoding('utf8')
       response.on('data', (part: string) => {
         text += part
-        if (text!.length > ANSWER_MAX_LENGTH) request.destroy()
+        if (text!.length > RESPONSE_MAX_LENGTH) request.destroy()
       })
     })
     // A deadline for the whole response: a server that trickles bytes would keep resetting a socket timeout.
-    const timer = setTimeout(() => request.destroy(), ANSWER_TIMEOUT_MS)
+    const timer = setTimeout(() => request.destroy(), RESPONSE_TIMEOUT_MS)
     request.on('error', () => {})
     request.on('close', () => {
       clearTimeout(timer)
-      resolve(text === null ? 'silence' : (parseAnswer(text) ?? 'http'))
+      resolve(text === null ? 'silence' : (parseReadyz(text) ?? 'http'))
     })
   })
 }
 
-function parseAnswer(text: string): NodeAnswer | null {
+function parseReadyz(text: string): ReadyzResponse | null {
   try {
-    const answer = JSON.parse(text) as NodeAnswer | null
-    return typeof answer?.ready === 'boolean' ? answer : null
+    const response = JSON.parse(text) as ReadyzResponse | null
+    return typeof response?.ready === 'boolean' ? response : null
   } catch {
     return null
   }

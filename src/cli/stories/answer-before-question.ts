@@ -1,6 +1,6 @@
 import type { Consumer } from '../../client/consumer/consumer.ts'
-import { awaitedLater, labelOf } from './labels.ts'
-import { beginLag, LAG_MS, PATIENCE_MS } from './lagging-replica.ts'
+import { awaitedLater, recordLabel } from './labels.ts'
+import { beginLag, LAG_MS, READ_TIMEOUT_MS } from './lagging-replica.ts'
 import type { Stage } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
@@ -23,16 +23,16 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   const { client } = stage
   const topic = await stage.topic('chat', { partitions: 2, observer: 3 })
   await beginLag(stage, topic)
-  stage.tell(
+  stage.narrate(
     'A chat has two partitions, led by brokers 1 and 2. Broker 3 copies both as an observer. Now its link to broker 1 stalls.',
   )
   const producer = client.producer()
   await producer.send({ topic: topic.name, partition: 0, key: 'Q', value: 'Lunch?' })
-  stage.tell('Alice asks "Lunch?" (Q) in the first partition.')
-  const { token } = await client.read({ topic: topic.name, partition: 0, maxWaitMs: PATIENCE_MS })
+  stage.narrate('Alice asks "Lunch?" (Q) in the first partition.')
+  const { token } = await client.read({ topic: topic.name, partition: 0, maxWaitMs: READ_TIMEOUT_MS })
   await producer.send({ topic: topic.name, partition: 1, key: 'A', value: 'At noon.', dependsOn: token })
   await stage.until('broker 3 has the answer', () => topic.log(3) === 'A')
-  stage.tell(
+  stage.narrate(
     'Bob reads it and answers "At noon." (A) in the second one. He attaches the token of his read: send({ dependsOn: token }).',
   )
 
@@ -40,21 +40,21 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   const reading = { topic: topic.name, from: 0, readFrom: 3, maxWaitMs: 30_000 }
   const carol = listen(client.consumer(reading))
   await stage.until('Carol gets a record', () => carol.heard.length > 0)
-  stage.tell(
+  stage.narrate(
     `A PLAIN CONSUMER, Carol, reads broker 3 and gets ${carol.heard.join(', ')} first. Each partition is in order, but nothing orders the two.`,
   )
-  const causal = client.consumer({ ...reading, causal: true, causalWaitMs: PATIENCE_MS })
+  const causal = client.consumer({ ...reading, causal: true, causalWaitMs: READ_TIMEOUT_MS })
   const dave = listen(causal)
   const isHolding = (): boolean => causal.health().partitions.some(({ waitsFor }) => waitsFor !== null)
   await stage.until('the answer reaches Dave', () => isHolding() || dave.heard.length > 0)
-  stage.tell(
+  stage.narrate(
     'A CAUSAL CONSUMER, Dave, has causal: true. It fetches A too, finds the token, and holds A back.',
   )
 
-  await stage.letPass(LAG_MS)
+  await stage.sleep(LAG_MS)
   stage.cluster.heal()
   await Promise.all([carol.done, dave.done])
-  stage.tell(
+  stage.narrate(
     `The link recovers. Carol has read ${carol.heard.join(', ')}. Dave has read ${dave.heard.join(', ')}.`,
   )
   return [
@@ -75,7 +75,7 @@ async function play(stage: Stage): Promise<readonly Check[]> {
 function listen(consumer: Consumer): { readonly heard: readonly string[]; readonly done: Promise<void> } {
   const heard: string[] = []
   const collect = async (): Promise<void> => {
-    for await (const record of consumer) if (heard.push(labelOf(record)) === 2) return
+    for await (const record of consumer) if (heard.push(recordLabel(record)) === 2) return
   }
   return { heard, done: awaitedLater(collect()) }
 }

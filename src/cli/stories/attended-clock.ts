@@ -3,28 +3,28 @@
 import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 
 /** The most time that is counted between two clock reads. */
-const ATTENDED_MAX_MS = 50
-const LOOK_INTERVAL_MS = ATTENDED_MAX_MS / 2
+const STEP_MAX_MS = 50
+const TICK_INTERVAL_MS = STEP_MAX_MS / 2
 
 export class AttendedClock implements Clock {
   readonly #real: Clock
-  #attendedMs = 0
-  #lookedAtMs: number
+  #elapsedMs = 0
+  #lastReadMs: number
   /** Reads the clock regularly, so that idle time is not mistaken for a stall. */
   #ticker: Timer | null = null
 
   constructor(real: Clock) {
     this.#real = real
-    this.#lookedAtMs = real.monotonicMs()
+    this.#lastReadMs = real.monotonicMs()
     this.#tick()
   }
 
   monotonicMs(): number {
     const nowMs = this.#real.monotonicMs()
-    const passedMs = nowMs - this.#lookedAtMs
-    this.#attendedMs += this.#ticker === null ? passedMs : Math.min(passedMs, ATTENDED_MAX_MS)
-    this.#lookedAtMs = nowMs
-    return this.#attendedMs
+    const passedMs = nowMs - this.#lastReadMs
+    this.#elapsedMs += this.#ticker === null ? passedMs : Math.min(passedMs, STEP_MAX_MS)
+    this.#lastReadMs = nowMs
+    return this.#elapsedMs
   }
 
   wallMs(): number {
@@ -54,6 +54,6 @@ export class AttendedClock implements Clock {
 
   #tick(): void {
     this.monotonicMs()
-    this.#ticker = this.#real.setTimer(LOOK_INTERVAL_MS, () => this.#tick())
+    this.#ticker = this.#real.setTimer(TICK_INTERVAL_MS, () => this.#tick())
   }
 }

@@ -24,26 +24,26 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   await sendLabels(producer, topic.name, numbers(1, 50)).done
   await stage.settled()
   const { leader, leaderEpoch } = topic.state
-  stage.tell(`Broker ${leader} leads in epoch ${leaderEpoch}. Each election raises that number.`)
+  stage.narrate(`Broker ${leader} leads in epoch ${leaderEpoch}. Each election raises that number.`)
 
   stage.cluster.partition([1], [3])
-  stage.tell('The link between brokers 1 and 3 breaks. Both are healthy.')
+  stage.narrate('The link between brokers 1 and 3 breaks. Both are healthy.')
   const sending = sendLabels(producer, topic.name, numbers(51, 60))
   await stage.until('broker 2 has record 60', () => topic.log(2) === '1-60')
-  stage.tell('A producer writes 51-60. The leader waits for broker 3.')
-  await stage.until('broker 3 misses its leader', () => stage.hasMissed(3, 1))
-  stage.tell(
+  stage.narrate('A producer writes 51-60. The leader waits for broker 3.')
+  await stage.until('broker 3 misses its leader', () => stage.hasReportedUnreachable(3, 1))
+  stage.narrate(
     'Broker 3 reports its leader as unreachable. It cannot tell a dead broker from a dead link, so it must not take over. Only the controller elects, and it still hears broker 1.',
   )
   await sending.done
   const whileCut = topic.logs
-  stage.tell(
+  stage.narrate(
     `The silent follower loses its place instead: only brokers ${topic.inSync} count as in sync. The leader acknowledges ${ranges(sending.acknowledged)}.`,
   )
 
   stage.cluster.heal()
   await stage.settled()
-  stage.tell(
+  stage.narrate(
     `The link works again, and broker 3 catches up. Broker ${topic.state.leader} leads in epoch ${topic.state.leaderEpoch}.`,
   )
   return [

@@ -23,26 +23,26 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   const producer = stage.client.producer()
   await sendLabels(producer, topic.name, numbers(1, 50)).done
   await stage.settled()
-  stage.tell('A producer writes 50 records to the leader. Both followers copy them: they are "in sync".')
+  stage.narrate('A producer writes 50 records to the leader. Both followers copy them: they are "in sync".')
 
   await stage.takeDown(3, 'crash')
-  stage.tell('Broker 3 crashes. Its files stay.')
+  stage.narrate('Broker 3 crashes. Its files stay.')
   await stage.until('broker 3 leaves the in-sync set', () => !topic.state.isr.includes(3))
-  stage.tell(
+  stage.narrate(
     `The controller notices. Only brokers ${topic.inSync} count as in sync now, so no write waits for the dead broker.`,
   )
   await sendLabels(producer, topic.name, numbers(51, 70)).done
   const whileDown = topic.logs
   const missedBytes = topic.bytes(1).length - topic.bytes(3).length
-  stage.tell('The producer writes 20 more. Broker 3 misses them.')
+  stage.narrate('The producer writes 20 more. Broker 3 misses them.')
 
   await stage.restart(3)
-  stage.tell(
+  stage.narrate(
     `Broker 3 starts and finds ${whileDown[2]} in its log. The log is its bookmark: it asks the leader for the records after that.`,
   )
   await stage.settled()
   const copiedBytes = topic.counters(3).replicationBytesIn
-  stage.tell(
+  stage.narrate(
     `It has fetched ${count(copiedBytes)} of the log's ${count(topic.bytes(1).length)} bytes and has caught up. Brokers ${topic.inSync} are in sync again.`,
   )
   return [

@@ -21,18 +21,18 @@ export function ranges(labels: readonly string[]): string {
   return runs.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(',') || 'none'
 }
 
-export function labelOf({ key }: { readonly key: Uint8Array | null }): string {
+export function recordLabel({ key }: { readonly key: Uint8Array | null }): string {
   return Buffer.from(key ?? []).toString()
 }
 
 /** The labels that a read returned. */
-export function shown({ records }: ReadResult): string {
-  return ranges(records.map(labelOf))
+export function readLabels({ records }: ReadResult): string {
+  return ranges(records.map(recordLabel))
 }
 
 /** The labels that a read returned, or its error code. */
-export function outcomeOf(read: Promise<ReadResult>): Promise<string> {
-  return read.then(shown, (error: unknown) => toVltavaError(error).code)
+export function labelsOrErrorCode(read: Promise<ReadResult>): Promise<string> {
+  return read.then(readLabels, (error: unknown) => toVltavaError(error).code)
 }
 
 /** A group of sends in flight. */

@@ -6,7 +6,7 @@ import type { TopicWatch } from './topic-watch.ts'
 /** How long a reader is kept waiting. */
 export const LAG_MS = 500
 /** A read timeout long enough to outlast any stall on a busy machine. */
-export const PATIENCE_MS = 60_000
+export const READ_TIMEOUT_MS = 60_000
 
 /** Waits until all brokers serve the existing records, then cuts the link between brokers 1 and 3. */
 export async function beginLag(stage: Stage, topic: TopicWatch): Promise<void> {
@@ -23,7 +23,7 @@ export async function readThroughLag<T>(stage: Stage, topic: TopicWatch, read: (
     reading,
     stage.until('the read reaches broker 3', () => topic.counters(3).fetchRequests > before),
   ])
-  await stage.letPass(LAG_MS)
+  await stage.sleep(LAG_MS)
   stage.cluster.heal()
   return reading
 }

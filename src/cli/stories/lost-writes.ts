@@ -1,6 +1,6 @@
 import { FIND_PID } from './by-hand.ts'
-import { numbers, outcomeOf, ranges, type Sending, sendLabels } from './labels.ts'
-import { PATIENCE_MS } from './lagging-replica.ts'
+import { labelsOrErrorCode, numbers, ranges, type Sending, sendLabels } from './labels.ts'
+import { READ_TIMEOUT_MS } from './lagging-replica.ts'
 import type { Stage } from './stage.ts'
 import type { Check, Story } from './story.ts'
 import type { TopicWatch } from './topic-watch.ts'
@@ -25,15 +25,17 @@ async function play(stage: Stage): Promise<readonly Check[]> {
 async function withAcksOne(stage: Stage): Promise<readonly Check[]> {
   const { topic, sending } = await strandRecords(stage, 1)
   const { token } = (await sending.done).at(-1)!
-  stage.tell(
+  stage.narrate(
     `Its links to the followers break. A producer writes ten more records, and the leader acknowledges ${ranges(sending.acknowledged)} at once.`,
   )
   await crashLeader(stage)
-  stage.tell(`It crashes. Broker ${topic.state.leader} takes over and never heard of them.`)
+  stage.narrate(`It crashes. Broker ${topic.state.leader} takes over and never heard of them.`)
   await bringBack(stage)
-  stage.tell(`Broker 1 returns, follows, and must drop ${topic.counters(1).truncatedRecords} records.`)
-  const read = await outcomeOf(stage.client.read({ topic: topic.name, after: token, timeoutMs: PATIENCE_MS }))
-  stage.tell(`A read with the token of receipt 80 gets ${read}.`)
+  stage.narrate(`Broker 1 returns, follows, and must drop ${topic.counters(1).truncatedRecords} records.`)
+  const read = await labelsOrErrorCode(
+    stage.client.read({ topic: topic.name, after: token, timeoutMs: READ_TIMEOUT_MS }),
+  )
+  stage.narrate(`A read with the token of receipt 80 gets ${read}.`)
   return [
     {
       claim: 'acks=1: records 71 to 80 were acknowledged, and no broker has them.',
@@ -50,12 +52,12 @@ async function withAcksOne(stage: Stage): Promise<readonly Check[]> {
 
 async function withAcksAll(stage: Stage): Promise<Check> {
   const { topic, sending } = await strandRecords(stage, 'all')
-  stage.tell(`The same failure. The leader acknowledges ${ranges(sending.acknowledged)} of 71-80.`)
+  stage.narrate(`The same failure. The leader acknowledges ${ranges(sending.acknowledged)} of 71-80.`)
   await crashLeader(stage)
   await sending.done
-  stage.tell(`It crashes. The producer sends them again, to broker ${topic.state.leader}.`)
+  stage.narrate(`It crashes. The producer sends them again, to broker ${topic.state.leader}.`)
   await bringBack(stage)
-  stage.tell('Broker 1 returns and follows.')
+  stage.narrate('Broker 1 returns and follows.')
   return {
     claim: 'acks=all: they were acknowledged later, and every broker has them once.',
     seen: topic.logs,
@@ -72,7 +74,7 @@ async function strandRecords(
   const producer = stage.client.producer({ acks })
   await sendLabels(producer, topic.name, numbers(1, 70)).done
   await stage.settled()
-  stage.tell(
+  stage.narrate(
     acks === 1
       ? "ACKS=1: the leader's own copy is enough for a write."
       : 'ACKS=ALL, on a new topic: the followers must have it too.',

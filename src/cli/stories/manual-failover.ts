@@ -44,32 +44,32 @@ async function play(stage: Stage): Promise<readonly Check[]> {
     return elected!
   }
   await moreWrites()
-  stage.tell('A producer writes all the time. Broker 1 needs maintenance.')
+  stage.narrate('A producer writes all the time. Broker 1 needs maintenance.')
 
   const away = await elect(2)
-  stage.tell(
+  stage.narrate(
     `The operator elects broker ${away.leader}. It is in sync, so it has every acknowledged record, and no timeout has to pass.`,
   )
   await stage.takeDown(1, 'stop')
   await moreWrites()
-  stage.tell('Broker 1 stops. Writes go on with two copies.')
+  stage.narrate('Broker 1 stops. Writes go on with two copies.')
 
   // The network partition keeps broker 1 out of sync until the operator has tried to elect it.
   stage.cluster.partition([1], [2])
   await stage.restart(1)
   await stage.cluster.whenReady()
   const early = await elect(1)
-  stage.tell(
+  stage.narrate(
     `Broker 1 runs again, but has no link to the leader yet. The operator elects it too early, which would lose records. The controller answers ${early.error?.code ?? 'yes'}.`,
   )
   stage.cluster.heal()
   await stage.until('broker 1 is in sync', () => topic.state.isr.includes(1))
-  stage.tell('Broker 1 gets its link and catches up.')
+  stage.narrate('Broker 1 gets its link and catches up.')
   const back = await elect(1)
   stream.isEnding = true
   await writing
   await stage.settled()
-  stage.tell(
+  stage.narrate(
     `The operator tries again, and broker ${back.leader} leads. The slowest of ${count(stream.acknowledged)} writes took ${seconds(stream.longestMs)}.`,
   )
   const all = `1-${stream.acknowledged}`
@@ -99,6 +99,6 @@ async function keepWriting(stage: Stage, topic: string, stream: Stream): Promise
     await sendLabels(producer, topic, [String(stream.acknowledged + 1)]).done
     stream.longestMs = Math.max(stream.longestMs, performance.now() - startMs)
     stream.acknowledged++
-    await stage.letPass(PACE_MS)
+    await stage.sleep(PACE_MS)
   }
 }

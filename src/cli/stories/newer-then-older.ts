@@ -1,5 +1,5 @@
-import { numbers, sendLabels, shown } from './labels.ts'
-import { beginLag, PATIENCE_MS, readThroughLag } from './lagging-replica.ts'
+import { numbers, readLabels, sendLabels } from './labels.ts'
+import { beginLag, READ_TIMEOUT_MS, readThroughLag } from './lagging-replica.ts'
 import type { Stage } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
@@ -22,32 +22,32 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   const producer = client.producer()
   await sendLabels(producer, topic.name, numbers(1, 5)).done
   await beginLag(stage, topic)
-  stage.tell(
+  stage.narrate(
     'A news page is read from brokers 2 and 3 in turn. Broker 3 is an observer: no write waits for it. Now its link stalls.',
   )
   await sendLabels(producer, topic.name, numbers(6, 8)).done
   await stage.until('broker 2 serves the news', () => topic.serves(2))
-  stage.tell('A reporter adds three items.')
+  stage.narrate('A reporter adds three items.')
 
-  const page = { topic: topic.name, maxWaitMs: PATIENCE_MS }
-  const first = shown(await client.read({ ...page, readFrom: 2 }))
-  stage.tell(`WITHOUT A SESSION Bob gets broker 2 and sees ${first}.`)
-  const second = shown(await client.read({ ...page, readFrom: 3 }))
-  stage.tell(`He reloads, gets broker 3 and sees ${second}. Time runs backwards.`)
+  const page = { topic: topic.name, maxWaitMs: READ_TIMEOUT_MS }
+  const first = readLabels(await client.read({ ...page, readFrom: 2 }))
+  stage.narrate(`WITHOUT A SESSION Bob gets broker 2 and sees ${first}.`)
+  const second = readLabels(await client.read({ ...page, readFrom: 3 }))
+  stage.narrate(`He reloads, gets broker 3 and sees ${second}. Time runs backwards.`)
 
   const session = client.session()
-  const third = shown(await session.read({ ...page, readFrom: 2 }))
+  const third = readLabels(await session.read({ ...page, readFrom: 2 }))
   const cookie = session.token()
-  stage.tell(
+  stage.narrate(
     `WITH A SESSION he gets broker 2 and sees ${third}. A cookie of ${cookie.length} characters, session.token(), remembers how far he has read.`,
   )
-  stage.tell(
+  stage.narrate(
     'He reloads. client.session(cookie) asks broker 3 for a page that is at least as new, so broker 3 lets the read wait.',
   )
-  const fourth = shown(
+  const fourth = readLabels(
     await readThroughLag(stage, topic, () => client.session(cookie).read({ ...page, readFrom: 3 })),
   )
-  stage.tell(`The link recovers, broker 3 answers, and Bob sees ${fourth}.`)
+  stage.narrate(`The link recovers, broker 3 answers, and Bob sees ${fourth}.`)
   return [
     {
       claim: 'Without a session the second page was older than the first.',

@@ -1,5 +1,5 @@
-import { numbers, outcomeOf, sendLabels, shown } from './labels.ts'
-import { beginLag, PATIENCE_MS, readThroughLag } from './lagging-replica.ts'
+import { labelsOrErrorCode, numbers, readLabels, sendLabels } from './labels.ts'
+import { beginLag, READ_TIMEOUT_MS, readThroughLag } from './lagging-replica.ts'
 import type { Stage } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
@@ -22,25 +22,25 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   const producer = client.producer()
   await sendLabels(producer, topic.name, numbers(1, 5)).done
   await beginLag(stage, topic)
-  stage.tell(
+  stage.narrate(
     'A page with five comments is read from broker 3, an observer: no write waits for it. Now its link to the leader stalls.',
   )
   const { token, replicas } = await producer.send({ topic: topic.name, key: '6', value: 'Nice photo!' })
-  stage.tell(
+  stage.narrate(
     `Alice posts comment 6. Her receipt says that brokers ${replicas.map(({ id }) => id).join(' and ')} have it, and has a token that names its place in the log.`,
   )
 
-  const page = { topic: topic.name, readFrom: 3, maxWaitMs: PATIENCE_MS }
-  const without = shown(await client.read(page))
-  stage.tell(
+  const page = { topic: topic.name, readFrom: 3, maxWaitMs: READ_TIMEOUT_MS }
+  const without = readLabels(await client.read(page))
+  stage.narrate(
     `WITHOUT THE TOKEN she reloads and sees ${without}. Her comment is safe, but to her it looks lost.`,
   )
-  const impatient = await outcomeOf(client.read({ ...page, after: token, maxWaitMs: 100 }))
-  stage.tell(
+  const impatient = await labelsOrErrorCode(client.read({ ...page, after: token, maxWaitMs: 100 }))
+  stage.narrate(
     `WITH THE TOKEN, read({ after: token }), broker 3 knows that it lacks something. A read in a hurry gets ${impatient}.`,
   )
-  const patient = shown(await readThroughLag(stage, topic, () => client.read({ ...page, after: token })))
-  stage.tell(`A patient read waits until the link recovers. Alice sees ${patient}.`)
+  const patient = readLabels(await readThroughLag(stage, topic, () => client.read({ ...page, after: token })))
+  stage.narrate(`A patient read waits until the link recovers. Alice sees ${patient}.`)
   return [
     { claim: 'Without the token Alice missed her own write.', seen: without, expected: '1-5' },
     {

@@ -1,8 +1,8 @@
 import type { Producer } from '../../client/producer/producer.ts'
 import { seconds } from '../terminal/output.ts'
 import { FIND_PID } from './by-hand.ts'
-import { BROKERS } from './cast.ts'
 import { numbers, sendLabels } from './labels.ts'
+import { BROKERS } from './node-ids.ts'
 import type { Stage } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
@@ -44,22 +44,22 @@ async function play(stage: Stage): Promise<readonly Check[]> {
     }
   }
   const endStall = async (): Promise<void> => {
-    await stage.letPass(STALL_MS)
+    await stage.sleep(STALL_MS)
     cluster.heal()
   }
   await sendLabels(careful, topic.name, numbers(1, 50)).done
   await stage.settled()
-  stage.tell(
+  stage.narrate(
     `From now on the link to broker 3 stalls for about ${seconds(STALL_MS)} at each write. The rows show the moment of the acknowledgement.`,
   )
 
   const [synchronous] = await Promise.all([write(careful, '51'), endStall()])
-  stage.tell(
+  stage.narrate(
     `SYNCHRONOUS, acks=all: record 51 took ${synchronous.took}. It is safe, but the slowest follower sets the pace.`,
   )
 
   const asynchronous = await write(client.producer({ acks: 1 }), '52')
-  stage.tell(
+  stage.narrate(
     `ASYNCHRONOUS, acks=1: record 52 took ${asynchronous.took}. The leader waits for no follower, so its crash could lose the record.`,
   )
   await endStall()
@@ -67,14 +67,14 @@ async function play(stage: Stage): Promise<readonly Check[]> {
 
   await client.admin.demoteReplica({ topic: topic.name, partition: 0, broker: 3 })
   await stage.settled()
-  stage.tell('Broker 3 becomes an observer: it copies, but does not count.')
+  stage.narrate('Broker 3 becomes an observer: it copies, but does not count.')
   const observed = await write(careful, '53')
-  stage.tell(
+  stage.narrate(
     `OBSERVER, acks=all: record 53 took ${observed.took}. It is on two disks, and the slow broker delays no write.`,
   )
   await endStall()
   await stage.settled()
-  stage.tell('The observer catches up in its own time.')
+  stage.narrate('The observer catches up in its own time.')
   return [
     {
       claim: 'Synchronous: the acknowledgement waited for all three copies.',

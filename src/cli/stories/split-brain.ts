@@ -1,6 +1,6 @@
 import { FIND_PID } from './by-hand.ts'
-import { BROKERS, CONTROLLER } from './cast.ts'
 import { numbers, ranges, sendLabels } from './labels.ts'
+import { BROKERS, CONTROLLER } from './node-ids.ts'
 import type { Stage } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
@@ -28,16 +28,16 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   const alice = stage.client.producer()
   await sendLabels(alice, topic.name, numbers(1, 50)).done
   await stage.settled()
-  stage.tell(`Broker 1 leads in epoch ${topic.state.leaderEpoch}. Each election raises that number.`)
+  stage.narrate(`Broker 1 leads in epoch ${topic.state.leaderEpoch}. Each election raises that number.`)
 
   cluster.partition([1, 'clients'], [2, 3, CONTROLLER])
-  stage.tell('The network splits. Only Alice still reaches broker 1.')
+  stage.narrate('The network splits. Only Alice still reaches broker 1.')
   await stage.settled([2, 3])
-  stage.tell(
+  stage.narrate(
     `The controller gives up on it and elects broker ${topic.state.leader} in epoch ${topic.state.leaderEpoch}. The news cannot reach broker 1: now two act as leader.`,
   )
-  await sendLabels(stage.outsider(2).producer(), topic.name, numbers(51, 60)).done
-  stage.tell('Bob writes 51-60 to the new leader: acknowledged.')
+  await sendLabels(stage.externalClient(2).producer(), topic.name, numbers(51, 60)).done
+  stage.narrate('Bob writes 51-60 to the new leader: acknowledged.')
 
   // Heal and partition again synchronously, so that no message slips through on the links that stay cut.
   cluster.heal()
@@ -45,20 +45,20 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   cluster.partition(['clients'], [2, 3])
   const sending = sendLabels(alice, topic.name, ['X'])
   await stage.until('the old leader has written X', () => topic.log(1).endsWith('X'))
-  stage.tell(
+  stage.narrate(
     'Broker 1 is back among the brokers, but has no news from the controller. Alice sends it X, and the logs disagree.',
   )
-  await stage.letPass(ATTEMPT_MS)
+  await stage.sleep(ATTEMPT_MS)
   const leadersCount = BROKERS.filter((id) => topic.leads(id)).length
   const acknowledged = ranges(sending.acknowledged)
-  stage.tell(
+  stage.narrate(
     `With acks=all it needs its followers to copy X, but they ignore an old epoch. Acknowledgements for Alice: ${acknowledged}.`,
   )
 
   cluster.heal()
   await sending.done
   await stage.settled()
-  stage.tell(
+  stage.narrate(
     "Broker 1 learns of the new epoch, steps down and drops X. Alice's producer sends X again, to the true leader.",
   )
   return [

@@ -8,14 +8,14 @@ import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
 import { AttendedClock } from './attended-clock.ts'
-import { BROKERS } from './cast.ts'
+import { BROKERS } from './node-ids.ts'
 import { rowLines } from './row.ts'
 import { TopicWatch } from './topic-watch.ts'
 
 const POLL_MS = 5
 
 /** Long timeouts, so that a busy machine causes no unscripted failovers. A story overrides the timeout that it demonstrates. */
-const PATIENT_SETTINGS: TestSettings = {
+const LONG_TIMEOUTS: TestSettings = {
   'broker.session.timeout.ms': 600_000,
   'replica.lag.time.max.ms': 600_000,
   // A leader drops a silent follower from the ISR after three times this.
@@ -43,7 +43,7 @@ export class Stage {
   readonly #print: Print
   readonly #alarms: ReadonlySet<string>
   readonly #down = new Set<NodeId>()
-  readonly #outsiders: Client[] = []
+  readonly #externalClients: Client[] = []
   readonly #closed = new AbortController()
   readonly #startMs = performance.now()
   #topic: TopicWatch | null = null
@@ -67,7 +67,7 @@ export class Stage {
       isControllerApart: true,
       sockets: true,
       storage: 'directory',
-      settings: { ...PATIENT_SETTINGS, ...settings },
+      settings: { ...LONG_TIMEOUTS, ...settings },
       log: alarmLog(alarms, {}),
     }).catch((error: unknown) => {
       clock.stop()
@@ -99,7 +99,7 @@ export class Stage {
   }
 
   /** Prints a row of narration with the current logs of the brokers. */
-  tell(text: string): void {
+  narrate(text: string): void {
     this.#closed.signal.throwIfAborted()
     const topic = this.#topic!
     const logs = BROKERS.map((id) =>
@@ -111,7 +111,7 @@ export class Stage {
   /** Polls until `isMet`, bounded only by the story's timeout. @param condition completes the phrase "waited until" */
   async until(condition: string, isMet: () => boolean): Promise<void> {
     this.awaited = condition
-    while (!isMet()) await this.letPass(POLL_MS)
+    while (!isMet()) await this.sleep(POLL_MS)
     this.awaited = null
   }
 
@@ -121,19 +121,19 @@ export class Stage {
   }
 
   /** Makes a fault last long enough to show in the printed times. A story's checks must pass with any duration. */
-  letPass(ms: number): Promise<void> {
+  sleep(ms: number): Promise<void> {
     return delay(ms, undefined, { signal: this.#closed.signal })
   }
 
   /** Whether broker `id` has logged that it cannot reach broker `other`. */
-  hasMissed(id: NodeId, other: NodeId): boolean {
+  hasReportedUnreachable(id: NodeId, other: NodeId): boolean {
     return this.#alarms.has(`${id} ${other}`)
   }
 
   /** Creates a client that bootstraps from this broker and is not affected by network partitions. */
-  outsider(id: NodeId): Client {
+  externalClient(id: NodeId): Client {
     const client = createClient({ bootstrap: this.cluster.server(id).url, log: null })
-    this.#outsiders.push(client)
+    this.#externalClients.push(client)
     return client
   }
 
@@ -157,7 +157,7 @@ export class Stage {
     this.#clock.stop()
     await Promise.allSettled([
       this.#change,
-      ...this.#outsiders.map((client) => client.close({ timeoutMs: 0 })),
+      ...this.#externalClients.map((client) => client.close({ timeoutMs: 0 })),
     ])
     await this.cluster.stop()
   }

@@ -12,8 +12,8 @@ import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
 import { nodeName } from '../../testing/cluster/node-lifecycle.ts'
 import type { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import { logBytes } from '../chaos/chaos-replicas.ts'
-import { BROKERS, CONTROLLER } from './cast.ts'
-import { labelOf, ranges } from './labels.ts'
+import { ranges, recordLabel } from './labels.ts'
+import { BROKERS, CONTROLLER } from './node-ids.ts'
 
 type Broker = NonNullable<NodeServer['broker']>
 
@@ -116,7 +116,7 @@ export class TopicWatch {
     try {
       forEachBatch(bytes, (position, sizeBytes) => {
         labels.push(
-          ...readRecords(bytes.subarray(position, position + sizeBytes), { cpu: this.#cpu }).map(labelOf),
+          ...readRecords(bytes.subarray(position, position + sizeBytes), { cpu: this.#cpu }).map(recordLabel),
         )
       })
     } catch (error) {

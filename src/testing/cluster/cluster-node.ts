@@ -48,7 +48,7 @@ export class ClusterNode {
   readonly #lifecycle = new NodeLifecycle<RunState>()
   #lastFailures: readonly ProcessFailure[] = []
   /** Resolves when the files and sockets of earlier runs are closed. */
-  #ending: Promise<unknown> = Promise.resolve()
+  #cleanup: Promise<unknown> = Promise.resolve()
 
   constructor(options: ClusterNodeOptions) {
     this.#options = options
@@ -92,7 +92,7 @@ export class ClusterNode {
       })
     })
     this.#lastFailures = run.process.failures
-    await this.#ending
+    await this.#cleanup
     try {
       run.server = await Promise.race([this.#startServer(run), run.end.promise])
       this.kafka = run.server.kafka
@@ -143,7 +143,9 @@ export class ClusterNode {
         fileSystem: this.storage.fileSystem,
         transport: run.endpoint,
         listeners: run.endpoint,
-        ...(kafkaPort !== null && { frameListeners: kafkaPort.ofRun(() => this.#lifecycle.run === run) }),
+        ...(kafkaPort !== null && {
+          frameListeners: kafkaPort.listenerFactory(() => this.#lifecycle.run === run),
+        }),
         log: log.child({ nodeId: id }),
       },
       flags: { ...config, 'node.id': id, 'log.dir': this.storage.path },
@@ -161,12 +163,12 @@ export class ClusterNode {
     this.#lifecycle.end()
     const detail = `node ${this.id} ended meanwhile${this.failures.map((failure) => `: ${failure}`).join('')}`
     run.end.reject(new VltavaError('INVALID_ARGUMENT', detail))
-    this.#ending = Promise.all([
-      this.#ending,
+    this.#cleanup = Promise.all([
+      this.#cleanup,
       endStorage(),
       run.endpoint.die(),
       this.#options.kafkaPort?.close(),
     ])
-    await this.#ending
+    await this.#cleanup
   }
 }

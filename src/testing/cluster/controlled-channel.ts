@@ -5,7 +5,7 @@ import { CLOSE_CODES } from '../../net/close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from '../../net/transport.ts'
 
 const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
-const SILENT: CloseReason = {
+const KEEPALIVE_TIMEOUT: CloseReason = {
   code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code,
   reason: `no sign of life for ${KEEPALIVE_TIMEOUT_MS} ms`,
 }
@@ -27,20 +27,20 @@ export class ControlledChannel implements Channel {
   readonly #clock: Clock
   readonly #onGone: (channel: ControlledChannel) => void
   #handlers: ChannelHandlers | null = null
-  #isHeld = false
+  #isBlocked = false
   /** Incremented by each `hold`, so that a pending release does not undo a later hold. */
   #holds = 0
   /** Aborts a channel that stays blocked for too long. */
-  #silence: Timer | null = null
+  #keepaliveTimer: Timer | null = null
   /** Events received while blocked, in order. `release` delivers them. */
   readonly #arrived: (() => void)[] = []
   readonly #unsent: (readonly Uint8Array[])[] = []
   #unsentBytes = 0
   /** Set if the owner closed the channel while it was blocked. Closes the underlying channel on release. */
-  #ending: (() => void) | null = null
+  #deferredClose: (() => void) | null = null
   /** `closing`: the owner has called close and still gets `onClose`. `gone`: the owner gets no more events. */
   #state: 'open' | 'closing' | 'gone' = 'open'
-  #isOver = false
+  #isClosed = false
 
   constructor(options: ControlledChannelOptions) {
     this.#channel = options.channel
@@ -72,7 +72,7 @@ export class ControlledChannel implements Channel {
 
   send(parts: readonly Uint8Array[]): void {
     if (this.#state !== 'open') return
-    if (!this.#isHeld) {
+    if (!this.#isBlocked) {
       this.#channel.send(parts)
       return
     }
@@ -83,64 +83,64 @@ export class ControlledChannel implements Channel {
   close(code: number, reason: string): void {
     if (this.#state === 'gone') return
     this.#state = 'closing'
-    if (this.#isHeld) this.#endHeld({ code, reason }, () => this.#channel.close(code, reason))
+    if (this.#isBlocked) this.#closeWhileBlocked({ code, reason }, () => this.#channel.close(code, reason))
     else this.#channel.close(code, reason)
   }
 
   abort(reason: CloseReason = ABNORMAL): void {
     if (this.#state === 'gone') return
     this.#state = 'closing'
-    if (this.#isHeld) this.#endHeld(reason, () => this.#channel.abort())
+    if (this.#isBlocked) this.#closeWhileBlocked(reason, () => this.#channel.abort())
     else this.#channel.abort(reason)
   }
 
   /** Buffers all messages until `release`. */
   hold(): void {
-    this.#isHeld = true
+    this.#isBlocked = true
     this.#holds++
-    this.#silence ??= this.#clock.setTimer(KEEPALIVE_TIMEOUT_MS, () => this.abort(SILENT))
+    this.#keepaliveTimer ??= this.#clock.setTimer(KEEPALIVE_TIMEOUT_MS, () => this.abort(KEEPALIVE_TIMEOUT))
   }
 
   /** Delivers the buffered messages in a later event loop turn. */
   release(): void {
     const holds = this.#holds
     this.#clock.afterPendingIo(() => {
-      if (!this.#isHeld || holds !== this.#holds) return
-      this.#letThrough()
-      this.#sendHeld()
+      if (!this.#isBlocked || holds !== this.#holds) return
+      this.#unblock()
+      this.#flushUnsent()
       for (const deliver of this.#arrived.splice(0)) deliver()
     })
   }
 
   /** Simulates a crash of the owner's process: the owner gets no more events, and the peer sees close code 1006. */
   die(): void {
-    if (this.#isOver) return
+    if (this.#isClosed) return
     this.#state = 'gone'
-    if (this.#isHeld) this.#ending = () => this.#channel.abort()
-    else this.#endNow()
+    if (this.#isBlocked) this.#deferredClose = () => this.#channel.abort()
+    else this.#abortNow()
   }
 
   /** Like `die`, but takes effect even while the channel is blocked. */
   destroy(): void {
     this.#state = 'gone'
-    this.#letThrough()
-    this.#endNow()
+    this.#unblock()
+    this.#abortNow()
   }
 
-  #letThrough(): void {
-    this.#isHeld = false
-    this.#silence?.cancel()
-    this.#silence = null
+  #unblock(): void {
+    this.#isBlocked = false
+    this.#keepaliveTimer?.cancel()
+    this.#keepaliveTimer = null
   }
 
-  #endNow(): void {
+  #abortNow(): void {
     this.#channel.abort()
     // A channel that was never started would not report its close.
     if (this.#handlers === null) this.start({ onMessage() {}, onClose() {} })
   }
 
   #arrive(deliver: () => void): void {
-    if (this.#isHeld) this.#arrived.push(deliver)
+    if (this.#isBlocked) this.#arrived.push(deliver)
     else deliver()
   }
 
@@ -153,18 +153,18 @@ export class ControlledChannel implements Channel {
   }
 
   #closed(reason: CloseReason): void {
-    if (this.#isOver) return
-    this.#isOver = true
-    const isHeard = this.#state !== 'gone'
+    if (this.#isClosed) return
+    this.#isClosed = true
+    const shouldNotify = this.#state !== 'gone'
     this.#state = 'gone'
-    if (isHeard) this.#handlers!.onClose(reason)
+    if (shouldNotify) this.#handlers!.onClose(reason)
     this.#onGone(this)
   }
 
   /** Reports the close to the owner now. The underlying channel stays open until the release. */
-  #endHeld(reason: CloseReason, pass: () => void): void {
-    if (this.#ending !== null) return
-    this.#ending = pass
+  #closeWhileBlocked(reason: CloseReason, closeUnderlying: () => void): void {
+    if (this.#deferredClose !== null) return
+    this.#deferredClose = closeUnderlying
     this.#clock.afterPendingIo(() => {
       if (this.#state === 'gone') return
       this.#state = 'gone'
@@ -172,11 +172,11 @@ export class ControlledChannel implements Channel {
     })
   }
 
-  #sendHeld(): void {
+  #flushUnsent(): void {
     const hadUnsent = this.#unsentBytes > 0
     for (const parts of this.#unsent.splice(0)) this.#channel.send(parts)
     this.#unsentBytes = 0
-    if (this.#ending !== null) this.#ending()
+    if (this.#deferredClose !== null) this.#deferredClose()
     else if (hadUnsent && this.#channel.bufferedBytes === 0) this.#drained()
   }
 }

@@ -38,7 +38,7 @@ export class ControlledNetwork {
   }
 
   setOwner(url: string, party: string): void {
-    this.#owners.set(keyOf(url), party)
+    this.#owners.set(hostPort(url), party)
   }
 
   /** Creates the network interface for one process lifetime of a party. */
@@ -48,21 +48,21 @@ export class ControlledNetwork {
       clock,
       network: endpoint(party),
       whenOpen: (url, options) => this.#whenOpen(party, url, options),
-      onDialled: (url, channel) => this.#dialled(party, url, channel),
+      onDialled: (url, channel) => this.#trackChannel(party, url, channel),
       onGone: (channel) => this.#forget(channel),
     })
   }
 
   /** Cuts every link between the two groups in both directions, until `heal`. */
   partition(groupA: readonly string[], groupB: readonly string[]): void {
-    for (const a of groupA) for (const b of groupB) this.#cuts.add(cutOf(a, b))
+    for (const a of groupA) for (const b of groupB) this.#cuts.add(linkKey(a, b))
     for (const { from, to, channel } of this.#links) if (this.#isCut(from, to)) channel.hold()
   }
 
   heal(): void {
     this.#cuts.clear()
     for (const { channel } of [...this.#links]) channel.release()
-    for (const goOn of [...this.#waiting]) goOn()
+    for (const resume of [...this.#waiting]) resume()
   }
 
   /** Closes all channels, including blocked ones. */
@@ -71,40 +71,40 @@ export class ControlledNetwork {
   }
 
   #isCut(source: string, target: string | undefined): boolean {
-    return target !== undefined && this.#cuts.has(cutOf(source, target))
+    return target !== undefined && this.#cuts.has(linkKey(source, target))
   }
 
   /** Waits until the link is not cut. Resolves to the remaining connect timeout in milliseconds. */
   #whenOpen(source: string, url: string, options: ConnectOptions): Promise<number> {
     const { timeoutMs, signal } = options
-    const target = this.#owners.get(keyOf(url))
+    const target = this.#owners.get(hostPort(url))
     if (!this.#isCut(source, target)) return Promise.resolve(timeoutMs)
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
     return new Promise((resolve, reject) => {
       const settle = (): void => {
         timer.cancel()
-        this.#waiting.delete(goOn)
-        signal?.removeEventListener('abort', giveUp)
+        this.#waiting.delete(resume)
+        signal?.removeEventListener('abort', onAbort)
       }
       const fail = (problem: string): void => {
         settle()
         reject(new VltavaError('CONNECTION_FAILED', `${url}: ${problem}`))
       }
-      const goOn = (): void => {
+      const resume = (): void => {
         settle()
         resolve(Math.max(1, timeoutMs - (clock.monotonicMs() - startMs)))
       }
-      const giveUp = (): void => fail('the caller gave up.')
+      const onAbort = (): void => fail('the caller gave up.')
       const timer = clock.setTimer(timeoutMs, () => fail(`no channel was opened within ${timeoutMs} ms.`))
-      this.#waiting.add(goOn)
-      signal?.addEventListener('abort', giveUp)
-      if (signal?.aborted === true) giveUp()
+      this.#waiting.add(resume)
+      signal?.addEventListener('abort', onAbort)
+      if (signal?.aborted === true) onAbort()
     })
   }
 
-  #dialled(source: string, url: string, channel: ControlledChannel): void {
-    const target = this.#owners.get(keyOf(url))
+  #trackChannel(source: string, url: string, channel: ControlledChannel): void {
+    const target = this.#owners.get(hostPort(url))
     if (target === undefined) return
     this.#links.add({ from: source, to: target, channel })
     if (this.#isCut(source, target)) channel.hold()
@@ -220,11 +220,11 @@ export class ControlledEndpoint implements Transport, ListenerFactory {
   }
 }
 
-function keyOf(url: string): string {
+function hostPort(url: string): string {
   const { host, port } = parseServerUrl(url)
   return `${host}:${port}`
 }
 
-function cutOf(a: string, b: string): string {
+function linkKey(a: string, b: string): string {
   return a < b ? `${a} ${b}` : `${b} ${a}`
 }

@@ -12,7 +12,7 @@ export class HaltingFileSystem implements FileSystem {
   readonly #fileSystem: FileSystem
   readonly #open = new Set<FileHandle>()
   #isHalted = false
-  #underWay = 0
+  #inFlight = 0
   readonly #idle = deferred<void>()
 
   constructor(fileSystem: FileSystem) {
@@ -22,7 +22,7 @@ export class HaltingFileSystem implements FileSystem {
   /** Resolves when no operation is in progress and every file is closed. */
   async halt(): Promise<void> {
     this.#isHalted = true
-    if (this.#underWay > 0) await this.#idle.promise
+    if (this.#inFlight > 0) await this.#idle.promise
     await Promise.all([...this.#open].map((handle) => handle.close()))
     this.#open.clear()
   }
@@ -89,11 +89,11 @@ export class HaltingFileSystem implements FileSystem {
   #run<T>(operation: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#isHalted) return
-      this.#underWay++
-      const settle = (tell: () => void): void => {
-        this.#underWay--
-        if (!this.#isHalted) tell()
-        else if (this.#underWay === 0) this.#idle.resolve()
+      this.#inFlight++
+      const settle = (deliver: () => void): void => {
+        this.#inFlight--
+        if (!this.#isHalted) deliver()
+        else if (this.#inFlight === 0) this.#idle.resolve()
       }
       operation().then(
         (value) => settle(() => resolve(value)),

@@ -18,7 +18,7 @@ export class KafkaPort {
   }
 
   /** @param isAlive false once the process was killed; `listen` then never settles */
-  ofRun(isAlive: () => boolean): FrameListenerFactory {
+  listenerFactory(isAlive: () => boolean): FrameListenerFactory {
     return {
       listen: async (options) => {
         if (!isAlive()) return new Promise<never>(() => {})

@@ -20,32 +20,32 @@ export interface NodePortOptions {
 export class NodePort implements ListenerFactory {
   readonly port: number
   readonly #options: NodePortOptions
-  readonly #door: Door
+  readonly #queue: AcceptQueue
   /** The listener opened in advance; null once the node has taken it over. */
   #reserved: Listener | null
 
   private constructor(
     options: NodePortOptions,
-    reserved: { readonly listener: Listener; readonly door: Door },
+    reserved: { readonly listener: Listener; readonly queue: AcceptQueue },
   ) {
     this.#options = options
-    this.#door = reserved.door
+    this.#queue = reserved.queue
     this.#reserved = reserved.listener
     this.port = reserved.listener.port
   }
 
   static async reserve(options: NodePortOptions): Promise<NodePort> {
-    const door = new Door()
+    const door = new AcceptQueue()
     const { host, allowedOrigins } = options
     const listener = await options.listeners.listen({
       host,
       port: 0,
       allowedOrigins,
       consoleOrigins: () => door.owner?.consoleOrigins?.() ?? [],
-      onChannel: (channel) => door.enter(channel),
+      onChannel: (channel) => door.accept(channel),
       httpHandler: (request) => door.owner?.httpHandler?.(request) ?? null,
     })
-    return new NodePort(options, { listener, door })
+    return new NodePort(options, { listener, queue: door })
   }
 
   async listen(options: ListenOptions): Promise<Listener> {
@@ -53,7 +53,7 @@ export class NodePort implements ListenerFactory {
     if (reserved === null)
       return await reopen(this.#options.clock, () => this.#options.listeners.listen(options))
     this.#reserved = null
-    this.#door.open(options)
+    this.#queue.open(options)
     return reserved
   }
 
@@ -70,19 +70,19 @@ export async function reopen(clock: Clock, listen: () => Promise<Listener>): Pro
     try {
       return await listen()
     } catch (thrown) {
-      const isOver = clock.monotonicMs() >= deadlineMs
-      if (isOver || toVltavaError(thrown).code !== 'INVALID_ARGUMENT') throw thrown
+      const hasTimedOut = clock.monotonicMs() >= deadlineMs
+      if (hasTimedOut || toVltavaError(thrown).code !== 'INVALID_ARGUMENT') throw thrown
       await new Promise<void>((resolve) => clock.setTimer(REOPEN_PAUSE_MS, resolve))
     }
   }
 }
 
 /** Queues connections until the node listens. */
-class Door {
+class AcceptQueue {
   readonly #waiting: Channel[] = []
   owner: ListenOptions | null = null
 
-  enter(channel: Channel): void {
+  accept(channel: Channel): void {
     if (this.owner === null) this.#waiting.push(channel)
     else this.owner.onChannel(channel)
   }

@@ -9,7 +9,7 @@ import {
 } from '../../client/common/options.ts'
 import { checkRealTimers } from './real-timers-check.ts'
 import { TestCluster } from './test-cluster.ts'
-import { checkTestSettings, settingsOption, type TestSettings } from './test-settings.ts'
+import { checkTestSettings, isSeed, settingsOption, type TestSettings } from './test-settings.ts'
 
 /**
  * Short intervals, so that the cluster forms, detects a crash and elects new leaders within a few hundred milliseconds. The
@@ -43,8 +43,7 @@ const START_CLUSTER_OPTIONS = {
   seed: customOption<number | null>({
     fallback: null,
     allowed: 'an integer from 0 to 4294967295, or null',
-    check: (value) =>
-      value === null || (Number.isInteger(value) && (value as number) >= 0 && (value as number) < 2 ** 32),
+    check: (value) => value === null || isSeed(value),
   }),
   /** A logger for the nodes, such as `console`; any logger that `createClient` accepts. Default: no logging. */
   log: LOG_OPTION,

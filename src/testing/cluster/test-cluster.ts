@@ -78,21 +78,21 @@ export class TestCluster {
   readonly #clients: Client[] = []
   #stopping: Promise<void> | null = null
 
-  private constructor(base: Base) {
-    const { parts, clock, random, ports, directory } = base
+  private constructor(resources: Resources) {
+    const { parts, clock, random, ports, directory } = resources
     this.clock = clock
     this.directory = directory
     this.#parts = parts
     this.#random = random
     this.#ports = ports
-    const ids = Array.from({ length: nodesCountOf(parts) }, (_, i) => i + 1)
-    const addresses = ids.map((id) => addressOf(base, id))
+    const ids = Array.from({ length: nodeCount(parts) }, (_, i) => i + 1)
+    const addresses = ids.map((id) => nodeAddress(resources, id))
     const urls = addresses.map(({ host, port }) => `ws://${host}:${port}`)
     this.bootstrap = urls.slice(0, parts.brokers).join(',')
-    this.#network = new ControlledNetwork({ clock, endpoint: endpointsOf(base) })
+    this.#network = new ControlledNetwork({ clock, endpoint: endpointFactory(resources) })
     for (const id of ids) this.#network.setOwner(urls[id - 1]!, nodeName(id))
     const voters = ids
-      .filter((id) => rolesOf(parts, id) !== 'broker')
+      .filter((id) => processRoles(parts, id) !== 'broker')
       .map((id) => `${id}@${addresses[id - 1]!.host}:${addresses[id - 1]!.port}`)
       .join(',')
     const secret = new Uint8Array(SECRET_BYTES)
@@ -108,11 +108,11 @@ export class TestCluster {
           secret,
           log: parts.log ?? silentLog,
           network: this.#network,
-          storage: storageOf(base, id),
+          storage: createStorage(resources, id),
           kafkaPort: parts.sockets ? new KafkaPort({ clock, log: parts.log ?? silentLog }) : null,
           config: {
             ...parts.settings,
-            'process.roles': rolesOf(parts, id),
+            'process.roles': processRoles(parts, id),
             'listener.host': addresses[id - 1]!.host,
             'listener.port': addresses[id - 1]!.port,
             'kafka.listener.port': kafkaPort > 0 ? kafkaPort + id - 1 : kafkaPort,
@@ -127,7 +127,7 @@ export class TestCluster {
    * @throws VltavaError like NodeServer.start and `whenReady`, after cleaning up
    */
   static async start(parts: TestClusterParts): Promise<TestCluster> {
-    const cluster = new TestCluster(await makeBase(parts))
+    const cluster = new TestCluster(await createResources(parts))
     try {
       await Promise.all(cluster.#nodes.map((node) => node.start()))
       await cluster.whenReady()
@@ -213,7 +213,7 @@ export class TestCluster {
    */
   partition(groupA: readonly Party[], groupB: readonly Party[]): void {
     checkGroups(groupA, groupB)
-    this.#network.partition(this.#namesOf(groupA), this.#namesOf(groupB))
+    this.#network.partition(this.#partyNames(groupA), this.#partyNames(groupB))
   }
 
   /** Removes all network partitions and delivers the messages that were held back. */
@@ -236,10 +236,10 @@ export class TestCluster {
         const detail = `Node ${failed.id} has ended by itself: ${failed.failures.join('; ')}`
         throw new VltavaError('UNKNOWN_SERVER_ERROR', detail)
       }
-      const late = this.#nodes.filter(({ isRunning, isReady }) => isRunning && !isReady)
-      if (late.length === 0) return
+      const notReady = this.#nodes.filter(({ isRunning, isReady }) => isRunning && !isReady)
+      if (notReady.length === 0) return
       if (this.clock.monotonicMs() > deadlineMs) {
-        const ids = late.map(({ id }) => id).join(', ')
+        const ids = notReady.map(({ id }) => id).join(', ')
         throw new VltavaError('REQUEST_TIMED_OUT', `Not ready within ${timeoutMs} ms: node ${ids}.`)
       }
       await new Promise<void>((resolve) => this.clock.setTimer(READY_POLL_MS, resolve))
@@ -293,7 +293,7 @@ export class TestCluster {
     throw new VltavaError('INVALID_ARGUMENT', `There is no node ${String(id)}; ${range}.`)
   }
 
-  #namesOf(group: readonly Party[]): readonly string[] {
+  #partyNames(group: readonly Party[]): readonly string[] {
     return group.map((party) => (party === CLIENTS ? CLIENTS : this.#node(party).name))
   }
 }
@@ -309,7 +309,7 @@ export function checkGroups(
 }
 
 /** The resources that are set up before the nodes are created. */
-interface Base {
+interface Resources {
   readonly parts: TestClusterParts
   readonly clock: Clock
   readonly random: Random
@@ -318,14 +318,14 @@ interface Base {
   readonly directory: string | null
 }
 
-async function makeBase(parts: TestClusterParts): Promise<Base> {
+async function createResources(parts: TestClusterParts): Promise<Resources> {
   const clock = parts.clock ?? createNodeClock()
   const seed = parts.seed ?? null
   const random = seed === null ? createNodeRandom() : seededRandom(seed)
   const listeners = new WsListenerFactory({ clock, log: parts.log ?? silentLog })
   const allowedOrigins = originsIn(String(parts.settings?.['allowed.origins'] ?? ''))
   const ports = await Promise.all(
-    Array.from({ length: parts.sockets ? nodesCountOf(parts) : 0 }, () =>
+    Array.from({ length: parts.sockets ? nodeCount(parts) : 0 }, () =>
       NodePort.reserve({ clock, listeners, host: HOST, allowedOrigins }),
     ),
   )
@@ -334,22 +334,22 @@ async function makeBase(parts: TestClusterParts): Promise<Base> {
   return { parts, clock, random, ports, directory }
 }
 
-function nodesCountOf({ brokers, isControllerApart = false }: TestClusterParts): number {
+function nodeCount({ brokers, isControllerApart = false }: TestClusterParts): number {
   return isControllerApart ? brokers + 1 : brokers
 }
 
-function rolesOf({ brokers, isControllerApart = false }: TestClusterParts, id: NodeId): string {
+function processRoles({ brokers, isControllerApart = false }: TestClusterParts, id: NodeId): string {
   if (!isControllerApart) return 'broker,controller'
   return id > brokers ? 'controller' : 'broker'
 }
 
-function addressOf({ ports }: Base, id: NodeId): { readonly host: string; readonly port: number } {
+function nodeAddress({ ports }: Resources, id: NodeId): { readonly host: string; readonly port: number } {
   const port = ports[id - 1]
   return port === undefined ? { host: nodeName(id), port: MEMORY_PORT } : { host: HOST, port: port.port }
 }
 
 /** The real or in-memory network that ControlledNetwork wraps. */
-function endpointsOf({ parts, clock, ports }: Base): (party: string) => Transport & ListenerFactory {
+function endpointFactory({ parts, clock, ports }: Resources): (party: string) => Transport & ListenerFactory {
   if (!parts.sockets) {
     const network = new MemoryNetwork(clock)
     return (party) => network.endpoint(party)
@@ -361,7 +361,7 @@ function endpointsOf({ parts, clock, ports }: Base): (party: string) => Transpor
   })
 }
 
-function storageOf({ parts, directory }: Base, id: NodeId): NodeStorage {
+function createStorage({ parts, directory }: Resources, id: NodeId): NodeStorage {
   if (directory === null) return new MemoryStorage(parts.disk?.(id))
   return new DirectoryStorage({ fileSystem: new NodeFileSystem(), directory, name: nodeName(id) })
 }

@@ -25,6 +25,12 @@ export type TestSettingName = Exclude<NodeSettingName, (typeof SET_BY_CLUSTER)[n
 /** Node settings by name, such as `{ 'broker.session.timeout.ms': 1_000 }`. */
 export type TestSettings = { readonly [Name in TestSettingName]?: string | number | undefined }
 
+export const SEED_MAX = 2 ** 32 - 1
+
+export function isSeed(value: unknown): boolean {
+  return Number.isInteger(value) && (value as number) >= 0 && (value as number) <= SEED_MAX
+}
+
 /** The `settings` option. `checkTestSettings` validates its names and values. */
 export const settingsOption = customOption<TestSettings>({
   fallback: {},

@@ -27,7 +27,7 @@ export class ChannelPair {
   readonly dialer: SimulatedChannel
   readonly accepted: SimulatedChannel
   readonly #options: ChannelPairOptions
-  readonly #there: Pipe
+  readonly #forward: Pipe
   readonly #back: Pipe
 
   constructor(options: ChannelPairOptions) {
@@ -53,7 +53,7 @@ export class ChannelPair {
     })
     const link = links.get(dialer.name, acceptor.name)
     const backLink = links.get(acceptor.name, dialer.name)
-    this.#there = new Pipe({
+    this.#forward = new Pipe({
       context,
       route: `${dialer.name}>${acceptor.name} #${number}`,
       source: this.dialer,
@@ -69,16 +69,16 @@ export class ChannelPair {
       link: backLink,
       backLink: link,
     })
-    Pipe.join(this.#there, this.#back)
-    this.dialer.attach({ outgoing: this.#there, incoming: this.#back })
-    this.accepted.attach({ outgoing: this.#back, incoming: this.#there })
+    Pipe.join(this.#forward, this.#back)
+    this.dialer.attach({ outgoing: this.#forward, incoming: this.#back })
+    this.accepted.attach({ outgoing: this.#back, incoming: this.#forward })
     this.#back.put({ kind: 'opened' })
   }
 
   /** Whether both ends are open and no reset is in flight. */
-  get isWhole(): boolean {
+  get isIntact(): boolean {
     const { dialer, accepted } = this
-    return !dialer.isGone && !accepted.isGone && !this.#there.hasReset && !this.#back.hasReset
+    return !dialer.isGone && !accepted.isGone && !this.#forward.hasReset && !this.#back.hasReset
   }
 
   get names(): readonly [dialer: string, acceptor: string] {
@@ -89,14 +89,14 @@ export class ChannelPair {
   break(): void {
     const { context } = this.#options
     context.counts.channelsBroken++
-    context.trace?.event(`break ${this.#there.route}`)
-    this.#there.break()
+    context.trace?.event(`break ${this.#forward.route}`)
+    this.#forward.break()
     this.#back.break()
   }
 
   /** Re-evaluates both pipes after a link, machine or channel end has changed. */
   refresh(): void {
-    this.#there.refresh()
+    this.#forward.refresh()
     this.#back.refresh()
   }
 

@@ -9,7 +9,7 @@ import type { SimulatedListener } from './simulated-listener.ts'
 
 /** The current state of the path from a connecting process to an address. */
 export interface Route {
-  readonly there: Link
+  readonly forward: Link
   readonly back: Link
   /** Whether either direction is blocked or the target machine is off. */
   readonly isStalled: boolean
@@ -60,7 +60,7 @@ export class Dial {
       this.#fail(`no channel was opened within ${timeoutMs} ms.`)
     }
     this.#timeout = setPartyTimer(this.#party, { delayMs: timeoutMs, callback })
-    signal?.addEventListener('abort', this.#giveUp)
+    signal?.addEventListener('abort', this.#onAbort)
     this.#trace('dial')
     this.refresh()
   }
@@ -69,9 +69,9 @@ export class Dial {
   refresh(): void {
     if (this.#state !== 'held') return
     const { random } = this.#options.context
-    const { there, back } = this.#options.route()
+    const { forward, back } = this.#options.route()
     this.#state = 'handshake'
-    const roundTripMs = there.drawLatencyMs(random) + back.drawLatencyMs(random)
+    const roundTripMs = forward.randomLatencyMs(random) + back.randomLatencyMs(random)
     const callback = (): void => this.#request()
     this.#handshake = setPartyTimer(this.#party, { delayMs: roundTripMs, callback })
   }
@@ -81,37 +81,37 @@ export class Dial {
     if (this.#party === party) {
       this.#settle()
     } else if (this.#state === 'requested' && this.#destination === party) {
-      this.#startAnew()
+      this.#retry()
     }
   }
 
-  readonly #giveUp = (): void => {
+  readonly #onAbort = (): void => {
     this.#fail('the caller gave up.')
   }
 
   #request(): void {
     const { context, route } = this.#options
-    const { there, isStalled, listener } = route()
+    const { forward, isStalled, listener } = route()
     if (isStalled) {
       this.#state = 'held'
-    } else if (listener === null || there.refuseDials) {
+    } else if (listener === null || forward.refuseDials) {
       context.counts.dialsRefused++
       this.#fail('connection refused; nothing listens there.')
     } else {
       this.#state = 'requested'
       this.#destination = listener.party
-      const delayMs = there.drawLatencyMs(context.random)
+      const delayMs = forward.randomLatencyMs(context.random)
       const callback = (): void => this.#arrive(listener)
       setPartyTimer(listener.party, { delayMs, callback })
     }
   }
 
   #arrive(listener: SimulatedListener): void {
-    const isLost = this.#options.route().there.blocked || listener.isClosed
+    const isLost = this.#options.route().forward.blocked || listener.isClosed
     if (this.#state === 'over') {
       if (!isLost) this.#arriveLate(listener)
     } else if (isLost) {
-      this.#startAnew()
+      this.#retry()
     } else {
       this.#state = 'answered'
       this.#channel = this.#accept(listener)
@@ -126,7 +126,7 @@ export class Dial {
     else channel.die()
   }
 
-  #startAnew(): void {
+  #retry(): void {
     this.#state = 'held'
     this.refresh()
   }
@@ -160,7 +160,7 @@ export class Dial {
     this.#state = 'over'
     this.#timeout.cancel()
     this.#handshake?.cancel()
-    this.#options.options.signal?.removeEventListener('abort', this.#giveUp)
+    this.#options.options.signal?.removeEventListener('abort', this.#onAbort)
     this.#options.onOver()
   }
 

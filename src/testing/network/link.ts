@@ -54,7 +54,7 @@ export class Link {
   }
 
   /** Rounded to microseconds, to keep traces readable. */
-  drawLatencyMs(random: Random): number {
+  randomLatencyMs(random: Random): number {
     const { minMs, meanMs } = this.#state.latency
     const ms = minMs - (meanMs - minMs) * Math.log((random.u32() + 1) / 2 ** 32)
     return Math.round(ms * 1_000) / 1_000

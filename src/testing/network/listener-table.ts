@@ -23,12 +23,12 @@ export class ListenerTable {
   }
 
   at(address: Address): SimulatedListener | null {
-    return this.#listeners.get(keyOf(address)) ?? null
+    return this.#listeners.get(hostPort(address)) ?? null
   }
 
   /** An address that never had a listener belongs to the party named like its host. */
   ownerName(address: Address): string {
-    return this.#ownerNames.get(keyOf(address)) ?? address.host
+    return this.#ownerNames.get(hostPort(address)) ?? address.host
   }
 
   listen(party: Party, options: ListenOptions): Promise<Listener> {
@@ -37,7 +37,7 @@ export class ListenerTable {
       if (!party.isAlive) return
       const { host } = options
       const port = options.port === 0 ? this.#freePort(host) : options.port
-      const key = keyOf({ host, port })
+      const key = hostPort({ host, port })
       if (this.#listeners.has(key)) {
         const detail = `port ${port} on ${host} is in use; choose another one, or stop what listens there.`
         const callback = (): void => reject(new VltavaError('INVALID_ARGUMENT', detail))
@@ -59,11 +59,11 @@ export class ListenerTable {
   }
 
   #freePort(host: string): number {
-    while (this.#listeners.has(keyOf({ host, port: this.#nextPort }))) this.#nextPort++
+    while (this.#listeners.has(hostPort({ host, port: this.#nextPort }))) this.#nextPort++
     return this.#nextPort++
   }
 }
 
-function keyOf({ host, port }: Address): string {
+function hostPort({ host, port }: Address): string {
   return `${host}:${port}`
 }

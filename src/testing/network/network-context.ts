@@ -15,7 +15,7 @@ export interface NetworkContext {
 }
 
 /** Picks a random time after which TCP gives up retransmitting. */
-export function drawRetransmitTimeoutMs({ random, retransmitTimeoutMs }: NetworkContext): number {
+export function randomRetransmitTimeoutMs({ random, retransmitTimeoutMs }: NetworkContext): number {
   const { minMs, maxMs } = retransmitTimeoutMs
   return minMs + random.below(Math.floor(maxMs - minMs) + 1)
 }

@@ -2,17 +2,17 @@ import type { CloseReason } from '../../net/transport.ts'
 import type { Party } from './party.ts'
 
 /** A message or control frame that one end of a channel sends to the other. */
-export type Sent =
+export type Frame =
   | { readonly kind: 'message'; readonly number: number; readonly bytes: Uint8Array }
   | { readonly kind: 'close'; readonly reason: CloseReason }
   | { readonly kind: 'opened' | 'ping' | 'pong' }
 
 /** A received frame or a connection reset. A local reset is delivered even while the link is blocked. */
-export type Arrival = Sent | { readonly kind: 'reset'; readonly isLocal: boolean }
+export type Arrival = Frame | { readonly kind: 'reset'; readonly isLocal: boolean }
 
 /** A frame or reset in flight. */
-export interface Parcel {
-  readonly what: Arrival
+export interface Packet {
+  readonly content: Arrival
   /** On the clock of the target. */
   arrivalMs: number
 }
@@ -20,12 +20,12 @@ export interface Parcel {
 /** The size of a WebSocket control frame. */
 export const CONTROL_BYTES = 6
 
-export function sizeOf(what: Arrival): number {
-  return what.kind === 'message' ? what.bytes.length : CONTROL_BYTES
+export function wireBytes(content: Arrival): number {
+  return content.kind === 'message' ? content.bytes.length : CONTROL_BYTES
 }
 
-export function isLocalReset(what: Arrival | undefined): boolean {
-  return what?.kind === 'reset' && what.isLocal
+export function isLocalReset(content: Arrival | undefined): boolean {
+  return content?.kind === 'reset' && content.isLocal
 }
 
 /** The interface through which pipes call one end of a channel, always from a timer of that end's process. */

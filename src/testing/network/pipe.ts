@@ -1,7 +1,7 @@
 import type { Timer } from '../../base/clock.ts'
 import type { Link } from './link.ts'
 import type { NetworkContext } from './network-context.ts'
-import { type Arrival, isLocalReset, type Parcel, type PipeEnd, type Sent, sizeOf } from './pipe-end.ts'
+import { type Arrival, type Frame, isLocalReset, type Packet, type PipeEnd, wireBytes } from './pipe-end.ts'
 import { SendWindow } from './send-window.ts'
 
 export interface PipeOptions {
@@ -37,7 +37,7 @@ export class Pipe {
   readonly #window: SendWindow
   /** The pipe of the other direction. Set by `join` before the first use. */
   #reverse!: Pipe
-  readonly #queue: Parcel[] = []
+  readonly #queue: Packet[] = []
   #timer: Timer | null = null
   /** When the timer is due. A drifting clock may show slightly less when it fires. */
   #timerDueMs = 0
@@ -47,7 +47,7 @@ export class Pipe {
   /** When the link was last blocked; meaningless if it never was. */
   #heldAtMs: number
   /** When TCP retransmits the packets that were dropped while the link was blocked. */
-  #sentAgainAtMs = NEVER_MS
+  #retransmitAtMs = NEVER_MS
   #hasReset = false
 
   constructor(options: PipeOptions) {
@@ -63,9 +63,9 @@ export class Pipe {
     this.#window = new SendWindow({ context, route, source, backLink, isStalled: () => this.#isStalled })
   }
 
-  static join(there: Pipe, back: Pipe): void {
-    there.#reverse = back
-    back.#reverse = there
+  static join(forward: Pipe, back: Pipe): void {
+    forward.#reverse = back
+    back.#reverse = forward
   }
 
   get sentBytes(): number {
@@ -84,30 +84,30 @@ export class Pipe {
   /** The bytes of the next message that have already arrived. */
   get arrivingBytes(): number {
     const head = this.#queue[0]
-    if (head === undefined || this.#link.blocked || head.what.kind !== 'message') return 0
+    if (head === undefined || this.#link.blocked || head.content.kind !== 'message') return 0
     const leftMs = Math.max(0, head.arrivalMs - this.#target.party.clock.monotonicMs())
     // 0 * Infinity is NaN.
     const leftBytes = leftMs === 0 ? 0 : leftMs * this.#link.bytesPerMs
-    return Math.max(0, Math.floor(head.what.bytes.length - leftBytes))
+    return Math.max(0, Math.floor(head.content.bytes.length - leftBytes))
   }
 
-  put(what: Sent): void {
+  put(content: Frame): void {
     if (this.#hasReset) {
-      this.#lose(what)
+      this.#lose(content)
       return
     }
-    const bytes = sizeOf(what)
+    const bytes = wireBytes(content)
     this.#window.sent(bytes)
     const isStalled = this.#isStalled
     if (isStalled) this.#window.stall()
     if (this.#target.isGone) {
-      this.#lose(what)
+      this.#lose(content)
       if (!isStalled) this.#resetSource(0)
       return
     }
     const { counts, random } = this.#context
     if (this.#link.blocked) counts.bytesHeld += bytes
-    this.#queue.push({ what, arrivalMs: this.#arrivalMs(bytes, this.#link.drawLatencyMs(random)) })
+    this.#queue.push({ content, arrivalMs: this.#arrivalMs(bytes, this.#link.randomLatencyMs(random)) })
     this.#arm()
   }
 
@@ -118,38 +118,38 @@ export class Pipe {
 
   /** Drops all packets in flight, because the target has closed. */
   targetGone(): void {
-    this.#loseFrom(0)
+    this.#dropFrom(0)
   }
 
   /** The source has closed its socket: some packets in flight still arrive, then a reset. */
-  sourceLeft(): void {
-    this.sourceVanished()
-    this.#putReset({ isLocal: false, delayMs: this.#link.drawLatencyMs(this.#context.random) })
+  sourceClosed(): void {
+    this.sourceLostPower()
+    this.#putReset({ isLocal: false, delayMs: this.#link.randomLatencyMs(this.#context.random) })
   }
 
   /** The source has reset the channel. */
   sourceAborted(): void {
-    if (this.#isLost) this.#loseFrom(0)
-    this.sourceLeft()
+    if (this.#isLost) this.#dropFrom(0)
+    this.sourceClosed()
   }
 
   /** The source machine has lost power: some packets in flight still arrive, and no reset follows. */
-  sourceVanished(): void {
+  sourceLostPower(): void {
     this.#window.stop()
-    this.#loseFrom(this.#context.random.below(this.#queue.length + 1))
+    this.#dropFrom(this.#context.random.below(this.#queue.length + 1))
   }
 
   /** TCP at the source has given up: all packets in flight are lost. */
   sourceGaveUp(): void {
     this.#window.stop()
-    this.#loseFrom(0)
+    this.#dropFrom(0)
   }
 
   /** Breaks the connection: some packets in flight still arrive, then a reset. */
   break(): void {
     const { random } = this.#context
-    this.#loseFrom(this.#isLost ? 0 : random.below(this.#queue.length + 1))
-    const delayMs = this.#link.drawLatencyMs(random) + random.below(BREAK_SPREAD_MS)
+    this.#dropFrom(this.#isLost ? 0 : random.below(this.#queue.length + 1))
+    const delayMs = this.#link.randomLatencyMs(random) + random.below(BREAK_SPREAD_MS)
     this.#putReset({ isLocal: true, delayMs })
   }
 
@@ -165,7 +165,7 @@ export class Pipe {
       this.#window.stall()
       return
     }
-    this.#window.flow()
+    this.#window.resume()
     if (this.#target.isGone && this.#window.hasUnacknowledged) {
       this.#resetSource(this.#context.random.below(NEXT_ATTEMPT_MAX_MS))
     }
@@ -173,7 +173,7 @@ export class Pipe {
 
   /** Whether the packets in flight were dropped by a blocked link and await retransmission. */
   get #isLost(): boolean {
-    return this.#link.blocked || this.#target.party.clock.monotonicMs() < this.#sentAgainAtMs
+    return this.#link.blocked || this.#target.party.clock.monotonicMs() < this.#retransmitAtMs
   }
 
   /** Whether messages or their acknowledgements cannot arrive. */
@@ -192,7 +192,7 @@ export class Pipe {
     const head = this.#queue[0]
     if (head === undefined || this.#isBlocked(head)) return
     const { clock } = this.#target.party
-    const isLong = sizeOf(head.what) > READ_INTERVAL_MS * this.#link.bytesPerMs
+    const isLong = wireBytes(head.content) > READ_INTERVAL_MS * this.#link.bytesPerMs
     this.#timerDueMs = isLong
       ? Math.min(head.arrivalMs, clock.monotonicMs() + READ_INTERVAL_MS)
       : head.arrivalMs
@@ -207,22 +207,22 @@ export class Pipe {
       const head = this.#queue[0]
       if (head === undefined || head.arrivalMs > nowMs || this.#isBlocked(head)) break
       this.#queue.shift()
-      this.#window.delivered(sizeOf(head.what))
-      this.#target.receive(head.what)
+      this.#window.delivered(wireBytes(head.content))
+      this.#target.receive(head.content)
     }
     if (Number.isFinite(this.#link.bytesPerMs)) this.#target.partlyReceived?.(this.arrivingBytes)
     this.#arm()
   }
 
-  #isBlocked({ what }: Parcel): boolean {
-    return this.#link.blocked && !isLocalReset(what)
+  #isBlocked({ content }: Packet): boolean {
+    return this.#link.blocked && !isLocalReset(content)
   }
 
   #hold(): void {
     this.#heldAtMs = this.#target.party.clock.monotonicMs()
-    for (const { what } of this.#queue) this.#context.counts.bytesHeld += sizeOf(what)
+    for (const { content } of this.#queue) this.#context.counts.bytesHeld += wireBytes(content)
     // A broken connection cannot retransmit, so blocking its link loses the packets in flight.
-    if (isLocalReset(this.#queue.at(-1)?.what)) this.#loseFrom(0)
+    if (isLocalReset(this.#queue.at(-1)?.content)) this.#dropFrom(0)
     this.#rearm()
   }
 
@@ -230,10 +230,10 @@ export class Pipe {
     const { random, backsOff } = this.#context
     const heldMs = Math.floor(this.#target.party.clock.monotonicMs() - this.#heldAtMs)
     const nextAttemptMaxMs = backsOff ? Math.max(NEXT_ATTEMPT_MAX_MS, heldMs) : NEXT_ATTEMPT_MAX_MS
-    const delayMs = this.#link.drawLatencyMs(random) + random.below(nextAttemptMaxMs)
+    const delayMs = this.#link.randomLatencyMs(random) + random.below(nextAttemptMaxMs)
     this.#sentUntilMs = NEVER_MS
-    this.#sentAgainAtMs = this.#target.party.clock.monotonicMs() + delayMs
-    for (const parcel of this.#queue) parcel.arrivalMs = this.#arrivalMs(sizeOf(parcel.what), delayMs)
+    this.#retransmitAtMs = this.#target.party.clock.monotonicMs() + delayMs
+    for (const packet of this.#queue) packet.arrivalMs = this.#arrivalMs(wireBytes(packet.content), delayMs)
     this.#rearm()
   }
 
@@ -243,7 +243,7 @@ export class Pipe {
     if (reverse.#hasReset) return
     const { counts, random } = this.#context
     counts.halfOpenResets++
-    const roundTripMs = this.#link.drawLatencyMs(random) + this.#backLink.drawLatencyMs(random)
+    const roundTripMs = this.#link.randomLatencyMs(random) + this.#backLink.randomLatencyMs(random)
     reverse.#putReset({ isLocal: false, delayMs: delayMs + roundTripMs })
   }
 
@@ -251,26 +251,26 @@ export class Pipe {
     if (this.#hasReset) return
     this.#hasReset = true
     if (this.#target.isGone) return
-    const what = { kind: 'reset', isLocal: reset.isLocal } as const
-    this.#queue.push({ what, arrivalMs: this.#arrivalMs(0, reset.delayMs) })
+    const content = { kind: 'reset', isLocal: reset.isLocal } as const
+    this.#queue.push({ content, arrivalMs: this.#arrivalMs(0, reset.delayMs) })
     this.#arm()
   }
 
   /** Drops the packets from index `kept` on. A reset is kept, because it is not part of the byte stream. */
-  #loseFrom(kept: number): void {
+  #dropFrom(kept: number): void {
     if (kept >= this.#queue.length) return
     const lost = this.#queue.splice(kept)
     const last = lost.at(-1)
-    for (const { what } of lost) this.#lose(what)
-    if (last?.what.kind === 'reset') this.#queue.push(last)
+    for (const { content } of lost) this.#lose(content)
+    if (last?.content.kind === 'reset') this.#queue.push(last)
     this.#sentUntilMs = NEVER_MS
     this.#rearm()
   }
 
-  #lose(what: Arrival): void {
-    if (what.kind !== 'message') return
+  #lose(content: Arrival): void {
+    if (content.kind !== 'message') return
     this.#context.counts.messagesLost++
-    this.#context.trace?.event(`lost ${this.route}.${what.number}`)
+    this.#context.trace?.event(`lost ${this.route}.${content.number}`)
   }
 
   #rearm(): void {

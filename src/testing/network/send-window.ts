@@ -1,6 +1,6 @@
 import type { Timer } from '../../base/clock.ts'
 import type { Link } from './link.ts'
-import { drawRetransmitTimeoutMs, type NetworkContext } from './network-context.ts'
+import { type NetworkContext, randomRetransmitTimeoutMs } from './network-context.ts'
 import type { PipeEnd } from './pipe-end.ts'
 
 export interface SendWindowOptions {
@@ -25,7 +25,7 @@ export class SendWindow {
   #acknowledgedBytes = 0
   #ackTimer: Timer | null = null
   /** The retransmission timeout. */
-  #giveUpTimer: Timer | null = null
+  #retransmitTimer: Timer | null = null
 
   constructor(options: SendWindowOptions) {
     this.#options = options
@@ -61,26 +61,26 @@ export class SendWindow {
   /** Starts the retransmission timeout, unless it is already running or everything is acknowledged. */
   stall(): void {
     const { context, source } = this.#options
-    if (this.#giveUpTimer !== null || source.isGone || !this.hasUnacknowledged) return
-    this.#giveUpTimer = source.party.clock.setTimer(drawRetransmitTimeoutMs(context), this.#giveUp)
+    if (this.#retransmitTimer !== null || source.isGone || !this.hasUnacknowledged) return
+    this.#retransmitTimer = source.party.clock.setTimer(randomRetransmitTimeoutMs(context), this.#giveUp)
   }
 
   /** Called when messages and acknowledgements get through again. */
-  flow(): void {
+  resume(): void {
     this.stop()
     if (this.#deliveredBytes > this.#acknowledgedBytes) this.#startAck()
   }
 
   /** Cancels the retransmission timeout. */
   stop(): void {
-    this.#giveUpTimer?.cancel()
-    this.#giveUpTimer = null
+    this.#retransmitTimer?.cancel()
+    this.#retransmitTimer = null
   }
 
   #startAck(): void {
     if (this.#ackTimer !== null) return
     const { context, source, backLink } = this.#options
-    this.#ackTimer = source.party.clock.setTimer(backLink.drawLatencyMs(context.random), this.#acknowledge)
+    this.#ackTimer = source.party.clock.setTimer(backLink.randomLatencyMs(context.random), this.#acknowledge)
   }
 
   readonly #acknowledge = (): void => {
@@ -93,7 +93,7 @@ export class SendWindow {
   }
 
   readonly #giveUp = (): void => {
-    this.#giveUpTimer = null
+    this.#retransmitTimer = null
     const { context, route, source, isStalled } = this.#options
     if (source.isGone || !isStalled() || !this.hasUnacknowledged) return
     context.counts.retransmitTimeouts++

@@ -37,7 +37,7 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
   #handlers: ChannelHandlers | null = null
   #state: 'opening' | 'open' | 'closing' | 'gone'
   /** The close reason, until `onClose` has been called with it. */
-  #untold: CloseReason | null = null
+  #pendingCloseReason: CloseReason | null = null
   #keepalive: Keepalive | null = null
   #closeTimer: Timer | null = null
   #messageMaxBytes = MESSAGE_MAX_BYTES
@@ -75,8 +75,8 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
   start(handlers: ChannelHandlers): void {
     assert(this.#handlers === null, 'a channel is started once')
     this.#handlers = handlers
-    if (this.#untold === null) this.#incoming.targetStarted()
-    else this.#tellSoon()
+    if (this.#pendingCloseReason === null) this.#incoming.targetStarted()
+    else this.#notifyCloseLater()
   }
 
   limitMessages(maxBytes: number): void {
@@ -106,17 +106,17 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
     if (this.#state === 'gone') return
     this.#context.trace?.event(`abort ${this.#outgoing.route}`)
     this.#outgoing.sourceAborted()
-    this.#leave()
-    this.#untold = reason
-    this.#tellSoon()
+    this.#markClosed()
+    this.#pendingCloseReason = reason
+    this.#notifyCloseLater()
   }
 
   /** Closes this end because its process has terminated. If the machine is still up, it sends a reset to the peer. */
   die(): void {
     if (this.#state !== 'gone') {
-      if (this.party.machine.isOff) this.#outgoing.sourceVanished()
-      else this.#outgoing.sourceLeft()
-      this.#leave()
+      if (this.party.machine.isOff) this.#outgoing.sourceLostPower()
+      else this.#outgoing.sourceClosed()
+      this.#markClosed()
     }
     this.#onGone(this)
   }
@@ -221,7 +221,7 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
     })
   }
 
-  #leave(): void {
+  #markClosed(): void {
     this.#state = 'gone'
     this.#incoming.targetGone()
     this.#keepalive?.stop()
@@ -230,22 +230,22 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
 
   #finish(reason: CloseReason): void {
     const isOpening = this.#state === 'opening'
-    this.#leave()
-    this.#untold = reason
+    this.#markClosed()
+    this.#pendingCloseReason = reason
     if (isOpening) this.#onOpened?.(this)
     if (this.#handlers === null) this.#onGone(this)
-    else this.#tell()
+    else this.#notifyClose()
   }
 
-  #tellSoon(): void {
+  #notifyCloseLater(): void {
     if (this.#handlers === null) this.#onGone(this)
-    else setPartyTimer(this.party, { delayMs: 0, callback: () => this.#tell() })
+    else setPartyTimer(this.party, { delayMs: 0, callback: () => this.#notifyClose() })
   }
 
-  #tell(): void {
-    if (this.#untold === null) return
-    const reason = this.#untold
-    this.#untold = null
+  #notifyClose(): void {
+    if (this.#pendingCloseReason === null) return
+    const reason = this.#pendingCloseReason
+    this.#pendingCloseReason = null
     this.#handlers?.onClose(reason)
     this.#onGone(this)
   }

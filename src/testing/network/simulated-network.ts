@@ -149,7 +149,7 @@ export class SimulatedNetwork {
    * @returns the number of channels reset
    */
   breakChannels(nameA: string, nameB: string): number {
-    const between = [...this.#pairs].filter(({ isWhole, names: [dialer, acceptor] }) => {
+    const between = [...this.#pairs].filter(({ isIntact: isWhole, names: [dialer, acceptor] }) => {
       return isWhole && ((dialer === nameA && acceptor === nameB) || (dialer === nameB && acceptor === nameA))
     })
     for (const pair of between) pair.break()
@@ -161,9 +161,9 @@ export class SimulatedNetwork {
    * @returns the names of its two parties; null without an open channel
    */
   breakOne(): readonly [string, string] | null {
-    const whole = [...this.#pairs].filter(({ isWhole }) => isWhole)
-    if (whole.length === 0) return null
-    const pair = whole[this.#context.random.below(whole.length)]!
+    const intact = [...this.#pairs].filter(({ isIntact: isWhole }) => isWhole)
+    if (intact.length === 0) return null
+    const pair = intact[this.#context.random.below(intact.length)]!
     pair.break()
     return pair.names
   }
@@ -251,9 +251,14 @@ export class SimulatedNetwork {
   #route(party: Party, address: Address): Route {
     const listener = this.#listeners.at(address)
     const name = this.#listeners.ownerName(address)
-    const there = this.#links.get(party.name, name)
+    const forward = this.#links.get(party.name, name)
     const back = this.#links.get(name, party.name)
-    return { there, back, isStalled: there.blocked || back.blocked || this.#machine(name).isOff, listener }
+    return {
+      forward,
+      back,
+      isStalled: forward.blocked || back.blocked || this.#machine(name).isOff,
+      listener,
+    }
   }
 
   #join(ends: {

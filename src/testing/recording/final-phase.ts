@@ -22,10 +22,10 @@ export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
    */
   readonly ends?: ReadonlyMap<HistoryKey, Offset>
   /** Whether the log was deleted up to and including this offset. Default: nothing is deleted. */
-  readonly isGone?: (key: HistoryKey, offset: number) => boolean
+  readonly isDeleted?: (key: HistoryKey, offset: number) => boolean
 }
 
-export interface Drained {
+export interface DrainResult {
   /** Whether every partition was read up to its largest known offset. */
   readonly isComplete: boolean
   /** The partitions that were not read to the end. */
@@ -38,9 +38,9 @@ const NO_ENDS: ReadonlyMap<HistoryKey, Offset> = new Map()
  * Reads each partition from the beginning up to its entry in `ends` and the largest offset in the history, which other consumers
  * may raise meanwhile. Each attempt first records a consumer crash to reset its positions.
  */
-export async function drain(consumer: RecordedConsumer, options: DrainOptions): Promise<Drained> {
+export async function drain(consumer: RecordedConsumer, options: DrainOptions): Promise<DrainResult> {
   const { recorder, clock, timeoutMs = 200_000, restartMs = 10_000, pollMs = 1_000 } = options
-  const { ends = NO_ENDS, isGone = () => false } = options
+  const { ends = NO_ENDS, isDeleted: isGone = () => false } = options
   const largest = new LargestOffsets()
   const deadlineMs = clock.monotonicMs() + timeoutMs
   for (;;) {
@@ -51,7 +51,7 @@ export async function drain(consumer: RecordedConsumer, options: DrainOptions): 
     await consumer.assign(keys, { from: 'beginning' })
     for (;;) {
       largest.update(recorder.events)
-      const behind = keysBehind(consumer, { keys, largest, ends, isGone })
+      const behind = unfinishedKeys(consumer, { keys, largest, ends, isDeleted: isGone })
       if (behind.size === 0) return { isComplete: true, behind }
       const leftMs = restartAtMs - clock.monotonicMs()
       if (leftMs <= 0) {
@@ -69,22 +69,22 @@ export interface FinalPhaseOptions extends DrainOptions, RecordedProcessOptions 
 }
 
 /** Records the start of the final phase and drains every consumer. The cluster must be healthy, with no sends in flight. */
-export async function finalPhase(options: FinalPhaseOptions): Promise<readonly Drained[]> {
+export async function finalPhase(options: FinalPhaseOptions): Promise<readonly DrainResult[]> {
   const { consumers, recorder, nowMs } = options
   recorder.record({ process: recorder.newProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })
   return Promise.all(consumers.map((consumer) => drain(consumer, options)))
 }
 
-function keysBehind(
+function unfinishedKeys(
   consumer: RecordedConsumer,
   options: {
     readonly keys: readonly HistoryKey[]
     readonly largest: LargestOffsets
     readonly ends: ReadonlyMap<HistoryKey, Offset>
-    readonly isGone: (key: HistoryKey, offset: number) => boolean
+    readonly isDeleted: (key: HistoryKey, offset: number) => boolean
   },
-): Drained['behind'] {
-  const { keys, largest, ends, isGone } = options
+): DrainResult['behind'] {
+  const { keys, largest, ends, isDeleted: isGone } = options
   const behind = new Map<HistoryKey, { readonly position: number; readonly largestOffset: number }>()
   for (const key of keys) {
     const largestOffset = Math.max(largest.byKey.get(key) ?? -1, (ends.get(key) ?? 0) - 1)

@@ -7,7 +7,12 @@ import type { ConsumerOptions } from '../../client/consumer/consumer-options.ts'
 import type { HistoryKey, SeenRecord } from '../../history/history.ts'
 import { historyKey, parseHistoryKey } from '../../history/history-key.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
-import { type Ended, type Outcome, RecordedProcess, type RecordedProcessOptions } from './recorded-process.ts'
+import {
+  type OperationResult,
+  type Outcome,
+  RecordedProcess,
+  type RecordedProcessOptions,
+} from './recorded-process.ts'
 import { TopicFeed } from './topic-feed.ts'
 import { textCodec, type ValueCodec } from './value-codec.ts'
 
@@ -137,7 +142,7 @@ export class RecordedConsumer {
     this.#assignedAs = this.#process.id
   }
 
-  async #poll(records: Records, limits: Required<PollOptions>): Promise<Ended> {
+  async #poll(records: Records, limits: Required<PollOptions>): Promise<OperationResult> {
     const notOpened = this.#openFeeds()
     await this.#gather(records, limits)
     const failure = notOpened ?? (await this.#closeFailed())
@@ -226,13 +231,13 @@ export class RecordedConsumer {
     for (const key of this.#keys) {
       const { topic, partition } = parseHistoryKey(key)
       const partitions = topics.get(topic) ?? new Map<PartitionIndex, StartPosition>()
-      partitions.set(partition, this.#startOf(key))
+      partitions.set(partition, this.#startPosition(key))
       topics.set(topic, partitions)
     }
     return topics
   }
 
-  #startOf(key: HistoryKey): StartPosition {
+  #startPosition(key: HistoryKey): StartPosition {
     const offset = this.#positions.get(key)
     if (offset === undefined) return this.#start
     return this.#options.forgetsEpochs === true ? offset : { offset, leaderEpoch: this.#epochs.get(key)! }

@@ -17,7 +17,7 @@ export interface Outcome {
 }
 
 /** An outcome, plus the operation with the offsets or records that it returned. */
-export interface Ended extends Outcome {
+export interface OperationResult extends Outcome {
   readonly operation?: HistoryOperation
 }
 
@@ -40,18 +40,18 @@ export class RecordedProcess {
    * Runs and records an operation. Errors thrown by `work` become outcomes.
    * @throws AssertionError if another operation is in flight, or if `work` throws one, which indicates a bug
    */
-  async run(operation: HistoryOperation, work: () => Promise<Ended>): Promise<Outcome> {
+  async run(operation: HistoryOperation, work: () => Promise<OperationResult>): Promise<Outcome> {
     assert(!this.#isBusy, `process ${this.#id} does one operation at a time`)
     const { recorder, nowMs } = this.#options
     this.#isBusy = true
     const invocation = recorder.invoke({ process: this.#id, timeMs: nowMs(), operation })
     let bug: AssertionError | null = null
-    let ended: Ended
+    let ended: OperationResult
     try {
       ended = await work()
     } catch (thrown) {
       if (thrown instanceof AssertionError) bug = thrown
-      ended = failureOf(thrown)
+      ended = errorOutcome(thrown)
     }
     const { type, error } = ended
     recorder.complete(invocation, {
@@ -68,7 +68,7 @@ export class RecordedProcess {
 }
 
 /** An error counts as `fail` only if it guarantees that the operation had no effect (CHK-0). */
-export function failureOf(thrown: unknown): Outcome {
+export function errorOutcome(thrown: unknown): Outcome {
   const error = toVltavaError(thrown)
   return { type: error.definite ? 'fail' : 'info', error }
 }

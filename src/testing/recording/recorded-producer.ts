@@ -5,8 +5,8 @@ import type { ProducerOptions } from '../../client/producer/producer-options.ts'
 import type { HistoryKey, SendStep } from '../../history/history.ts'
 import { parseHistoryKey } from '../../history/history-key.ts'
 import {
-  type Ended,
-  failureOf,
+  errorOutcome,
+  type OperationResult,
   type Outcome,
   RecordedProcess,
   type RecordedProcessOptions,
@@ -62,8 +62,8 @@ export class RecordedProducer {
           producer.send({ topic, partition, key: recordKeyOf(value), value: codec.encode(value) }),
         ),
       )
-      offsets = results.map(offsetOf)
-      return { ...outcomeOf(results), operation: { f: 'send', steps: withOffsets(steps, offsets) } }
+      offsets = results.map(acknowledgedOffset)
+      return { ...sendOutcome(results), operation: { f: 'send', steps: withOffsets(steps, offsets) } }
     })
     if (outcome.type === 'info') await this.close()
     return { ...outcome, offsets }
@@ -89,7 +89,7 @@ export class RecordedProducer {
   }
 }
 
-function offsetOf(result: PromiseSettledResult<Receipt>): number | null {
+function acknowledgedOffset(result: PromiseSettledResult<Receipt>): number | null {
   return result.status === 'fulfilled' && result.value.offset >= 0 ? result.value.offset : null
 }
 
@@ -101,13 +101,13 @@ function withOffsets(steps: readonly SendStep[], offsets: readonly (number | nul
 }
 
 /** `ok` if all values were acknowledged, `fail` if all were definitely rejected, otherwise `info`. */
-function outcomeOf(results: readonly PromiseSettledResult<Receipt>[]): Ended {
+function sendOutcome(results: readonly PromiseSettledResult<Receipt>[]): OperationResult {
   const failures = results
     .filter((result) => result.status === 'rejected')
-    .map(({ reason }) => failureOf(reason))
+    .map(({ reason }) => errorOutcome(reason))
   const indefinite = failures.find(({ type }) => type === 'info')
   if (indefinite !== undefined) return indefinite
   if (failures.length > 0)
     return { ...failures[0]!, type: failures.length === results.length ? 'fail' : 'info' }
-  return { type: results.every((result) => offsetOf(result) !== null) ? 'ok' : 'info', error: null }
+  return { type: results.every((result) => acknowledgedOffset(result) !== null) ? 'ok' : 'info', error: null }
 }

@@ -18,7 +18,7 @@ export class TopicFeed {
   readonly #onReady: () => void
   #records: readonly ConsumerRecord[] = []
   #taken = 0
-  #isAsking = false
+  #isRequesting = false
   #failure: unknown = null
 
   constructor(options: TopicFeedOptions) {
@@ -40,7 +40,7 @@ export class TopicFeed {
   take(recordsMax: number): readonly ConsumerRecord[] {
     const records = this.#records.slice(this.#taken, this.#taken + recordsMax)
     this.#taken += records.length
-    if (this.#taken === this.#records.length) this.#ask()
+    if (this.#taken === this.#records.length) this.#requestBatch()
     return records
   }
 
@@ -48,9 +48,9 @@ export class TopicFeed {
     await this.#consumer.close()
   }
 
-  #ask(): void {
-    if (this.#isAsking || this.#failure !== null) return
-    this.#isAsking = true
+  #requestBatch(): void {
+    if (this.#isRequesting || this.#failure !== null) return
+    this.#isRequesting = true
     this.#batches
       .next()
       .then(({ value, done }) => {
@@ -63,7 +63,7 @@ export class TopicFeed {
       })
       .then(
         () => {
-          this.#isAsking = false
+          this.#isRequesting = false
           this.#onReady()
         },
         () => {},

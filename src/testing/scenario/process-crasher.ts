@@ -14,7 +14,7 @@ export interface ProcessCrasherOptions {
 export class ProcessCrasher {
   readonly #options: ProcessCrasherOptions
   readonly #random: Random
-  #isOver = false
+  #isStopped = false
 
   constructor(options: ProcessCrasherOptions) {
     this.#options = options
@@ -24,17 +24,17 @@ export class ProcessCrasher {
   start(): void {
     const { kernel, plan } = this.#options.world
     kernel.schedule(kernel.nowMs + plan.faultEveryMs * exponential(this.#random), () => {
-      if (this.#isOver) return
-      this.#strike()
+      if (this.#isStopped) return
+      this.#crashOne()
       this.start()
     })
   }
 
   stop(): void {
-    this.#isOver = true
+    this.#isStopped = true
   }
 
-  #strike(): void {
+  #crashOne(): void {
     const { world, processes, onFault } = this.#options
     const running = processes.filter(({ isRunning }) => isRunning)
     if (running.length === 0) return
@@ -44,7 +44,7 @@ export class ProcessCrasher {
     victim.crash()
     const { kernel, plan } = world
     kernel.schedule(kernel.nowMs + faultDurationMs(this.#random, plan), () => {
-      if (!this.#isOver && !victim.isRunning) victim.restart()
+      if (!this.#isStopped && !victim.isRunning) victim.restart()
     })
   }
 }

@@ -74,7 +74,10 @@ export class ScenarioCluster {
    */
   partition(groupA: readonly (NodeId | string)[], groupB: readonly (NodeId | string)[]): void {
     checkGroups(groupA, groupB)
-    const [a, b] = [groupA.map((party) => this.#nameOf(party)), groupB.map((party) => this.#nameOf(party))]
+    const [a, b] = [
+      groupA.map((party) => this.#partyName(party)),
+      groupB.map((party) => this.#partyName(party)),
+    ]
     this.#world.log(`partition ${a.join(',')} | ${b.join(',')}`)
     this.#world.network.partition([a, b])
   }
@@ -92,7 +95,7 @@ export class ScenarioCluster {
     throw new VltavaError('INVALID_ARGUMENT', `There is no broker ${String(id)}; ${range}.`)
   }
 
-  #nameOf(party: NodeId | string): string {
+  #partyName(party: NodeId | string): string {
     if (typeof party === 'number') return this.#node(party).name
     const names = [SCENARIO, ...this.#processes()]
     if (names.includes(party)) return party

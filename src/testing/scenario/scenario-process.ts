@@ -99,7 +99,7 @@ export class ScenarioProcess {
     const run: Run = { number: ++this.#runs, clock: new SimulatedClock({ kernel: world.kernel }) }
     this.#run = run
     world.log(`${name} starts run ${run.number}`)
-    const process = this.#processOf(run)
+    const process = this.#createContext(run)
     // Start from a timer, because process code must only run in callbacks of its own clock.
     run.clock.setTimer(0, () => {
       const ended = (async () => main(process))()
@@ -110,7 +110,7 @@ export class ScenarioProcess {
     })
   }
 
-  #processOf(run: Run): SimulationProcess {
+  #createContext(run: Run): SimulationProcess {
     const { world, name } = this.#parts
     const clock = withSleep(run.clock)
     return {

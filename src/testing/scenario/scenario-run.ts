@@ -2,7 +2,7 @@
 
 import { VltavaError } from '../../model/errors.ts'
 import { NodePoison, PoisonError } from '../../platform/node/node-poison.ts'
-import { whyNotWhole } from '../simulation/cluster-health.ts'
+import { healthProblem } from '../simulation/cluster-health.ts'
 import { RandomStreams } from '../simulation/random-streams.ts'
 import { World } from '../simulation/world.ts'
 import { ProcessCrasher } from './process-crasher.ts'
@@ -10,15 +10,15 @@ import { scenarioPlan } from './scenario-plan.ts'
 import type { ScenarioProcess } from './scenario-process.ts'
 import type { ResolvedScenario, SimulateOptions } from './simulate-options.ts'
 import { Simulation } from './simulation.ts'
-import { placeOf, SimulationError } from './simulation-error.ts'
+import { SimulationError, userCodeLocation } from './simulation-error.ts'
 
 /** The virtual time allowed for cluster startup and topic creation, during which no faults are injected. */
 const SETUP_LIMIT_MS = 120_000
 /** All nodes start within this time. */
 const START_SPREAD_MS = 100
-const LOOK_EVERY_EVENTS = 20
+const CHECK_EVERY_EVENTS = 20
 
-const OUTSIDE =
+const ESCAPED_MESSAGE =
   'code of the scenario ran outside of the simulation: it waited for something real, such as I/O, a timer or a worker of ' +
   'this machine, which a simulation knows nothing of'
 
@@ -76,7 +76,7 @@ export class ScenarioRun<T> {
       faultHooks: { onFault },
       onLine: onLine ?? undefined,
       onTurn: { begin: () => this.#turn(true), end: () => this.#turn(false) },
-      onStray: () => this.#strayed(),
+      onStray: () => this.#failEscaped(),
       onFailure: ({ node, reason, error }) => {
         const world = this.#world
         if (world.hasRecentDiskFault(node)) world.nemesis.nodeEnded(world.cluster.node(node))
@@ -131,8 +131,8 @@ export class ScenarioRun<T> {
     let events = 0
     await this.#run({
       untilMs: SETUP_LIMIT_MS,
-      isDone: () => ++events % LOOK_EVERY_EVENTS === 0 && whyNotWhole(cluster) === null,
-      onLate: () => `the cluster did not come up: ${whyNotWhole(cluster)}`,
+      isDone: () => ++events % CHECK_EVERY_EVENTS === 0 && healthProblem(cluster) === null,
+      onLate: () => `the cluster did not come up: ${healthProblem(cluster)}`,
     })
     const { topics } = this.#options.resolved
     if (topics.length === 0) return
@@ -156,7 +156,7 @@ export class ScenarioRun<T> {
     kernel.schedule(kernel.nowMs, () => {
       work().then(
         (value) => {
-          if (!this.#isInTurn) this.#strayed()
+          if (!this.#isInTurn) this.#failEscaped()
           outcome = { value }
         },
         (error: unknown) => this.#fail(`${what} threw ${showError(error)}`, error),
@@ -203,13 +203,13 @@ export class ScenarioRun<T> {
     for (const { clock } of clients) clock.halt()
   }
 
-  #strayed(): void {
-    const error = new Error(OUTSIDE)
+  #failEscaped(): void {
+    const error = new Error(ESCAPED_MESSAGE)
     this.#fail(this.#describe(error), error)
   }
 
   #describe(error: Error): string {
-    const place = placeOf(error)
+    const place = userCodeLocation(error)
     return place === null ? error.message : `${error.message} It was at ${place}.`
   }
 

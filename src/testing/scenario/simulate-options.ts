@@ -11,7 +11,7 @@ import {
 } from '../../client/common/options.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PUBLIC_FAULTS } from '../cluster/faults.ts'
-import { checkTestSettings, settingsOption } from '../cluster/test-settings.ts'
+import { checkTestSettings, isSeed, SEED_MAX, settingsOption } from '../cluster/test-settings.ts'
 
 /** A broker, disk or network fault, or `'crash-process'`, which kills a process started with `sim.process()`. */
 export type SimulationFault = (typeof PUBLIC_FAULTS)[number] | 'crash-process'
@@ -35,12 +35,11 @@ export const DEFAULT_FAULTS: readonly SimulationFault[] = [
   'crash-process',
 ]
 
-const SEED_MAX = 2 ** 32 - 1
 const MINUTE_MS = 60_000
 
 const seedOption: Option<number> = {
   allowed: `an integer from 0 to ${SEED_MAX}`,
-  check: (value) => Number.isInteger(value) && (value as number) >= 0 && (value as number) <= SEED_MAX,
+  check: isSeed,
 }
 
 const isFunctionOrNull = (value: unknown): boolean => value === null || typeof value === 'function'
@@ -61,7 +60,7 @@ const SCENARIO_OPTIONS = {
     check: (value) =>
       Array.isArray(value) && value.every((name) => (SIMULATION_FAULTS as readonly unknown[]).includes(name)),
   }),
-  /** The number of brokers, 1 to 9. The first three are also controllers (only the first, with fewer). Default 3. */
+  /** The number of brokers, 1 to 9. Default 3. The first three are also controllers; in a smaller cluster only the first is. */
   brokers: integerOption({ min: 1, max: 9, fallback: 3 }),
   /** Topics to create before the scenario and the faults begin, as for `admin.createTopic`. */
   topics: customOption<readonly CreateTopicOptions[]>({

@@ -27,7 +27,7 @@ export class SimulationError extends Error {
 
   constructor(parts: SimulationErrorParts) {
     const { what, options, virtualMs, events, highlights } = parts
-    const repro = reproOf(options)
+    const repro = reproCall(options)
     const lines = [
       `seed ${options.seed}, ${virtualMs.toFixed(3)} ms of virtual time, event ${events}: ${what}`,
       `run it again: ${repro}`,
@@ -42,7 +42,7 @@ export class SimulationError extends Error {
   }
 }
 
-function reproOf(options: SimulateOptions): string {
+function reproCall(options: SimulateOptions): string {
   const { seed, onLine: _, ...others } = options
   const texts = Object.entries({ seed, ...others })
     .filter(([, value]) => value !== undefined)
@@ -54,7 +54,7 @@ function reproOf(options: SimulateOptions): string {
 const OWN_CODE = decodeURIComponent(new URL('../..', import.meta.url).pathname)
 
 /** The first stack frame outside this package and Node, as `file:line:column`; null if there is none. */
-export function placeOf(error: Error): string | null {
+export function userCodeLocation(error: Error): string | null {
   for (const line of (error.stack ?? '').split('\n')) {
     if (!/^\s+at /.test(line) || line.includes(OWN_CODE) || /\bnode:/.test(line)) continue
     const place = /\(?((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(line)?.[1]

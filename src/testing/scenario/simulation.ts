@@ -2,7 +2,7 @@ import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TestClientOptions } from '../cluster/test-client.ts'
-import { whyNotWhole } from '../simulation/cluster-health.ts'
+import { healthProblem } from '../simulation/cluster-health.ts'
 import { SimulatedClock } from '../simulation/simulated-clock.ts'
 import type { World } from '../simulation/world.ts'
 import { SCENARIO, ScenarioCluster } from './scenario-cluster.ts'
@@ -136,7 +136,7 @@ export class Simulation {
     const deadlineMs = this.clock.monotonicMs() + QUIESCE_TIMEOUT_MS
     for (;;) {
       for (const node of cluster.nodes) node.start()
-      const reason = whyNotWhole(cluster)
+      const reason = healthProblem(cluster)
       if (reason === null) return
       if (this.clock.monotonicMs() >= deadlineMs)
         throw new Error(`the cluster does not become whole: ${reason}`)

@@ -10,13 +10,13 @@ export interface ExpectedHealth {
 }
 
 /** The committed metadata of the active controller; null if there is none. */
-export function activeImageOf(cluster: SimulatedCluster): ClusterImage | null {
+export function activeControllerImage(cluster: SimulatedCluster): ClusterImage | null {
   const active = cluster.observed().find(({ server }) => server.controller?.isActive === true)
   return active?.server.controller?.image ?? null
 }
 
 /** Describes the first health problem; null if all nodes are ready, all ISRs are full and no reassignment is in progress. */
-export function whyNotWhole(
+export function healthProblem(
   cluster: SimulatedCluster,
   { dead, topics }: ExpectedHealth = { dead: null, topics: [] },
 ): string | null {
@@ -24,7 +24,7 @@ export function whyNotWhole(
     if (node.id !== dead && !node.isReady)
       return `${node.name} is ${node.run === null ? 'down' : 'not ready'}`
   }
-  const image = activeImageOf(cluster)
+  const image = activeControllerImage(cluster)
   if (image === null) return 'there is no active controller'
   for (const { name } of topics) if (!image.topicIds.has(name)) return `topic ${name} is not there yet`
   for (const { name, partitions } of image.topics.values()) {

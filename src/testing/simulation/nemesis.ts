@@ -46,7 +46,7 @@ export interface FaultHooks {
    * has registered again: if all other replicas were fenced first, the last ISR member would be the one without data. With 2, the
    * ELR tracks the replicas that have the data.
    */
-  readonly mayStrikeAfterWipe?: (id: NodeId) => boolean
+  readonly mayInjectAfterWipe?: (id: NodeId) => boolean
   /**
    * Flips a bit of a committed record on the node's disk; `end` picks one of the last batches.
    * @returns false if there is no record that another replica could repair
@@ -65,7 +65,7 @@ const STOP_MS = 100
 
 export class Nemesis {
   readonly #options: NemesisOptions
-  #isOver = false
+  #isStopped = false
   /** The node whose disk was wiped most recently. */
   #wiped: NodeId | null = null
 
@@ -84,7 +84,7 @@ export class Nemesis {
 
   /** Stops injecting faults, heals the network and disks, and resumes paused nodes. Dead nodes stay down. */
   stop(): void {
-    this.#isOver = true
+    this.#isStopped = true
     const { cluster, network } = this.#options
     network.heal()
     for (const node of cluster.nodes) {
@@ -97,22 +97,22 @@ export class Nemesis {
   #scheduleNext(): void {
     const { kernel, random, plan } = this.#options
     kernel.schedule(kernel.nowMs + plan.faultEveryMs * exponential(random), () => {
-      if (this.#isOver) return
-      if (this.#wiped === null || this.#options.mayStrikeAfterWipe?.(this.#wiped) !== false)
-        this.#strike(oneOf(random, plan.faults))
+      if (this.#isStopped) return
+      if (this.#wiped === null || this.#options.mayInjectAfterWipe?.(this.#wiped) !== false)
+        this.#inject(oneOf(random, plan.faults))
       this.#scheduleNext()
     })
   }
 
-  #strike(name: FaultName): void {
+  #inject(name: FaultName): void {
     const { random, cluster, onTrace, onFault } = this.#options
     const node = oneOf(random, cluster.nodes)
     onTrace(`fault ${name} ${node.name}`)
-    if (this.#act(name, node)) onFault(name)
+    if (this.#apply(name, node)) onFault(name)
   }
 
   /** @returns false if the fault does not apply to the node in its current state */
-  #act(name: FaultName, node: SimulatedNode): boolean {
+  #apply(name: FaultName, node: SimulatedNode): boolean {
     const { cluster } = this.#options
     switch (name) {
       case 'kill':
@@ -126,7 +126,7 @@ export class Nemesis {
       case 'restart':
         return this.#restart(node)
       case 'restart-all':
-        return this.#rolling(cluster.nodes)
+        return this.#rollingRestart(cluster.nodes)
       case 'pause':
         return this.#pause(node)
       case 'pause-kill':
@@ -135,25 +135,25 @@ export class Nemesis {
       case 'cut':
       case 'break':
       case 'slow-link':
-        return this.#disturbNetwork(name, node)
+        return this.#injectNetworkFault(name, node)
       case 'slow-disk':
-        return this.#spoilDisk(node, { slowness: oneOf(this.#options.random, [10, 100]) })
+        return this.#injectDiskFault(node, { slowness: oneOf(this.#options.random, [10, 100]) })
       case 'short-writes':
-        return this.#spoilDisk(node, { shortWrites: 200 })
+        return this.#injectDiskFault(node, { shortWrites: 200 })
       case 'failed-sync':
-        return this.#spoilDisk(node, { failedSyncs: 50 })
+        return this.#injectDiskFault(node, { failedSyncs: 50 })
       case 'full-disk':
-        return this.#spoilDisk(node, { full: true })
+        return this.#injectDiskFault(node, { full: true })
       case 'clock':
-        return this.#disturbClock(node)
+        return this.#injectClockFault(node)
       case 'wipe':
         return this.#wipe(node)
       case 'bit-flip':
         return this.#options.flipBit?.(node, 'anywhere') ?? false
       case 'dead-flip':
-        return this.#flipDead(node)
+        return this.#corruptAndKill(node)
       case 'stop-power-loss':
-        return this.#losePowerInStop(node)
+        return this.#losePowerDuringShutdown(node)
       case 'blackout':
         return this.#blackOut()
       case 'foreign-files':
@@ -162,19 +162,19 @@ export class Nemesis {
   }
 
   /** Corrupts the last fsynced records and kills the node, so that log recovery finds the corruption before the scrubber does. */
-  #flipDead(node: SimulatedNode): boolean {
+  #corruptAndKill(node: SimulatedNode): boolean {
     if (!this.#options.flipBit?.(node, 'end')) return false
     this.#kill(node)
     return true
   }
 
   /** SIGTERM, then a power loss while the node shuts down. */
-  #losePowerInStop(node: SimulatedNode): boolean {
+  #losePowerDuringShutdown(node: SimulatedNode): boolean {
     const { run } = node
     if (run === null || !this.#restart(node)) return false
     const { kernel, random } = this.#options
     kernel.schedule(kernel.nowMs + STOP_MS * exponential(random), () => {
-      if (!this.#isOver && node.run === run) this.#losePower(node)
+      if (!this.#isStopped && node.run === run) this.#losePower(node)
     })
     return true
   }
@@ -201,7 +201,7 @@ export class Nemesis {
   }
 
   /** Restarts every node, each at a random time. */
-  #rolling(nodes: readonly SimulatedNode[]): boolean {
+  #rollingRestart(nodes: readonly SimulatedNode[]): boolean {
     for (const node of shuffled(this.#options.random, nodes)) this.#later(() => this.#restart(node))
     return true
   }
@@ -223,7 +223,7 @@ export class Nemesis {
     return this.#options.cluster.nodes.map(act).includes(true)
   }
 
-  #disturbNetwork(name: 'partition' | 'cut' | 'break' | 'slow-link', node: SimulatedNode): boolean {
+  #injectNetworkFault(name: 'partition' | 'cut' | 'break' | 'slow-link', node: SimulatedNode): boolean {
     const { network, random, cluster } = this.#options
     const { parties } = cluster
     const other = oneOf(
@@ -232,7 +232,7 @@ export class Nemesis {
     )
     switch (name) {
       case 'partition':
-        network.partition(this.#drawGroups(node.name, parties))
+        network.partition(this.#randomGroups(node.name, parties))
         this.#later(() => network.heal())
         return true
       case 'cut':
@@ -264,12 +264,12 @@ export class Nemesis {
   #blackOut(): boolean {
     const { kernel, network } = this.#options
     kernel.schedule(kernel.nowMs + blackOut(this.#options), () => {
-      if (!this.#isOver) network.heal()
+      if (!this.#isStopped) network.heal()
     })
     return true
   }
 
-  #drawGroups(name: string, parties: readonly string[]): readonly (readonly string[])[] {
+  #randomGroups(name: string, parties: readonly string[]): readonly (readonly string[])[] {
     const { random } = this.#options
     if (random.below(2) === 0) return [[name], parties.filter((party) => party !== name)]
     const order = shuffled(random, parties)
@@ -277,7 +277,7 @@ export class Nemesis {
     return [order.slice(0, at), order.slice(at)]
   }
 
-  #spoilDisk({ disk, id }: SimulatedNode, faults: Partial<DiskFaults>): boolean {
+  #injectDiskFault({ disk, id }: SimulatedNode, faults: Partial<DiskFaults>): boolean {
     disk.faults = { ...disk.faults, ...faults }
     this.#later(() => {
       const healthy = Object.keys(faults).map((name) => [name, HEALTHY_DISK[name as keyof DiskFaults]])
@@ -287,7 +287,7 @@ export class Nemesis {
     return true
   }
 
-  #disturbClock(node: SimulatedNode): boolean {
+  #injectClockFault(node: SimulatedNode): boolean {
     const { random } = this.#options
     node.run?.clock.jumpWall(between(random, -3_600_000, 3_600_000))
     node.clockSettings = {
@@ -318,7 +318,7 @@ export class Nemesis {
   #later(act: () => void): void {
     const { kernel, random, plan } = this.#options
     kernel.schedule(kernel.nowMs + faultDurationMs(random, plan), () => {
-      if (!this.#isOver) act()
+      if (!this.#isStopped) act()
     })
   }
 

@@ -14,9 +14,9 @@ export interface SimulatedClockOptions {
   readonly onCall?: () => void
 }
 
-interface HeldCall {
+interface DeferredCall {
   readonly call: () => void
-  readonly order: 'drawn' | 'last'
+  readonly order: 'random' | 'last'
 }
 
 /**
@@ -29,7 +29,7 @@ export class SimulatedClock implements Clock {
   readonly #onCall: (() => void) | undefined
   #wallAheadMs: number
   #state: 'running' | 'paused' | 'halted' = 'running'
-  #held: HeldCall[] = []
+  #deferred: DeferredCall[] = []
   readonly #pending = new Set<SimulatedEvent>()
 
   constructor(options: SimulatedClockOptions) {
@@ -56,7 +56,7 @@ export class SimulatedClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    return this.#set(this.#shows(this.monotonicMs() + clampTimerDelayMs(delayMs)), callback, 'drawn')
+    return this.#set(this.#toKernelTime(this.monotonicMs() + clampTimerDelayMs(delayMs)), callback, 'random')
   }
 
   afterPendingIo(callback: () => void): Timer {
@@ -77,34 +77,34 @@ export class SimulatedClock implements Clock {
   resume(): void {
     if (this.#state !== 'paused') return
     this.#state = 'running'
-    const held = this.#held
-    this.#held = []
+    const held = this.#deferred
+    this.#deferred = []
     for (const { call, order } of held) this.#kernel.schedule(this.#kernel.nowMs, call, order)
   }
 
   /** Like SIGKILL. No callback runs afterwards. */
   halt(): void {
     this.#state = 'halted'
-    this.#held = []
+    this.#deferred = []
     for (const event of this.#pending) this.#kernel.cancel(event)
     this.#pending.clear()
   }
 
   /** Converts this clock's time to kernel time, rounding up: the division alone could make a timer fire slightly early. */
-  #shows(monotonicMs: number): number {
+  #toKernelTime(monotonicMs: number): number {
     let atMs = monotonicMs / this.#rate
     while (atMs * this.#rate < monotonicMs) atMs += atMs * Number.EPSILON
     return atMs
   }
 
-  #set(atMs: number, callback: () => void, order: 'drawn' | 'last'): Timer {
+  #set(atMs: number, callback: () => void, order: 'random' | 'last'): Timer {
     if (this.#state === 'halted') return DEAD_TIMER
     let isCancelled = false
     const call = (): void => {
       this.#pending.delete(event)
       if (isCancelled || this.#state === 'halted') return
       if (this.#state === 'paused') {
-        this.#held.push({ call, order })
+        this.#deferred.push({ call, order })
         return
       }
       this.#onCall?.()

@@ -66,7 +66,7 @@ export class SimulatedCluster {
     this.#options = options
     this.nodes = Array.from({ length: options.nodes }, (_, i) => i + 1).map(
       (id) =>
-        new SimulatedNode({ ...options, id, config: this.#configOf(id), onCall: () => this.#onCall(id) }),
+        new SimulatedNode({ ...options, id, config: this.#nodeConfig(id), onCall: () => this.#onCall(id) }),
     )
   }
 
@@ -135,7 +135,7 @@ export class SimulatedCluster {
     if (id !== null) this.#called.add(id)
   }
 
-  #configOf(id: NodeId): ConfigSource {
+  #nodeConfig(id: NodeId): ConfigSource {
     const { voters, settings, racks = null } = this.#options
     const listed = Array.from({ length: voters }, (_, i) => `${i + 1}@${nodeName(i + 1)}:${PORT}`)
     return {

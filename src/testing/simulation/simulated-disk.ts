@@ -47,8 +47,8 @@ export interface SimulatedDiskOptions {
   readonly onFault: (name: DiskFaultName) => void
 }
 
-const NEEDS_ROOM: ReadonlySet<FileOperation['kind']> = new Set(['write', 'makeDirectory', 'link'])
-const RECORDS = /\/topics\/.*\.log$/
+const NEEDS_SPACE: ReadonlySet<FileOperation['kind']> = new Set(['write', 'makeDirectory', 'link'])
+const SEGMENT_FILE = /\/topics\/.*\.log$/
 /** The share of operations other than fsync that complete instantly, as if served by the page cache. */
 const INSTANT_PERCENT = 40
 
@@ -99,18 +99,18 @@ export class SimulatedDisk {
   #onOperation({ kind, path, sequence }: FileOperation): Fault | Promise<Fault> {
     const { random, onEvent } = this.#options
     onEvent(`disk #${sequence} ${kind} ${path}`)
-    const fault = this.#drawFault(kind, path)
-    const delayMs = this.#drawDelayMs(kind)
+    const fault = this.#randomFault(kind, path)
+    const delayMs = this.#randomDelayMs(kind)
     const clock = this.#clock
     if (clock === null) return fault
     if (delayMs === 0 && random.below(100) < INSTANT_PERCENT) return fault
     return new Promise((resolve) => clock.setTimer(delayMs, () => resolve(fault)))
   }
 
-  #drawFault(kind: FileOperation['kind'], path: string): Fault {
+  #randomFault(kind: FileOperation['kind'], path: string): Fault {
     const { random, onFault } = this.#options
     const { shortWrites, failedSyncs, full, fullForRecords } = this.faults
-    if ((full && NEEDS_ROOM.has(kind)) || (fullForRecords && kind === 'write' && RECORDS.test(path))) {
+    if ((full && NEEDS_SPACE.has(kind)) || (fullForRecords && kind === 'write' && SEGMENT_FILE.test(path))) {
       onFault('disk-full')
       return posixError('ENOSPC', path)
     }
@@ -125,7 +125,7 @@ export class SimulatedDisk {
     return undefined
   }
 
-  #drawDelayMs(kind: FileOperation['kind']): number {
+  #randomDelayMs(kind: FileOperation['kind']): number {
     const { random, speed } = this.#options
     const isSync = kind === 'sync' || kind === 'syncDirectory'
     if (!isSync && random.below(100) < INSTANT_PERCENT) return 0

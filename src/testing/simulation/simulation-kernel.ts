@@ -30,7 +30,7 @@ export interface RunOptions {
 }
 
 /** Why `run` returned. */
-export type RunEnd = 'time' | 'condition' | 'events' | 'idle'
+export type StopReason = 'time' | 'condition' | 'events' | 'idle'
 
 export class SimulationKernel {
   readonly #options: SimulationKernelOptions
@@ -65,7 +65,7 @@ export class SimulationKernel {
    * @param atMs virtual time; a time in the past means now
    * @param order among simultaneous events: at a random position, or after all others
    */
-  schedule(atMs: number, run: () => void, order: 'drawn' | 'last' = 'drawn'): SimulatedEvent {
+  schedule(atMs: number, run: () => void, order: 'random' | 'last' = 'random'): SimulatedEvent {
     assert(Number.isFinite(atMs), 'the time of an event is not a number')
     if (this.#isRunning && !this.#isInTurn) this.#options.onStray?.()
     const event: SimulatedEvent = {
@@ -87,7 +87,7 @@ export class SimulationKernel {
    * Runs events until a stop condition holds.
    * @throws any error from an event or `afterEvent`; AssertionError if virtual time stops advancing
    */
-  run(options: RunOptions): Promise<RunEnd> {
+  run(options: RunOptions): Promise<StopReason> {
     assert(!this.#isRunning, 'the kernel runs already')
     this.#isRunning = true
     return new Promise((resolve, reject) => {
@@ -114,7 +114,7 @@ export class SimulationKernel {
   }
 
   /** Runs the next event and returns null, or returns the reason to stop. */
-  #next({ untilMs, eventsMax }: RunOptions): RunEnd | null {
+  #next({ untilMs, eventsMax }: RunOptions): StopReason | null {
     const event = this.#queue.peek()
     if (event === null || event.atMs > untilMs) {
       this.#nowMs = Math.max(this.#nowMs, untilMs)
@@ -136,11 +136,11 @@ export class SimulationKernel {
 
 interface RunParts {
   readonly options: RunOptions
-  readonly next: () => RunEnd | null
+  readonly next: () => StopReason | null
   readonly fence: Fence
   readonly onTurn: (isBeginning: boolean) => void
   readonly onEnd: (end: {
-    readonly reason: RunEnd
+    readonly reason: StopReason
     readonly error: { readonly thrown: unknown } | null
   }) => void
 }
@@ -149,7 +149,7 @@ interface RunParts {
 class Run {
   readonly #parts: RunParts
   readonly #steps: readonly (() => void)[]
-  #reason: RunEnd | null = null
+  #reason: StopReason | null = null
   #error: { readonly thrown: unknown } | null = null
   #isFirst = true
 
@@ -158,7 +158,7 @@ class Run {
     const step = (): void => this.#step()
     this.#steps = [
       ...Array.from({ length: EVENTS_PER_TURN }, () => step),
-      () => this.#lastLook(),
+      () => this.#checkLastEvent(),
       // A separate step, so that microtasks caused by the last `afterEvent` still run within this turn.
       () => this.#endTurn(),
     ]
@@ -188,7 +188,7 @@ class Run {
   }
 
   /** Calls `afterEvent` for the last event of the turn. */
-  #lastLook(): void {
+  #checkLastEvent(): void {
     if (this.#isOver) return
     try {
       if (this.#parts.options.afterEvent?.() === true) this.#reason = 'condition'

@@ -4,7 +4,7 @@ import {
   parseChaosOptions,
   parseFaults,
 } from '../../../src/cli/chaos/chaos-options.ts'
-import { FAULT_NAMES } from '../../../src/cli/chaos/chaos-schedule.ts'
+import { CHAOS_FAULT_NAMES } from '../../../src/cli/chaos/chaos-schedule.ts'
 import { UsageError } from '../../../src/cli/terminal/terminal.ts'
 import { parseDuration } from '../../../src/cli/terminal/text-options.ts'
 
@@ -24,7 +24,7 @@ describe('parseChaosOptions', () => {
     expect(parseChaosOptions(GIVEN)).toEqual({
       durationMs: 60_000,
       intervalMs: 3_000,
-      faults: FAULT_NAMES,
+      faults: CHAOS_FAULT_NAMES,
       seed: null,
       brokers: 3,
       partitions: 4,
@@ -80,8 +80,8 @@ describe('parseDuration', () => {
 
 describe('parseFaults', () => {
   it('all -> every fault there is', () => {
-    expect(parseFaults('all')).toEqual(FAULT_NAMES)
-    expect(parseFaults('kill,all')).toEqual(FAULT_NAMES)
+    expect(parseFaults('all')).toEqual(CHAOS_FAULT_NAMES)
+    expect(parseFaults('kill,all')).toEqual(CHAOS_FAULT_NAMES)
   })
 
   it('names with commas -> those, in the order of the table, each once', () => {

@@ -1,16 +1,16 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { conditionsOf, type Disturbance } from '../../../src/cli/chaos/chaos-network.ts'
-import { CLEAR } from '../../../src/cli/chaos/chaos-proxy.ts'
+import { linkConditions, type NetworkFault } from '../../../src/cli/chaos/chaos-network.ts'
+import { HEALTHY_LINK } from '../../../src/cli/chaos/chaos-proxy.ts'
 import {
+  CHAOS_FAULT_NAMES,
   describeFault,
-  drawSchedule,
-  FAULT_NAMES,
   type Fault,
+  generateSchedule,
   type ScheduledFault,
 } from '../../../src/cli/chaos/chaos-schedule.ts'
 
-const OPTIONS = { faults: FAULT_NAMES, nodes: [1, 2, 3], durationMs: 60_000, intervalMs: 1_000 }
+const OPTIONS = { faults: CHAOS_FAULT_NAMES, nodes: [1, 2, 3], durationMs: 60_000, intervalMs: 1_000 }
 
 /** The nodes whose processes a fault concerns, and for how long. */
 function processWindow(fault: Fault): { readonly nodes: readonly number[]; readonly ms: number } | null {
@@ -34,18 +34,18 @@ function processWindow(fault: Fault): { readonly nodes: readonly number[]; reado
 
 describe('drawSchedule', () => {
   it('the same seed -> the same schedule; another one -> another', () => {
-    const schedule = drawSchedule({ ...OPTIONS, seed: 7 })
-    expect(drawSchedule({ ...OPTIONS, seed: 7 })).toEqual(schedule)
-    expect(drawSchedule({ ...OPTIONS, seed: 8 })).not.toEqual(schedule)
+    const schedule = generateSchedule({ ...OPTIONS, seed: 7 })
+    expect(generateSchedule({ ...OPTIONS, seed: 7 })).toEqual(schedule)
+    expect(generateSchedule({ ...OPTIONS, seed: 8 })).not.toEqual(schedule)
   })
 
   it('any seed -> starts in order and in time, about as often as asked for, of the kinds asked for', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 2 ** 32 - 1 }),
-        fc.subarray([...FAULT_NAMES], { minLength: 1 }),
+        fc.subarray([...CHAOS_FAULT_NAMES], { minLength: 1 }),
         (seed, faults) => {
-          const schedule = drawSchedule({ ...OPTIONS, seed, faults })
+          const schedule = generateSchedule({ ...OPTIONS, seed, faults })
           const starts = schedule.map(({ atMs }) => atMs)
           expect(starts).toEqual(starts.toSorted((a, b) => a - b))
           expect(Math.max(0, ...starts)).toBeLessThan(OPTIONS.durationMs)
@@ -61,7 +61,7 @@ describe('drawSchedule', () => {
   it('any seed -> no node has two faults of its process at once', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 2 ** 32 - 1 }), (seed) => {
-        const windows = drawSchedule({ ...OPTIONS, seed }).flatMap(({ atMs, fault }: ScheduledFault) => {
+        const windows = generateSchedule({ ...OPTIONS, seed }).flatMap(({ atMs, fault }: ScheduledFault) => {
           const window = processWindow(fault)
           return window === null ? [] : window.nodes.map((node) => ({ node, atMs, endMs: atMs + window.ms }))
         })
@@ -77,8 +77,8 @@ describe('drawSchedule', () => {
   })
 
   it('all faults for long -> every kind, and every shape of partition, comes up', () => {
-    const schedule = drawSchedule({ ...OPTIONS, seed: 1, durationMs: 2_000_000 })
-    expect(new Set(schedule.map(({ fault }) => fault.kind))).toEqual(new Set(FAULT_NAMES))
+    const schedule = generateSchedule({ ...OPTIONS, seed: 1, durationMs: 2_000_000 })
+    expect(new Set(schedule.map(({ fault }) => fault.kind))).toEqual(new Set(CHAOS_FAULT_NAMES))
     const shapes = schedule.flatMap(({ fault }) => (fault.kind === 'partition' ? [fault.shape] : []))
     for (const pattern of [
       /^\d \| \d, \d$/,
@@ -93,9 +93,9 @@ describe('drawSchedule', () => {
   })
 
   it('one node -> faults that concern one node, and partitions from the clients', () => {
-    const schedule = drawSchedule({ ...OPTIONS, seed: 3, nodes: [1], durationMs: 300_000 })
+    const schedule = generateSchedule({ ...OPTIONS, seed: 3, nodes: [1], durationMs: 300_000 })
     expect(new Set(schedule.map(({ fault }) => fault.kind))).toEqual(
-      new Set(FAULT_NAMES.filter((name) => name !== 'pause-kill')),
+      new Set(CHAOS_FAULT_NAMES.filter((name) => name !== 'pause-kill')),
     )
     for (const { fault } of schedule) {
       if (fault.kind !== 'partition') continue
@@ -107,7 +107,7 @@ describe('drawSchedule', () => {
   })
 
   it('every fault -> a line without holes', () => {
-    for (const { fault } of drawSchedule({ ...OPTIONS, seed: 5, durationMs: 500_000 })) {
+    for (const { fault } of generateSchedule({ ...OPTIONS, seed: 5, durationMs: 500_000 })) {
       expect(describeFault(fault)).not.toMatch(/undefined|NaN|null/)
     }
   })
@@ -117,28 +117,28 @@ describe('conditionsOf', () => {
   const link = { from: 1, to: 2 }
 
   it('nothing -> clear', () => {
-    expect(conditionsOf(link, [])).toEqual(CLEAR)
+    expect(linkConditions(link, [])).toEqual(HEALTHY_LINK)
   })
 
   it('a cut in one direction -> that direction of the connections dialled from either side', () => {
-    const cut: Disturbance = { cut: [{ from: 1, to: 2 }] }
-    expect(conditionsOf(link, [cut])).toEqual({ ...CLEAR, holdsForward: true })
-    expect(conditionsOf({ from: 2, to: 1 }, [cut])).toEqual({ ...CLEAR, holdsBackward: true })
-    expect(conditionsOf({ from: 'clients', to: 2 }, [cut])).toEqual(CLEAR)
+    const cut: NetworkFault = { cut: [{ from: 1, to: 2 }] }
+    expect(linkConditions(link, [cut])).toEqual({ ...HEALTHY_LINK, holdsForward: true })
+    expect(linkConditions({ from: 2, to: 1 }, [cut])).toEqual({ ...HEALTHY_LINK, holdsBackward: true })
+    expect(linkConditions({ from: 'clients', to: 2 }, [cut])).toEqual(HEALTHY_LINK)
   })
 
   it('several disturbances -> they add up, and the narrowest counts', () => {
-    const slow = (delayMs: number, bytesPerSecond: number | null): Disturbance => ({
+    const slow = (delayMs: number, bytesPerSecond: number | null): NetworkFault => ({
       slow: { between: [link], delayMs, bytesPerSecond },
     })
-    expect(conditionsOf(link, [slow(10, null), slow(5, 900), slow(1, 700), { refuse: [link] }])).toEqual({
-      ...CLEAR,
+    expect(linkConditions(link, [slow(10, null), slow(5, 900), slow(1, 700), { refuse: [link] }])).toEqual({
+      ...HEALTHY_LINK,
       refuses: true,
       delayMs: 16,
       bytesPerSecond: 700,
     })
-    expect(conditionsOf({ from: 2, to: 1 }, [slow(10, null), { refuse: [link] }])).toEqual({
-      ...CLEAR,
+    expect(linkConditions({ from: 2, to: 1 }, [slow(10, null), { refuse: [link] }])).toEqual({
+      ...HEALTHY_LINK,
       delayMs: 10,
     })
   })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   type ChaosReport,
-  exitCodeOf,
+  chaosExitCode,
   isClean,
   reportAsJson,
   reportAsText,
@@ -54,14 +54,14 @@ const CLEAN: ChaosReport = {
 describe('the verdict of a chaos run', () => {
   it('nothing found -> clean, exit 0', () => {
     expect(isClean(CLEAN)).toBe(true)
-    expect(exitCodeOf(CLEAN)).toBe(0)
+    expect(chaosExitCode(CLEAN)).toBe(0)
     expect(reportAsText(CLEAN)).toMatch(/findings +none\n.*verdict +clean\n/s)
   })
 
   it('an acknowledged record that no consumer read -> exit 1, and the finding is named', () => {
     const report = { ...CLEAN, check: checked([[1, 'b']]) }
     expect(isClean(report)).toBe(false)
-    expect(exitCodeOf(report)).toBe(1)
+    expect(chaosExitCode(report)).toBe(1)
     expect(reportAsText(report)).toMatch(/CHK-4 lost-write.*verdict +NOT CLEAN/s)
     expect(reportAsJson(report)).toMatchObject({
       clean: false,
@@ -78,7 +78,7 @@ describe('the verdict of a chaos run', () => {
         [2, 'b'],
       ]),
     }
-    expect(exitCodeOf(report)).toBe(1)
+    expect(chaosExitCode(report)).toBe(1)
     expect(reportAsJson(report)).toMatchObject({
       clean: false,
       duplicates: 1,
@@ -89,14 +89,14 @@ describe('the verdict of a chaos run', () => {
 
   it('a clean history but a node that crashed -> exit 1, and the problem is told', () => {
     const report = { ...CLEAN, problems: ['node 2 ended by itself'] }
-    expect(exitCodeOf(report)).toBe(1)
+    expect(chaosExitCode(report)).toBe(1)
     expect(reportAsText(report)).toContain('  node 2 ended by itself\n')
     expect(reportAsJson(report)).toMatchObject({ clean: false, problems: ['node 2 ended by itself'] })
   })
 
   it('interrupted -> exit 130, no verdict', () => {
     const report = { ...CLEAN, isInterrupted: true, check: null }
-    expect(exitCodeOf(report)).toBe(130)
+    expect(chaosExitCode(report)).toBe(130)
     expect(reportAsText(report)).toMatch(/findings +not checked\n.*verdict +none: interrupted/s)
     expect(reportAsJson(report)).toMatchObject({ clean: false, interrupted: true })
   })

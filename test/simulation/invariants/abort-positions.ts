@@ -1,6 +1,6 @@
 // CHK-18: where a process goes on after a transaction that read records and was aborted.
 import type { HistoryEvent, HistoryKey } from '../../../src/history/history.ts'
-import { eventOf, indexHistory, type KeyIndex } from '../../../src/history/history-index.ts'
+import { eventIndex, indexHistory, type KeyIndex } from '../../../src/history/history-index.ts'
 
 /**
  * `rewind`: at the first record of the aborted transaction, which is right: what it consumed was not consumed. `advance`:
@@ -46,12 +46,12 @@ export function abortPositions(events: readonly HistoryEvent[]): readonly AbortP
           process,
           key: log.key,
           ...abort,
-          nextEvent: eventOf(indexed),
+          nextEvent: eventIndex(indexed),
           nextOffset: first,
         })
       }
       if (operation.f === 'txn' && type === 'fail') {
-        ofProcess.set(log, { abortEvent: eventOf(indexed), aborted: [first, last] })
+        ofProcess.set(log, { abortEvent: eventIndex(indexed), aborted: [first, last] })
       }
     }
   }
@@ -62,8 +62,8 @@ function kindOf(
   { order }: KeyIndex,
   read: { readonly aborted: readonly [number, number]; readonly nextOffset: number },
 ): AbortPositionKind {
-  const [first, last] = read.aborted.map((offset) => order.placeOf(offset)!)
-  const next = order.placeOf(read.nextOffset)!
+  const [first, last] = read.aborted.map((offset) => order.rankOf(offset)!)
+  const next = order.rankOf(read.nextOffset)!
   if (next === first) return 'rewind'
   if (next < first!) return 'rewind-further'
   return next === last! + 1 ? 'advance' : 'other'

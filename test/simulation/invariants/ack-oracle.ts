@@ -1,4 +1,4 @@
-import { type EvidenceOf, type Finding, findingOf, show } from '../../../src/history/finding.ts'
+import { type EvidenceOf, type Finding, show, toFinding } from '../../../src/history/finding.ts'
 import type { HistoryKey, HistoryValue } from '../../../src/history/history.ts'
 
 interface Promised {
@@ -69,5 +69,5 @@ function brokenPromise(
   const now = found === null ? 'nothing stands there' : `${show(found)} stands there`
   const message = `${key}: ${show(value)} was ${promisedBy} at offset ${offset}, but ${now} now.`
   const report = { name: 'ack-truth', key, process: null, events: [], evidence, message } as const
-  return findingOf(report, false) as Finding<'ack-truth'>
+  return toFinding(report, false) as Finding<'ack-truth'>
 }

@@ -5,7 +5,7 @@ import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import { flushMessagesOf, topicConfigOf } from '../../../src/metadata/settings/topic-configs.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { activeImageOf, whyNotWhole } from '../../../src/testing/simulation/cluster-health.ts'
+import { activeControllerImage, healthProblem } from '../../../src/testing/simulation/cluster-health.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { latestRecords } from '../invariants/latest-records.ts'
 import { ReplicaLog, type StoredBatch } from '../invariants/replica-log.ts'
@@ -54,7 +54,7 @@ export class ClusterAtRest {
 
   /** The first reason why the cluster is not whole; null when it is. */
   whyNotWhole(): string | null {
-    return whyNotWhole(this.#cluster, { dead: this.#dead, topics: this.#options.plan.topics })
+    return healthProblem(this.#cluster, { dead: this.#dead, topics: this.#options.plan.topics })
   }
 
   /** The first reason why replicas are not equal yet; null when all have the same end, fsynced and committed. */
@@ -181,7 +181,7 @@ export class ClusterAtRest {
   }
 
   get #image(): ClusterImage | null {
-    return activeImageOf(this.#cluster)
+    return activeControllerImage(this.#cluster)
   }
 
   #observed(): ReturnType<SimulatedCluster['observed']> {

@@ -12,9 +12,9 @@ import { blackOut, type FaultHooks, type FaultName } from '../../../src/testing/
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import type { ObservedNode, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type {
-  RunEnd,
   SimulationKernel,
   SimulationKernelOptions,
+  StopReason,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { World } from '../../../src/testing/simulation/world.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
@@ -429,7 +429,7 @@ class SimulationRun {
     return (result as { readonly value: T }).value
   }
 
-  async #run(untilMs: number, isDone: () => boolean): Promise<RunEnd> {
+  async #run(untilMs: number, isDone: () => boolean): Promise<StopReason> {
     const { eventsMax } = this.#options
     const checks = this.#options.invariants ?? true
     const end = await this.#kernel.run({
@@ -503,7 +503,7 @@ class SimulationRun {
       },
       flipBit: (node, where) => this.#bitFlips.strike(node, where),
       addForeignFiles: (node) => this.#foreignFiles.add(node),
-      mayStrikeAfterWipe: (id) => this.#spareNodes.mayStrikeAfterWipe(id),
+      mayInjectAfterWipe: (id) => this.#spareNodes.mayStrikeAfterWipe(id),
     }
   }
 

@@ -197,7 +197,7 @@ export class Workload {
       restartMs: plan.deletesRecords ? 20_000 : 100_000,
       keys: this.#keys,
       ends,
-      isGone: (key, offset) => offset < this.#options.logStartOf(key),
+      isDeleted: (key, offset) => offset < this.#options.logStartOf(key),
     })
     await consumer.close()
     return drained.flatMap(({ behind }) =>

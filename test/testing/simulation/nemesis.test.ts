@@ -70,7 +70,7 @@ class Afflicted {
       onFault: (name) => this.struck.push(name),
       mayWipe: () => this.wiped.length === 0,
       onWiped: (id) => this.wiped.push(id),
-      mayStrikeAfterWipe: () => this.mayStrikeAfterWipe,
+      mayInjectAfterWipe: () => this.mayStrikeAfterWipe,
       flipBit: (node) => this.flipped.push(node.id) > 0,
       addForeignFiles: (node) => this.foreign.push(node.id) > 0,
       ...rest,

@@ -175,12 +175,12 @@ describe('SimulationKernel order', () => {
       kernel.schedule(7, () => order.push('last 2'), 'last')
       for (let i = 0; i < 5; i++) {
         kernel.schedule(7, () => {
-          order.push('drawn')
-          if (i === 4) kernel.schedule(7, () => order.push('drawn'))
+          order.push('random')
+          if (i === 4) kernel.schedule(7, () => order.push('random'))
         })
       }
       await kernel.run({ untilMs: 7 })
-      expect(order).toEqual([...Array.from({ length: 6 }, () => 'drawn'), 'last 1', 'last 2'])
+      expect(order).toEqual([...Array.from({ length: 6 }, () => 'random'), 'last 1', 'last 2'])
     }
   })
 })
