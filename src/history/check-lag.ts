@@ -21,7 +21,6 @@ interface ReadPosition {
 
 interface Reader {
   readings: Map<KeyIndex, ReadPosition>
-  /** When each partition was assigned. */
   assignedMs: ReadonlyMap<HistoryKey, number>
   lastPoll: IndexedOperation | null
 }

@@ -114,7 +114,6 @@ function rebalancedKeys({ operation }: IndexedOperation): readonly HistoryKey[] 
   return 'rebalanced' in operation ? (operation.rebalanced ?? NO_KEYS) : NO_KEYS
 }
 
-/** Whether compaction explains the gap between two records. */
 function isCompacted(
   superseded: Superseded,
   log: KeyIndex,

@@ -22,7 +22,6 @@ export interface NameCount {
   readonly allowed: number
 }
 
-/** Collects the findings, and decides which of them are errors. */
 export class FindingList {
   readonly #allowed: ReadonlySet<CheckName>
   readonly #forbidden: ReadonlySet<CheckName>

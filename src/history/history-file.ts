@@ -11,7 +11,6 @@ const VERSION = 1
 /** Bounds memory use if the file is not a history. */
 const LINE_MAX_CHARACTERS = 64 * 1024 * 1024
 
-/** The first line of a file. */
 export const HISTORY_HEADER = `${JSON.stringify({ format: FORMAT, version: VERSION })}\n`
 
 export function historyLine(event: HistoryEvent): string {

@@ -56,7 +56,6 @@ export class VersionOrder {
     else all.push(rank)
   }
 
-  /** The number of offsets with a value. */
   get length(): number {
     return this.#offsets.length
   }
@@ -84,12 +83,10 @@ export class VersionOrder {
     return slot.value === value ? slot.event : slot.others!.get(value)!
   }
 
-  /** The first value observed at a rank. */
   valueAt(rank: number): HistoryValue {
     return this.#slots.get(this.#offsets[rank]!)!.value
   }
 
-  /** The ranks that have more than one value. */
   *conflicts(): Generator<number> {
     for (const [rank, offset] of this.#offsets.entries()) {
       if (this.#slots.get(offset)!.others !== null) yield rank

@@ -14,14 +14,12 @@ const LAST_LINES = 5
 export interface ChaosClusterOptions {
   readonly dataDir: string
   readonly brokers: number
-  /** Settings for all nodes. */
   readonly settings: Readonly<Record<string, string>>
 }
 
 /** A node exit that no injected fault caused. */
 export interface UnexpectedExit {
   readonly node: number
-  /** The tail of the node's log. */
   readonly lastLines: readonly string[]
 }
 
@@ -66,7 +64,6 @@ export class ChaosCluster {
     return this.#cluster.dataDir
   }
 
-  /** The proxy URLs for clients. */
   get bootstrap(): string {
     return this.nodes.map(({ id }) => this.#clientUrl(id)).join(',')
   }
@@ -93,7 +90,6 @@ export class ChaosCluster {
     this.#expected.add(id)
   }
 
-  /** Starts all stopped nodes and resumes all paused ones. */
   startAll(): void {
     for (const { id } of this.nodes) {
       this.resume(id)
@@ -140,7 +136,6 @@ export class ChaosCluster {
     await Promise.all(this.nodes.map(({ id }) => this.stop(id)))
   }
 
-  /** Kills all remaining nodes and closes the proxies. */
   async close(): Promise<void> {
     clearInterval(this.#watch)
     this.network.heal()

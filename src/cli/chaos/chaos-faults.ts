@@ -4,9 +4,7 @@ import { type ChaosFaultName, describeFault, type Fault, type ScheduledFault } f
 export interface FaultsOptions {
   readonly cluster: ChaosCluster
   readonly schedule: readonly ScheduledFault[]
-  /** Stops fault injection early. */
   readonly signal: AbortSignal
-  /** Called when a fault begins. */
   readonly onFault: (text: string) => void
 }
 

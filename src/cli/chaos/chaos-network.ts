@@ -1,7 +1,6 @@
 // The network of a chaos run: one proxy for each pair of nodes, and one between the clients and each node.
 import { ChaosProxy, HEALTHY_LINK, type LinkConditions } from './chaos-proxy.ts'
 
-/** A node id, or all clients together. */
 export type Endpoint = number | 'clients'
 
 /** The direction in which packets travel. */

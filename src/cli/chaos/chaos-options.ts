@@ -50,7 +50,6 @@ const RESERVED: readonly string[] = [
   'process.roles',
 ]
 
-/** @throws UsageError for an invalid option */
 export function parseChaosOptions(given: GivenChaosOptions): ChaosOptions {
   const integer = (
     name: 'brokers' | 'partitions' | 'producers' | 'consumers',

@@ -9,7 +9,6 @@ const CHUNK_MS = 20
 export interface PipeConditions {
   /** Blocks both data and the close of the connection. Buffered bytes are delivered afterwards. */
   readonly isHeld: boolean
-  /** The additional latency. */
   readonly delayMs: number
   /** null without a limit. */
   readonly bytesPerSecond: number | null
@@ -33,7 +32,6 @@ export class ChaosPipe {
   #conditions: PipeConditions
   #queuedBytes = 0
   #isBlocked = false
-  /** Whether the receiving socket is closed. */
   #isReceiverClosed = false
   /** When a throttled link finishes transmitting its last chunk. */
   #freeAtMs = 0

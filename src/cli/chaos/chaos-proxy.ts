@@ -37,7 +37,6 @@ interface ProxiedConnection extends Pair {
 }
 
 export class ChaosProxy {
-  /** The port that the proxy listens on. */
   readonly port: number
   readonly #server: Server
   readonly #targetPort: number
@@ -118,7 +117,6 @@ export class ChaosProxy {
     this.#bytesToBreak = bytes
   }
 
-  /** Cancels `breakAfter` if no connection has broken yet. */
   cancelBreak(): void {
     this.#bytesToBreak = null
   }

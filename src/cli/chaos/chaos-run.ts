@@ -35,7 +35,6 @@ export interface ChaosRunOptions {
   readonly historyFile: string
   /** Aborts the run: the nodes are stopped, and the history file is kept. */
   readonly signal: AbortSignal
-  /** Prints a progress message. */
   readonly announce: (text: string) => void
   /** Updated during the run. */
   readonly statistics: ChaosStatistics

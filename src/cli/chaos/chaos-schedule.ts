@@ -102,7 +102,6 @@ class FaultGenerator {
     this.#nodes = nodes
   }
 
-  /** A random delay of 0.5 to 1.5 times the mean. */
   gapMs(meanMs: number): number {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }

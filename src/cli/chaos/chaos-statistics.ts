@@ -2,7 +2,6 @@
 import type { HistoryEvent, HistoryKey, HistoryOperation } from '../../history/history.ts'
 
 export class ChaosStatistics {
-  /** Completed operations. */
   operations = 0
   /** Sent values by outcome: acknowledged, possibly appended, and definitely not appended. */
   acknowledged = 0
@@ -38,12 +37,10 @@ export class ChaosStatistics {
     return this.#lastAcknowledgedMs.get(key) ?? null
   }
 
-  /** Starts measuring `worstGapMs`. */
   startGap(nowMs: number): void {
     this.#gapSinceMs = nowMs
   }
 
-  /** Stops measuring `worstGapMs`, once the producers have stopped. */
   stopGap(nowMs: number): void {
     this.#endGap(nowMs)
     this.#gapSinceMs = null

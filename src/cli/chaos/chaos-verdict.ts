@@ -16,7 +16,6 @@ export interface ChaosReport {
     ChaosStatistics,
     'operations' | 'acknowledged' | 'indefinite' | 'failed' | 'read' | 'worstGapMs'
   >
-  /** The number of injected faults of each kind. */
   readonly faults: Readonly<Partial<Record<ChaosFaultName, number>>>
   /** The result of the history checks; null when they did not run. */
   readonly check: CheckedHistory | null
@@ -26,7 +25,6 @@ export interface ChaosReport {
   readonly dataDir: string
 }
 
-/** Whether the history has no errors and no other problem was found. */
 export function isClean({ isInterrupted, check, problems }: ChaosReport): boolean {
   return !isInterrupted && check !== null && check.valid && problems.length === 0
 }

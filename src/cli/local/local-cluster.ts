@@ -42,7 +42,6 @@ const LAST_LINES = 5
 export interface CreateClusterOptions {
   readonly dataDir: string
   readonly brokers: number
-  /** The port of each broker. */
   readonly ports: readonly number[]
 }
 
@@ -195,7 +194,6 @@ export class LocalCluster {
     }
   }
 
-  /** Sends a signal to the process of a node, if that process still runs. */
   signal(id: number, signal: NodeJS.Signals): void {
     const node = this.node(id)
     if (node.process === null || !this.isRunning(node)) return

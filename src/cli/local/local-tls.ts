@@ -42,7 +42,6 @@ export function ensureLocalTls(dataDir: string, nowMs: number): void {
   writeFileSync(caFile, ca.cert)
 }
 
-/** The TLS settings for each node; empty without TLS. */
 export function localTlsSettings(dataDir: string): Readonly<Record<string, string>> {
   if (!hasLocalTls(dataDir)) return {}
   return {

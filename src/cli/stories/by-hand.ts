@@ -5,7 +5,6 @@ export interface ByHand {
   readonly purpose: string
   /** POSIX shell lines. They can assume a running local cluster with a topic named after the story. */
   readonly commands: readonly string[]
-  /** Extra options for `topic create`. */
   readonly topicOptions?: string
 }
 

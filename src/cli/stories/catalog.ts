@@ -30,7 +30,6 @@ export function storyList(): string {
   return `${list}\n\nEach takes a few seconds. Begin with: vltava demo ${STORIES[0]!.name}\n`
 }
 
-/** @throws UsageError suggesting the closest name */
 export function storyNamed(given: string): Story {
   const story = STORIES.find(({ name }) => name === given)
   if (story !== undefined) return story

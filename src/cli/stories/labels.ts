@@ -5,7 +5,6 @@ import type { Producer } from '../../client/producer/producer.ts'
 import type { ReadResult } from '../../client/session/point-reads.ts'
 import { toVltavaError } from '../../model/errors.ts'
 
-/** The labels from `first` to `last`, inclusive. */
 export function numbers(first: number, last: number): readonly string[] {
   return Array.from({ length: last - first + 1 }, (_, i) => String(first + i))
 }
@@ -25,12 +24,10 @@ export function recordLabel({ key }: { readonly key: Uint8Array | null }): strin
   return Buffer.from(key ?? []).toString()
 }
 
-/** The labels that a read returned. */
 export function readLabels({ records }: ReadResult): string {
   return ranges(records.map(recordLabel))
 }
 
-/** The labels that a read returned, or its error code. */
 export function labelsOrErrorCode(read: Promise<ReadResult>): Promise<string> {
   return read.then(readLabels, (error: unknown) => toVltavaError(error).code)
 }
@@ -42,7 +39,6 @@ export interface Sending {
   readonly done: Promise<readonly Receipt[]>
 }
 
-/** Sends one record for each label, all at once. */
 export function sendLabels(producer: Producer, topic: string, labels: readonly string[]): Sending {
   const acknowledged: string[] = []
   const done = Promise.all(

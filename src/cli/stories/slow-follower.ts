@@ -27,7 +27,7 @@ export const slowFollower: Story = {
 interface Written {
   readonly took: string
   /** The brokers that have the record in their files. */
-  readonly holders: readonly number[]
+  readonly brokers: readonly number[]
 }
 
 async function play(stage: Stage): Promise<readonly Check[]> {
@@ -40,7 +40,7 @@ async function play(stage: Stage): Promise<readonly Check[]> {
     await sendLabels(producer, topic.name, [label]).done
     return {
       took: seconds(performance.now() - startMs),
-      holders: BROKERS.filter((id) => topic.log(id).endsWith(label)),
+      brokers: BROKERS.filter((id) => topic.log(id).endsWith(label)),
     }
   }
   const endStall = async (): Promise<void> => {
@@ -78,17 +78,17 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   return [
     {
       claim: 'Synchronous: the acknowledgement waited for all three copies.',
-      seen: synchronous.holders,
+      seen: synchronous.brokers,
       expected: [1, 2, 3],
     },
     {
       claim: 'Asynchronous: it came before the slow follower had the record.',
-      seen: asynchronous.holders.includes(3),
+      seen: asynchronous.brokers.includes(3),
       expected: false,
     },
     {
       claim: 'Observer: it came with two copies, and without the slow one.',
-      seen: observed.holders,
+      seen: observed.brokers,
       expected: [1, 2],
     },
   ]

@@ -61,7 +61,6 @@ export class ClusterNode {
     return this.#lifecycle.run !== null
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT if the node is down or still starting */
   get server(): NodeServer {
     const { server } = this.#running()
     if (server === null) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} is starting`)

@@ -30,7 +30,6 @@ export class ControlledChannel implements Channel {
   #isBlocked = false
   /** Incremented by each `hold`, so that a pending release does not undo a later hold. */
   #holds = 0
-  /** Aborts a channel that stays blocked for too long. */
   #keepaliveTimer: Timer | null = null
   /** Events received while blocked, in order. `release` delivers them. */
   readonly #arrived: (() => void)[] = []

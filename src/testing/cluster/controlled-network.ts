@@ -53,7 +53,6 @@ export class ControlledNetwork {
     })
   }
 
-  /** Cuts every link between the two groups in both directions, until `heal`. */
   partition(groupA: readonly string[], groupB: readonly string[]): void {
     for (const a of groupA) for (const b of groupB) this.#cuts.add(linkKey(a, b))
     for (const { from, to, channel } of this.#links) if (this.#isCut(from, to)) channel.hold()
@@ -65,7 +64,6 @@ export class ControlledNetwork {
     for (const resume of [...this.#waiting]) resume()
   }
 
-  /** Closes all channels, including blocked ones. */
   destroy(): void {
     for (const { channel } of [...this.#links]) channel.destroy()
   }
@@ -128,7 +126,6 @@ export class ControlledEndpoint implements Transport, ListenerFactory {
   readonly #options: EndpointOptions
   readonly #channels = new Set<ControlledChannel>()
   readonly #listening = new Set<Promise<Listener>>()
-  /** Connection attempts in flight. */
   readonly #dials = new Set<AbortController>()
   #isDead = false
 

@@ -17,7 +17,6 @@ export interface NodeStorage {
   afterKill(): Promise<void>
   /** Like `afterKill`, but unsynced data is lost, except for what `loss` keeps. */
   afterPowerLoss(loss: PowerLoss): void
-  /** Replaces the disk with an empty one. The node must be down. */
   replace(): void
 }
 

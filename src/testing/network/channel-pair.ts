@@ -75,7 +75,6 @@ export class ChannelPair {
     this.#back.put({ kind: 'opened' })
   }
 
-  /** Whether both ends are open and no reset is in flight. */
   get isIntact(): boolean {
     const { dialer, accepted } = this
     return !dialer.isGone && !accepted.isGone && !this.#forward.hasReset && !this.#back.hasReset
@@ -100,7 +99,6 @@ export class ChannelPair {
     this.#back.refresh()
   }
 
-  /** Closes the end that belongs to a terminated process. */
   partyEnded(party: Party): void {
     if (this.dialer.party === party) this.dialer.die()
     if (this.accepted.party === party) this.accepted.die()

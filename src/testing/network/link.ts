@@ -19,7 +19,6 @@ export interface LinkState {
   readonly refuseDials: boolean
 }
 
-/** A link inside a data centre. */
 const LINK_DEFAULTS: LinkState = {
   latency: { minMs: 0.1, meanMs: 0.5 },
   bytesPerMs: Number.POSITIVE_INFINITY,
@@ -27,7 +26,6 @@ const LINK_DEFAULTS: LinkState = {
   refuseDials: false,
 }
 
-/** Between processes of one machine. */
 const LOOPBACK_LATENCY: Latency = { minMs: 0.01, meanMs: 0.05 }
 
 export class Link {

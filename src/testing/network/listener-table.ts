@@ -11,7 +11,6 @@ export interface Address {
   readonly port: number
 }
 
-/** The listeners of the network by host and port. */
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
   /** The last party to listen at each address. Its machine refuses connections once the listener is closed. */

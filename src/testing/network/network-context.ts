@@ -1,6 +1,5 @@
 import type { Random } from '../../base/random.ts'
 
-/** The state and settings that all parts of one simulated network share. */
 export interface NetworkContext {
   readonly random: Random
   readonly counts: NetworkCounts
@@ -14,7 +13,6 @@ export interface NetworkContext {
   readonly backsOff: boolean
 }
 
-/** Picks a random time after which TCP gives up retransmitting. */
 export function randomRetransmitTimeoutMs({ random, retransmitTimeoutMs }: NetworkContext): number {
   const { minMs, maxMs } = retransmitTimeoutMs
   return minMs + random.below(Math.floor(maxMs - minMs) + 1)

@@ -38,8 +38,6 @@ export interface PipeEnd {
   receive(arrival: Arrival): void
   /** Called after each read with the number of bytes of the next message received so far. */
   partlyReceived?(bytes: number): void
-  /** Called when `bufferedBytes` returns to 0. */
   drained(): void
-  /** Called when TCP gives up retransmitting. */
   retransmitTimedOut(): void
 }

@@ -111,7 +111,6 @@ export class Pipe {
     this.#arm()
   }
 
-  /** Starts delivery once the target is receiving. */
   targetStarted(): void {
     this.#arm()
   }
@@ -127,7 +126,6 @@ export class Pipe {
     this.#putReset({ isLocal: false, delayMs: this.#link.randomLatencyMs(this.#context.random) })
   }
 
-  /** The source has reset the channel. */
   sourceAborted(): void {
     if (this.#isLost) this.#dropFrom(0)
     this.sourceClosed()
@@ -176,7 +174,6 @@ export class Pipe {
     return this.#link.blocked || this.#target.party.clock.monotonicMs() < this.#retransmitAtMs
   }
 
-  /** Whether messages or their acknowledgements cannot arrive. */
   get #isStalled(): boolean {
     return this.#link.blocked || this.#backLink.blocked || this.#target.party.machine.isOff
   }

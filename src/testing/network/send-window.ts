@@ -10,7 +10,6 @@ export interface SendWindowOptions {
   readonly source: PipeEnd
   /** The link that carries the acknowledgements. */
   readonly backLink: Link
-  /** Whether either direction is currently blocked. */
   readonly isStalled: () => boolean
 }
 
@@ -24,7 +23,6 @@ export class SendWindow {
   #deliveredBytes = 0
   #acknowledgedBytes = 0
   #ackTimer: Timer | null = null
-  /** The retransmission timeout. */
   #retransmitTimer: Timer | null = null
 
   constructor(options: SendWindowOptions) {
@@ -71,7 +69,6 @@ export class SendWindow {
     if (this.#deliveredBytes > this.#acknowledgedBytes) this.#startAck()
   }
 
-  /** Cancels the retransmission timeout. */
   stop(): void {
     this.#retransmitTimer?.cancel()
     this.#retransmitTimer = null

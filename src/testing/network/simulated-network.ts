@@ -92,7 +92,6 @@ export class SimulatedNetwork {
     return this.#listeners.size
   }
 
-  /** Whether there are no open channels, connection attempts or listeners. */
   get isQuiescent(): boolean {
     return this.openChannels === 0 && this.pendingDials === 0 && this.openListeners === 0
   }

@@ -28,7 +28,6 @@ export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
 export interface DrainResult {
   /** Whether every partition was read up to its largest known offset. */
   readonly isComplete: boolean
-  /** The partitions that were not read to the end. */
   readonly behind: ReadonlyMap<HistoryKey, { readonly position: number; readonly largestOffset: number }>
 }
 

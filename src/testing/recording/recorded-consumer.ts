@@ -18,7 +18,6 @@ import { textCodec, type ValueCodec } from './value-codec.ts'
 
 export interface RecordedConsumerOptions extends RecordedProcessOptions {
   readonly client: Client
-  /** For the timeouts of `poll`. */
   readonly clock: Clock
   /** Options for the underlying consumers, one per topic. */
   readonly consumer?: Omit<ConsumerOptions, 'topic' | 'partitions' | 'from' | 'signal'>
@@ -45,7 +44,6 @@ export interface PollOptions {
 }
 
 export interface PollOutcome extends Outcome {
-  /** The records read, by partition and in order. */
   readonly records: ReadonlyMap<HistoryKey, readonly SeenRecord[]>
 }
 

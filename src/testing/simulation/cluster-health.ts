@@ -5,7 +5,6 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 export interface ExpectedHealth {
   /** A node that is allowed to stay down, or null. */
   readonly dead: NodeId | null
-  /** Topics that must exist. */
   readonly topics: readonly { readonly name: string }[]
 }
 

@@ -14,7 +14,6 @@ export class EventQueue {
   readonly #heap: SimulatedEvent[] = []
   #cancelled = 0
 
-  /** The number of pending events. */
   get size(): number {
     return this.#heap.length - this.#cancelled
   }

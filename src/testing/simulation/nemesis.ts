@@ -14,7 +14,6 @@ import type { SimulationKernel } from './simulation-kernel.ts'
 export { FAULT_NAMES, type FaultName } from '../cluster/faults.ts'
 
 export interface FaultPlan {
-  /** The enabled faults. */
   readonly faults: readonly FaultName[]
   /** Mean virtual milliseconds between two faults. */
   readonly faultEveryMs: number
@@ -52,7 +51,6 @@ export interface FaultHooks {
    * @returns false if there is no record that another replica could repair
    */
   readonly flipBit?: (node: SimulatedNode, where: 'anywhere' | 'end') => boolean
-  /** Adds unrelated files to the node's data directory. */
   readonly addForeignFiles?: (node: SimulatedNode) => boolean
 }
 
@@ -168,7 +166,6 @@ export class Nemesis {
     return true
   }
 
-  /** SIGTERM, then a power loss while the node shuts down. */
   #losePowerDuringShutdown(node: SimulatedNode): boolean {
     const { run } = node
     if (run === null || !this.#restart(node)) return false
@@ -200,7 +197,6 @@ export class Nemesis {
     return true
   }
 
-  /** Restarts every node, each at a random time. */
   #rollingRestart(nodes: readonly SimulatedNode[]): boolean {
     for (const node of shuffled(this.#options.random, nodes)) this.#later(() => this.#restart(node))
     return true
@@ -333,7 +329,6 @@ export class Nemesis {
   }
 }
 
-/** One fault in five ends immediately. */
 export function faultDurationMs(random: Random, plan: FaultPlan): number {
   return random.below(5) === 0 ? 0 : plan.faultLastsMs * exponential(random)
 }

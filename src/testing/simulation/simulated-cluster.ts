@@ -32,7 +32,6 @@ export interface ObservedNode {
   /** Counts the starts of this node, from 1. */
   readonly run: number
   readonly server: NodeServer
-  /** Whether a graceful shutdown is in progress. */
   readonly isStopping: boolean
   readonly fileSystem: MemoryFileSystem
   readonly dataDir: string

@@ -32,7 +32,6 @@ export const HEALTHY_DISK: DiskFaults = {
   fullForRecords: false,
 }
 
-/** Mean delays in milliseconds. */
 export interface DiskSpeed {
   readonly syncMs: number
   readonly otherMs: number

@@ -31,7 +31,6 @@ export interface SimulatedNodeOptions {
   }) => void
   readonly onDiskFault?: (node: NodeId, name: DiskFaultName) => void
   readonly onLoggedError?: (node: NodeId, text: string) => void
-  /** Called with the name of each log event. */
   readonly onLogEvent?: (event: string) => void
 }
 
@@ -157,7 +156,6 @@ export class SimulatedNode {
     )
   }
 
-  /** Replaces the disk of a stopped node by an empty one. */
   wipe(): void {
     if (this.run !== null) throw new VltavaError('INVALID_ARGUMENT', `${this.name} runs`)
     this.#trace('gets an empty disk')

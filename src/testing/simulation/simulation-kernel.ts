@@ -4,7 +4,6 @@ import type { Random } from '../../base/random.ts'
 import type { Fence } from '../../platform/node/node-fence.ts'
 import { EventQueue, type SimulatedEvent } from './event-queue.ts'
 
-/** How many simulated events run in one turn of the real event loop. */
 const EVENTS_PER_TURN = 64
 const PRIORITY_LIMIT = 2 ** 32
 /** The run fails after this many events at one instant, which indicates a zero-delay timer loop. */
@@ -29,7 +28,6 @@ export interface RunOptions {
   readonly eventsMax?: number
 }
 
-/** Why `run` returned. */
 export type StopReason = 'time' | 'condition' | 'events' | 'idle'
 
 export class SimulationKernel {
@@ -51,12 +49,10 @@ export class SimulationKernel {
     return this.#nowMs
   }
 
-  /** The number of events that have run. */
   get events(): number {
     return this.#events
   }
 
-  /** The number of queued events. */
   get waiting(): number {
     return this.#queue.size
   }
@@ -187,7 +183,6 @@ class Run {
     }
   }
 
-  /** Calls `afterEvent` for the last event of the turn. */
   #checkLastEvent(): void {
     if (this.#isOver) return
     try {

@@ -3,7 +3,6 @@ import type { Log, LogFields } from '../../base/log.ts'
 export interface TraceLogOptions {
   readonly name: string
   readonly onLine: (line: string) => void
-  /** Called with the name of each event. */
   readonly onEvent: (event: string) => void
   /** Called with the formatted line of each `error` event. */
   readonly onError: (text: string) => void

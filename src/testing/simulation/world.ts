@@ -93,7 +93,6 @@ export class World {
     })
   }
 
-  /** Adds a line to the trace. */
   log(text: string): void {
     const line = this.trace.add(text)
     if (!DISK_LINE.test(text) && this.highlights.push(line) > HIGHLIGHTS_KEPT) this.highlights.shift()
