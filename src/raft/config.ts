@@ -1,5 +1,4 @@
-// The settings of the consensus core, each with its default, range and reason. The defaults suit a local network:
-// round trips below 5 ms, fsync below 20 ms.
+// Raft configuration. The defaults suit a LAN: round trips below 5 ms, fsync below 20 ms.
 import {
   APPEND_ABSOLUTE_MAX_BYTES,
   ENTRY_ABSOLUTE_MAX_BYTES,
@@ -9,57 +8,49 @@ import {
 
 const SETTINGS = {
   /**
-   * Milliseconds without a leader after which a voter campaigns: drawn anew from [t, 2t) for each attempt. It is also
-   * the lease in which a node that hears a leader refuses its vote to anybody else, and a leader that heard no majority
-   * for 1.5 t resigns. Ten heartbeats by default, so that a garbage collection or a few lost messages cost no election.
+   * A voter that has no leader campaigns after a random time in [t, 2t). t is also the leader lease: a node that heard from a
+   * leader within t rejects vote requests. A leader steps down after 1.5 t without contact to a majority. The default is ten
+   * heartbeats, so that a GC pause or a few lost messages do not trigger an election.
    */
   electionTimeoutMs: { default: 1_000, min: 10, max: 600_000 },
-  /** Milliseconds between the heartbeats of a leader; at most half the election timeout, so that one may be lost. */
+  /** At most half the election timeout, so that one heartbeat may be lost. */
   heartbeatIntervalMs: { default: 100, min: 1, max: 300_000 },
-  /** Milliseconds, the least time before a refused candidacy is tried again after the leader's link closed. */
+  /** Minimum delay before retrying a failed campaign after the connection to the leader closed. */
   hintRetryMinMs: { default: 50, min: 1, max: 60_000 },
   /**
-   * Milliseconds, the most time before that. The range must exceed two round trips and two fsyncs by some factor,
-   * because nodes that saw the link close together split their votes until one of them is ahead by that much.
+   * Maximum of that retry delay. The range must be well above two round trips plus two fsyncs, or nodes that lost the leader at
+   * the same moment keep splitting the vote.
    */
   hintRetryMaxMs: { default: 100, min: 1, max: 60_000 },
-  /** Bytes of data in one entry. */
   entryMaxBytes: { default: 1_048_576, min: 1, max: ENTRY_ABSOLUTE_MAX_BYTES },
-  /**
-   * Bytes of entries in one append; at least the largest entry with its overhead, since an entry that fits into no
-   * append would stop replication for ever.
-   */
+  /** Maximum size of the entries in one append. Must fit the largest entry plus overhead, or replication would stall. */
   appendMaxBytes: { default: 1_310_720, min: 1, max: APPEND_ABSOLUTE_MAX_BYTES },
   /**
-   * Appends under way to one follower before the leader waits for an answer. Together with appendMaxBytes it bounds
-   * what a slow follower can hold in send buffers; small appends at a round trip of 5 ms still reach 12,800 a second.
+   * Maximum unacknowledged appends per follower. With appendMaxBytes it bounds the send buffers for a slow follower. The default
+   * allows 12,800 small appends per second at a 5 ms round trip.
    */
   inflightAppendsMax: { default: 64, min: 1, max: 10_000 },
   /**
-   * Bytes of entries, with their overhead, that a leader holds uncommitted before it refuses proposals; at least the
-   * largest entry with its overhead. It bounds memory while no majority answers.
+   * The leader rejects proposals above this many uncommitted bytes, which bounds memory while it has no quorum. Must fit the
+   * largest entry plus overhead.
    */
   uncommittedMaxBytes: { default: 16_777_216, min: 1, max: 1_073_741_824 },
-  /**
-   * Entries before a snapshot that stay in the log, so that a follower which is a little behind gets these instead of
-   * the whole snapshot.
-   */
+  /** Entries retained before a snapshot, so that a slightly lagging follower can catch up without the snapshot. */
   trailingEntries: { default: 5_000, min: 0, max: 1_000_000 },
   /**
-   * Bytes of a snapshot in one message, of which one is under way to a follower: at a round trip of 1 ms still 250 MB a
-   * second, and small enough that heartbeats behind it are not late on a slow link.
+   * Size of a snapshot chunk; one is in flight per follower. The default gives 250 MB/s at a 1 ms round trip, and is small enough
+   * not to delay heartbeats on a slow link.
    */
   snapshotChunkBytes: { default: 262_144, min: 1, max: SNAPSHOT_CHUNK_ABSOLUTE_MAX_BYTES },
 } as const
 
 export type RaftConfig = { readonly [K in keyof typeof SETTINGS]: number }
 
-/** The defaults for a local network. */
 export const RAFT_DEFAULTS: RaftConfig = Object.fromEntries(
   Object.entries(SETTINGS).map(([name, setting]) => [name, setting.default]),
 ) as RaftConfig
 
-/** @throws RangeError that names the setting, what is wrong with it and its range. */
+/** @throws RangeError that names the invalid setting and its allowed range */
 export function validate(config: RaftConfig): void {
   for (const [name, { min, max }] of Object.entries(SETTINGS)) {
     const value = config[name as keyof RaftConfig]

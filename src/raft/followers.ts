@@ -1,19 +1,17 @@
-// The nodes to which a leader sends its log: the other voters, and learners that asked for it. Only the memory of the leader
-// lists the learners. A learner that hears no leader asks again.
+// The leader's replication targets: the other voters, and learners that sent a join request. Learners are tracked only in the
+// leader's memory, so a learner without a leader sends join requests again.
 
 import type { Message, Received, VoterKey } from './messages.ts'
 import { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
 import type { FollowerView } from './types.ts'
 
-/** The most learners of a leader; further ones keep asking. */
+/** Learners beyond this limit are ignored and keep retrying. */
 export const LEARNERS_MAX = 16
-/** A leader drops a learner after this number of silent election timeouts. */
+/** The leader drops a learner that has not responded for this many election timeouts. */
 const SILENT_LEARNER_TIMEOUTS = 10
 
-/**
- * The followers of a new leader: the other voters. It assumes that they hold its whole log, and corrects that after a refusal.
- */
+/** A new leader assumes that the other voters have its whole log, until they reject an append. */
 export function firstFollowers(raft: RaftState, startIndex: number): Map<number, Progress> {
   const followers = new Map<number, Progress>()
   for (const { id, directoryId } of raft.voterSet.voters) {
@@ -22,7 +20,7 @@ export function firstFollowers(raft: RaftState, startIndex: number): Map<number,
   return followers
 }
 
-/** Adds new voters after a change. A removed voter stays a follower, so that it learns of its removal (RAFT-25). */
+/** Starts replicating to added voters. A removed voter stays a follower, so that it learns of its removal (RAFT-25). */
 export function followNewVoters(raft: RaftState): void {
   const { followers } = raft.leadership
   for (const { id, directoryId } of raft.voterSet.voters) {
@@ -31,7 +29,7 @@ export function followNewVoters(raft: RaftState): void {
   }
 }
 
-/** The progress of the sender; null if it is no follower. A new disk under the same node id starts from nothing. */
+/** Returns the sender's progress, or null if it is not a follower. A changed directory id resets the progress. */
 export function followerOf(raft: RaftState, { from, directoryId }: Received): Progress | null {
   const { followers } = raft.leadership
   const progress = followers.get(from)
@@ -42,11 +40,10 @@ export function followerOf(raft: RaftState, { from, directoryId }: Received): Pr
   return other
 }
 
-/** Handles a learner that asks for the log. */
 export function onJoin(raft: RaftState, message: Received): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {
-    // While the known disk answers, another one belongs to a second node with the same id, which must not replace the first.
+    // While the known directory still responds, this request is from a duplicate node id and must not replace it.
     if (raft.nowMs - live.heardAtMs < raft.config.electionTimeoutMs) return
   }
   const known = followerOf(raft, message)
@@ -57,7 +54,7 @@ export function onJoin(raft: RaftState, message: Received): void {
   admit(raft, message)
 }
 
-/** Makes a node a follower, unless the leader has too many learners. */
+/** Starts replicating to the sender, unless LEARNERS_MAX is reached. */
 export function admit(raft: RaftState, { from, directoryId }: Received): void {
   const { followers } = raft.leadership
   if (followers.has(from)) return
@@ -66,7 +63,7 @@ export function admit(raft: RaftState, { from, directoryId }: Received): void {
   followers.set(from, newProgress(raft, { directoryId, nextIndex: raft.log.last.index + 1 }))
 }
 
-/** A learner that hears no leader asks every node that may be the leader. */
+/** A learner without a leader sends a join request to every node that might be the leader. */
 export function askForLog(raft: RaftState): void {
   const { id: from, term } = raft
   for (const to of new Set([...raft.voters, ...raft.contacts])) {
@@ -82,16 +79,13 @@ export function dropSilentLearners(raft: RaftState): void {
   }
 }
 
-/** The progress of another voter; null unless the disk with the vote is the one that answers. */
+/** Null unless the responding node has the voter's directory id. */
 export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | null {
   const progress = raft.leadership.followers.get(voter.id)
   return progress !== undefined && progress.directoryId === voter.directoryId ? progress : null
 }
 
-/**
- * One value for each voter: `own` for this node, the measure of its progress for another one, `unheard` for a disk that never
- * answered.
- */
+/** Maps each voter to a number: `own` for this node, `unheard` for a voter without progress, otherwise `measure`. */
 export function valuesOfVoters(
   raft: RaftState,
   values: {
@@ -107,7 +101,7 @@ export function valuesOfVoters(
   })
 }
 
-/** Whether a node lacks so few entries that its vote would not delay commits. */
+/** Whether the node is close enough to the log end that it would not delay commits as a voter. */
 export function isCaughtUp(raft: RaftState, progress: Progress): boolean {
   const { nowMs, config, leadership } = raft
   return (
@@ -117,7 +111,6 @@ export function isCaughtUp(raft: RaftState, progress: Progress): boolean {
   )
 }
 
-/** For status reports. */
 export function followerViews(raft: RaftState): readonly FollowerView[] {
   return [...raft.leadership.followers].map(([id, progress]) => {
     const { directoryId, matchIndex, heardAtMs } = progress

@@ -1,5 +1,4 @@
-// The messages between Raft nodes. The schema also checks that entries follow each other and the previous entry, so the core
-// trusts a decoded message.
+// Raft messages. The schema also validates that entries are consecutive, so the core can trust a decoded message.
 import {
   boolean,
   bytes,
@@ -14,34 +13,31 @@ import {
   union,
 } from '../schema/schema.ts'
 
-/** The largest data of one entry; no setting can exceed it. */
+/** Upper bound for the entryMaxBytes setting. */
 export const ENTRY_ABSOLUTE_MAX_BYTES = 2 * 1024 * 1024
-/** The most bytes of entries in one append; no setting can exceed it. The message then fits into a frame header of 4 MiB. */
+/** Upper bound for the appendMaxBytes setting, chosen so that an append fits into a 4 MiB frame header. */
 export const APPEND_ABSOLUTE_MAX_BYTES = 3 * 1024 * 1024
-/** The most entries in one append: limits the allocations of a decoder for entries without data. */
+/** Maximum entries per append. Bounds the decoder's allocations for empty entries. */
 export const APPEND_ENTRIES_MAX = 4_096
-/** The bytes of an entry besides its data: index and term of 9 bytes each, 1 for the list, 5 before the data. */
+/** Encoding overhead per entry: 9 bytes each for index and term, 1 for the list header, 5 for the data length. */
 export const ENTRY_OVERHEAD_BYTES = 24
 
-/** The largest part of a snapshot in one message; no setting can exceed it. */
+/** Upper bound for the snapshotChunkBytes setting. */
 export const SNAPSHOT_CHUNK_ABSOLUTE_MAX_BYTES = 1024 * 1024
-/** The largest snapshot, which limits the memory that a leader can fill. The same as METADATA_SNAPSHOT_MAX_BYTES. */
+/** Bounds the memory that a follower spends on an incoming snapshot. Equal to METADATA_SNAPSHOT_MAX_BYTES. */
 export const SNAPSHOT_MAX_BYTES = 512 * 1024 * 1024
 
-/** The most voters: each one costs a message for every entry and makes a majority harder to get. */
+/** Maximum number of voters. Each adds a message per entry and enlarges the majority. */
 export const VOTERS_ABSOLUTE_MAX = 9
-/** Characters of a directory id, which the core only compares. */
 const DIRECTORY_ID_MAX_CHARACTERS = 100
 
 const nodeId = integer(0, 2 ** 31 - 1)
 const term = integer(0, Number.MAX_SAFE_INTEGER)
-/** The term of a candidate or a leader; term 0 is before the first election. */
+/** Elections start at term 1; term 0 means that none has happened yet. */
 const electionTerm = integer(1, Number.MAX_SAFE_INTEGER)
 const index = integer(0, Number.MAX_SAFE_INTEGER)
 
-/**
- * A voter is a node with one disk. With another disk the same node is another voter, since it has forgotten its vote (RAFT-23).
- */
+/** A voter is a node id plus a directory id: a node with a new disk has lost its vote, so it is a different voter (RAFT-23). */
 const directoryId = text(DIRECTORY_ID_MAX_CHARACTERS)
 export const voterKeySchema = struct({
   /** The node id. */
@@ -52,8 +48,8 @@ export const voterKeySchema = struct({
 const voters = nullable(list(voterKeySchema, VOTERS_ABSOLUTE_MAX))
 
 /**
- * An entry of the log. `data` is null in the empty entry with which a new leader commits the entries before it. `voters` is
- * present only in an entry that changes the voters.
+ * A Raft log entry. `data` is null in the no-op entry that a new leader appends to commit earlier entries. `voters` is present
+ * only in membership changes.
  */
 export interface Entry {
   readonly index: number
@@ -65,19 +61,19 @@ export type VoterKey = Infer<typeof voterKeySchema>
 
 const entrySchema: Schema<Entry> = absentWhereNull(
   struct({
-    /** From 1, without gaps. */
+    /** Starts at 1, without gaps. */
     index: integer(1, Number.MAX_SAFE_INTEGER),
     /** The term of the leader that appended it; never decreases along a log. */
     term: electionTerm,
     data: nullable(bytes(0, ENTRY_ABSOLUTE_MAX_BYTES)),
-    /** The voters from this entry on; null if they do not change. */
+    /** The new voter set; null if it does not change. */
     voters,
   }),
 )
 
 type WireEntry = Omit<Entry, 'voters'> & { readonly voters: readonly VoterKey[] | null }
 
-/** Few entries change the voters, so the others lack the field in memory. */
+/** Maps `voters: null` on the wire to an absent property in memory, since few entries change the voters. */
 function absentWhereNull(schema: Schema<WireEntry>): Schema<Entry> {
   return {
     encode: (entry) => schema.encode({ ...entry, voters: entry.voters ?? null }),
@@ -89,24 +85,24 @@ function absentWhereNull(schema: Schema<WireEntry>): Schema<Entry> {
   }
 }
 
-/** `term` is the current term of the sender, also in both kinds of pre-vote message. */
+/** `term` is always the sender's current term, even in pre-vote requests and responses. */
 const envelope = { from: nodeId, to: nodeId, term } as const
 const electedEnvelope = { ...envelope, term: electionTerm } as const
 
 const variants = union({
   /** Asks whether the receiver would vote for the sender in campaignTerm. Changes no term and no vote. */
   'pre-vote': struct({ ...envelope, campaignTerm: electionTerm, lastIndex: index, lastTerm: term }),
-  /** campaignTerm repeats that of the request, so that the candidate recognizes answers to earlier requests. */
+  /** Echoes campaignTerm, so that the candidate can discard responses to earlier requests. */
   'pre-vote-response': struct({ ...envelope, campaignTerm: electionTerm, granted: boolean() }),
   vote: struct({
     ...electedEnvelope,
     lastIndex: index,
     lastTerm: term,
-    /** The leader asked for this election, so voters do not refuse because it is alive. */
+    /** Set in a leadership transfer: voters grant the vote even though the leader is alive. */
     forced: boolean(),
   }),
   'vote-response': struct({ ...envelope, granted: boolean() }),
-  /** Entries after the one at prevIndex and prevTerm. Without entries it asks whether the follower has that one. */
+  /** AppendEntries: the entries after prevIndex and prevTerm. An empty append probes for that entry. */
   append: struct({
     ...electedEnvelope,
     prevIndex: index,
@@ -115,65 +111,65 @@ const variants = union({
     entries: list(entrySchema, APPEND_ENTRIES_MAX),
   }),
   /**
-   * Without conflict: the log agrees with the leader up to `index` and is durable. With conflict: `index` is the refused
-   * prevIndex, and conflict is the last entry of the follower up to there with a term of at most prevTerm.
+   * On success (no conflict), the follower's log matches the leader's and is durable up to `index`. On rejection, `index` is the
+   * rejected prevIndex, and conflict is the follower's last entry up to it with a term of at most prevTerm.
    */
   'append-response': struct({
     ...envelope,
     index,
     conflict: nullable(struct({ index, term })),
   }),
-  /** commitIndex is at most the last entry that the disk toDirectoryId is known to hold. */
+  /** commitIndex is capped at the match index of the follower with toDirectoryId. */
   heartbeat: struct({
     ...electedEnvelope,
     commitIndex: index,
-    /** Grows with each check whether this node still leads; the response repeats it. */
+    /** Sequence number of the leadership check for linearizable reads; echoed in the response. */
     round: index,
-    /** The disk of the follower to which commitIndex applies. */
+    /** The follower's directory id, for which commitIndex is valid. */
     toDirectoryId: directoryId,
   }),
-  /** Does not wait until entries are durable: a slow disk is not a dead node. */
+  /** Sent without waiting for pending log writes, so that a slow disk does not look like a dead node. */
   'heartbeat-response': struct({
     ...envelope,
     /** The round of the heartbeat. */
     round: index,
   }),
   /**
-   * A part of the leader's snapshot, for a follower that needs entries that the leader has dropped. One part is in flight at a
-   * time. An empty part asks how much the follower has.
+   * InstallSnapshot: one chunk of the leader's snapshot, for a follower that needs compacted entries. One chunk is in flight at a
+   * time. An empty chunk queries the follower's position.
    */
   snapshot: struct({
     ...electedEnvelope,
     /** The index of the last entry in the snapshot. */
     snapshotIndex: integer(1, Number.MAX_SAFE_INTEGER),
-    /** The term of that entry. */
+    /** The term of the last entry in the snapshot. */
     snapshotTerm: electionTerm,
     /** The size of the whole snapshot. */
     sizeBytes: integer(1, SNAPSHOT_MAX_BYTES),
-    /** The position of this part in the snapshot. */
+    /** The byte position of this chunk in the snapshot. */
     position: integer(0, SNAPSHOT_MAX_BYTES),
-    /** The bytes from the position on. */
+    /** The chunk's bytes. */
     part: bytes(0, SNAPSHOT_CHUNK_ABSOLUTE_MAX_BYTES),
-    /** The voters after that entry; null if they never changed. */
+    /** The voter set as of the snapshot; null if it never changed. */
     voters,
   }),
-  /** Tells how much of the snapshot has arrived. An append-response follows once it is durable. */
+  /** Reports how many bytes of the snapshot were received. An append-response follows once it is durable. */
   'snapshot-response': struct({
     ...envelope,
     /** Identifies the snapshot. */
     snapshotIndex: integer(1, Number.MAX_SAFE_INTEGER),
-    /** The number of bytes that have arrived. */
+    /** The number of bytes received. */
     position: integer(0, SNAPSHOT_MAX_BYTES),
   }),
-  /** A learner asks the leader for the log. Other nodes ignore it. */
+  /** A learner asks the leader to replicate to it. Other nodes ignore the message. */
   join: struct(envelope),
-  /** The leader asks a voter that holds its whole log to campaign at once. */
+  /** Leadership transfer: tells a fully caught-up voter to start an election immediately. */
   'timeout-now': struct(electedEnvelope),
 })
 
 export type Message = Infer<typeof variants>
 export type MessageOf<T extends Message['type']> = Extract<Message, { readonly type: T }>
-/** A received message. `directoryId` is the disk of the sender; the shell adds it to every message. */
+/** A received message, plus the sender's directory id, which the Raft driver adds. */
 export type Received = Message & { readonly directoryId: string }
 export type ReceivedOf<T extends Message['type']> = Extract<Received, { readonly type: T }>
 export type LogConflict = NonNullable<MessageOf<'append-response'>['conflict']>

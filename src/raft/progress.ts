@@ -1,25 +1,24 @@
-// The progress of one follower, as its leader knows it, and the window of appends in flight to it.
+// The leader's view of one follower's replication progress, including its in-flight appends.
 import { assert } from '../base/assert.ts'
 import type { Snapshot } from './types.ts'
 
 /**
- * probe: the leader searches for the last entry that both logs have, with one append in flight.
- * replicate: it is found; appends go out without waiting for responses, up to the in-flight window.
- * snapshot: the leader has dropped entries that the follower lacks, and sends its snapshot, with one part in flight.
+ * probe: searching for the last matching entry, one append at a time.
+ * replicate: the logs match, and appends are pipelined up to the in-flight limit.
+ * snapshot: the follower needs compacted entries, and is sent a snapshot, one chunk at a time.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
-/** A snapshot that is being sent. A newer one does not replace it, or a slow follower would never get a whole one. */
+/** A snapshot transfer in progress. Newer snapshots do not replace it, or a slow follower might never finish one. */
 interface Transfer {
   readonly snapshot: Snapshot
-  /** The number of bytes that have arrived. */
+  /** Bytes acknowledged by the follower. */
   position: number
-  /** When the part in flight was sent. */
+  /** When the in-flight chunk was sent. */
   sentAtMs: number
 }
 
 export class Progress {
-  /** The disk of the follower. Another disk of the same node starts from nothing. */
   readonly directoryId: string
   #state: ProgressState = 'probe'
   #matchIndex = 0
@@ -27,16 +26,16 @@ export class Progress {
   #nextIndex: number
   /** Set in state snapshot only. */
   #transfer: Transfer | null = null
-  /** In probe and snapshot: a message is in flight, without a response to it or to a heartbeat since. */
+  /** In probe and snapshot state: sending is paused until the follower responds to the last message or to a heartbeat. */
   #probing = false
   /** In replicate: the last index of each append with entries in flight, ascending. */
   #inflight: number[] = []
-  /** The highest commit index that the follower knows once it gets all sent messages. */
+  /** The highest commit index conveyed by the messages sent so far. */
   #commitIndexSent = 0
   readonly #inflightMax: number
-  /** When this follower last answered, in milliseconds. */
+  /** Time of the follower's last response. */
   heardAtMs: number
-  /** The last round of heartbeats that it answered (see ReadQueue). */
+  /** The last heartbeat round that the follower acknowledged (see ReadQueue). */
   round = 0
 
   constructor(options: {
@@ -55,7 +54,7 @@ export class Progress {
     return this.#state
   }
 
-  /** The durable log of the follower is known to agree with the leader's up to this index. */
+  /** The follower's durable log is known to match the leader's up to this index. */
   get matchIndex(): number {
     return this.#matchIndex
   }
@@ -65,12 +64,12 @@ export class Progress {
     return this.#nextIndex
   }
 
-  /** Whether the follower must answer before it gets more entries. */
+  /** Whether the leader must wait for a response before sending more entries. */
   get paused(): boolean {
     return this.#state === 'replicate' ? this.#inflight.length >= this.#inflightMax : this.#probing
   }
 
-  /** Whether an append without entries would tell the follower of a newer commit index. */
+  /** Whether an empty append would advance the follower's commit index. */
   lacksCommit(commitIndex: number): boolean {
     return this.#commitIndexSent < Math.min(commitIndex, this.#nextIndex - 1)
   }
@@ -81,20 +80,18 @@ export class Progress {
     return this.#transfer
   }
 
-  /** The follower needs dropped entries, so it gets a snapshot. */
   startSnapshot(snapshot: Snapshot): void {
     this.#restartProbe()
     this.#state = 'snapshot'
     this.#transfer = { snapshot, position: 0, sentAtMs: 0 }
   }
 
-  /** A part of the snapshot was sent. */
   partSent(nowMs: number): void {
     this.#probing = true
     this.#transfer!.sentAtMs = nowMs
   }
 
-  /** The follower has the snapshot up to `position`. Late answers, and those to another snapshot, change nothing. */
+  /** Records that the follower has the snapshot up to `position`. Ignores duplicates and responses for another snapshot. */
   partArrived(snapshotIndex: number, position: number): void {
     const transfer = this.#transfer
     if (transfer === null || transfer.snapshot.index !== snapshotIndex || transfer.position === position)
@@ -104,7 +101,7 @@ export class Progress {
     this.#probing = false
   }
 
-  /** An append was sent. @param lastIndex its last entry, or the previous entry if it has none */
+  /** Records a sent append. @param lastIndex its last entry, or prevIndex if it is empty */
   sent(lastIndex: number, commitIndex: number): void {
     this.#commitIndexSent = Math.max(this.#commitIndexSent, Math.min(commitIndex, lastIndex))
     if (this.#state === 'probe') {
@@ -116,14 +113,14 @@ export class Progress {
   }
 
   /**
-   * The follower acknowledged all entries up to the index. A late acknowledgement never lowers matchIndex.
-   * @returns whether matchIndex grew
+   * Records a successful append response. A stale response never lowers matchIndex.
+   * @returns whether matchIndex advanced
    */
   accepted(index: number): boolean {
     if (index < this.#matchIndex) return false
     const grew = index > this.#matchIndex
     this.#matchIndex = index
-    // An acknowledgement below the snapshot is a late one, and the entries after it are dropped.
+    // An acknowledgement below the snapshot index is stale: the entries after it are compacted.
     if (this.#state === 'snapshot' && index < this.#transfer!.snapshot.index) return grew
     if (this.#state !== 'replicate') {
       this.#state = 'replicate'
@@ -136,9 +133,7 @@ export class Progress {
     return grew
   }
 
-  /**
-   * The follower refused an append after `prevIndex`; the logs may agree at `candidateIndex`. Late refusals change nothing.
-   */
+  /** Records a rejected append after `prevIndex`; the logs may match at `candidateIndex`. Ignores stale rejections. */
   refused(prevIndex: number, candidateIndex: number): void {
     if (prevIndex <= this.#matchIndex) return
     if (this.#state === 'replicate') {
@@ -151,14 +146,14 @@ export class Progress {
   }
 
   /**
-   * The follower answered a heartbeat, so an unanswered append may be lost and is sent again. So is a part of a snapshot, unless
-   * it was sent after `partLostBeforeMs` and may only be slow.
+   * Unpauses after a heartbeat response, since the last probe may have been lost. A snapshot chunk sent after `chunkLostBeforeMs`
+   * may just be slow, and is not resent yet.
    */
   resumeProbe(partLostBeforeMs: number): void {
     if (this.#transfer === null || this.#transfer.sentAtMs <= partLostBeforeMs) this.#probing = false
   }
 
-  /** The connection closed, so appends in flight may be lost. A probe still waits for a sign of life. */
+  /** In-flight appends may be lost with the connection, so fall back to probing. A paused probe stays paused. */
   linkClosed(): void {
     if (this.#state !== 'probe') this.#restartProbe()
   }

@@ -1,4 +1,4 @@
-// A leader appends entries to its log: data, or a change of the voters.
+// Leader-side proposals: data entries and membership changes.
 import { assert } from '../base/assert.ts'
 import { followNewVoters, isCaughtUp, valuesOfVoters } from './followers.ts'
 import { VOTERS_ABSOLUTE_MAX, type VoterKey } from './messages.ts'
@@ -9,7 +9,7 @@ import type { ChangeRefusal, ChangeResult, Entry, ProposeResult, VoterChange } f
 
 export interface Proposal {
   readonly data: Uint8Array
-  /** The voters from this entry on; absent: no change. */
+  /** The new voter set, if this entry changes it. */
   readonly voters?: readonly VoterKey[]
 }
 
@@ -31,8 +31,8 @@ export function propose(raft: RaftState, { data, voters }: Proposal): ProposeRes
 }
 
 /**
- * Adds or removes one voter. Any majority before and any majority after the change have a node in common, so that they cannot
- * decide differently. That holds only with one change at a time (RAFT-20, RAFT-21).
+ * Adds or removes one voter. The old and new majorities always overlap, provided that only one change is in progress at a time
+ * (RAFT-20, RAFT-21).
  */
 export function changeVoters(
   raft: RaftState,
@@ -52,7 +52,7 @@ function votersAfter(voters: readonly VoterKey[], { kind, voter }: VoterChange):
 
 function refusalOf(raft: RaftState, change: VoterChange): ChangeRefusal | null {
   const { log, leadership, voterSet } = raft
-  // A change of an earlier leader may still replace entries of this log, until an entry of this term is committed.
+  // Until an entry of this term is committed, a previous leader's membership change could still overwrite this log.
   if (log.commitIndex < leadership.startIndex) return 'term-not-committed'
   if (voterSet.index > log.commitIndex) return 'change-pending'
   const { id, directoryId } = change.voter
@@ -73,7 +73,7 @@ function refusalOf(raft: RaftState, change: VoterChange): ChangeRefusal | null {
   return null
 }
 
-/** Whether a majority of the remaining voters answers. Otherwise no entry could be committed any more, this change included. */
+/** Whether a majority of the remaining voters is responsive. If not, even the removal could never be committed. */
 function canGoOnWithout(raft: RaftState, removed: number): boolean {
   const heardAtMs = valuesOfVoters(raft, {
     own: raft.nowMs,

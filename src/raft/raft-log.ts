@@ -1,20 +1,20 @@
-// The log of one node: its entries in memory, and up to which index they are written, durable, committed and applied. A snapshot
-// covers the first entries, of which the last few may be kept.
+// The in-memory Raft log, with its written, durable, committed and applied indexes. A snapshot covers a prefix of the log; the
+// last few entries of that prefix may be retained.
 import { assert } from '../base/assert.ts'
 import { APPEND_ENTRIES_MAX, ENTRY_OVERHEAD_BYTES } from './messages.ts'
 import type { Entry, Snapshot } from './types.ts'
 import { VoterHistory, type VoterSet } from './voter-history.ts'
 
-/** Identifies an entry: two logs with the same index and term agree in all entries up to there. */
+/** Two logs that contain the same index and term are identical up to that entry (Log Matching). */
 export interface EntryId {
   readonly index: number
   readonly term: number
 }
 
-/** Before the first entry. */
+/** Sentinel that precedes the first entry. */
 const ORIGIN: EntryId = { index: 0, term: 0 }
 
-/** The size of an entry for all limits. */
+/** The size of an entry as counted against the byte limits. */
 export function entryBytes(entry: Entry): number {
   return ENTRY_OVERHEAD_BYTES + (entry.data?.length ?? 0)
 }
@@ -24,14 +24,14 @@ function idOf(snapshot: Snapshot | null): EntryId {
 }
 
 export class RaftLog {
-  /** The entry before the first kept one. */
+  /** The entry just before the first retained entry. */
   #base: EntryId
   /** Entry i is at position i - 1 - base.index. */
   readonly #entries: Entry[] = []
   readonly #voterHistory = new VoterHistory()
-  /** The newest snapshot, which covers the base; null while the log has all entries. */
+  /** The latest snapshot, which includes `#base`; null if there is none. */
   #snapshot: Snapshot | null
-  /** A snapshot of the leader until the writer, or the state machine, gets it. */
+  /** A snapshot received from the leader, until a Ready hands it to storage (unwritten) and the state machine (unapplied). */
   #unwrittenSnapshot: Snapshot | null = null
   #unappliedSnapshot: Snapshot | null = null
   // Invariants: 0 <= applied <= commit <= last, applied <= durable <= written <= last, base <= applied. While a snapshot of the
@@ -56,22 +56,21 @@ export class RaftLog {
     this.#durableIndex = this.last.index
   }
 
-  /** The last entry, kept or covered by the snapshot; index 0 and term 0 if the log is empty. */
+  /** The last entry, even if compacted; index 0 and term 0 if the log is empty. */
   get last(): EntryId {
     return this.#entries.at(-1) ?? this.#base
   }
 
-  /** The entry before the first kept one. Earlier entries are unknown. */
   get base(): EntryId {
     return this.#base
   }
 
-  /** The newest snapshot. It is durable unless `isInstalling`. */
+  /** The latest snapshot. It is durable unless `isInstalling`. */
   get snapshot(): Snapshot | null {
     return this.#snapshot
   }
 
-  /** Whether a snapshot of the leader is not durable yet. The log then starts after the entries on the disk. */
+  /** Whether a snapshot from the leader is still being persisted. Meanwhile this log starts beyond the end of the log on disk. */
   get isInstalling(): boolean {
     return this.#durableIndex < this.#base.index
   }
@@ -85,22 +84,22 @@ export class RaftLog {
     return this.#commitIndex
   }
 
-  /** Entries up to this index have been handed out in `committed`. */
+  /** Entries up to this index have been returned in `Ready.committed`. */
   get appliedIndex(): number {
     return this.#appliedIndex
   }
 
-  /** The voters by the last entry that changed them, committed or not; null if none did. */
+  /** The latest voter set in the log, committed or not; null if the voters never changed. */
   get voterSet(): VoterSet | null {
     return this.#voterHistory.latest
   }
 
-  /** The voters before that entry; null for the first voters. Known only while the entry may be uncommitted. */
+  /** The voter set before the latest change; null for the initial voters. Reliable only while that change is uncommitted. */
   get previousVoterSet(): VoterSet | null {
     return this.#voterHistory.previous
   }
 
-  /** The term of an entry; 0 for index 0, null beyond the end and for entries that are not kept. */
+  /** The term of an entry; 0 for index 0, null if the entry is compacted or beyond the log end. */
   termAt(index: number): number | null {
     if (index === this.#base.index) return this.#base.term
     return this.#entryAt(index)?.term ?? null
@@ -117,12 +116,12 @@ export class RaftLog {
   }
 
   /**
-   * The last entry up to bound.index with a term of at most bound.term. After a refused append both sides use it to skip entries
-   * that cannot agree, since terms never decrease along a log. So each round trip skips at least one whole term.
+   * Finds the last entry up to bound.index with a term of at most bound.term. After a rejected append, leader and follower use it
+   * to skip entries that cannot match, at least one whole term per round trip.
    */
   lastAtMost(bound: EntryId): EntryId {
     const base = this.#base
-    // Entries below the base are unknown, so the follower will need a snapshot.
+    // Entries below the base are compacted, so the follower will need a snapshot.
     if (bound.index < base.index) return bound
     if (base.term > bound.term) return { index: base.index - 1, term: bound.term }
     let low = 0
@@ -135,10 +134,7 @@ export class RaftLog {
     return low === 0 ? base : this.#entries[low - 1]!
   }
 
-  /**
-   * The entries from the index on, up to `bytesMax` but at least one if any exists.
-   * @param index above the base
-   */
+  /** Returns entries from `index` (above the base), up to `bytesMax` but at least one if any exists. */
   entriesFrom(index: number, bytesMax: number): readonly Entry[] {
     const start = this.#placeOf(index)
     let end = start
@@ -152,21 +148,21 @@ export class RaftLog {
     return this.#entries.slice(start, end)
   }
 
-  /** The size of the entries after `afterIndex`, which must not be below the base, up to and including `lastIndex`. */
+  /** Total size of the entries in (afterIndex, lastIndex]. `afterIndex` must not be below the base. */
   bytesBetween(afterIndex: number, lastIndex: number): number {
     let bytes = 0
     for (let i = afterIndex + 1; i <= lastIndex; i++) bytes += entryBytes(this.#entryAt(i)!)
     return bytes
   }
 
-  /** Appends an entry of this leader. */
+  /** Appends an entry as the leader. */
   append(entry: Entry): void {
     this.#push(entry)
   }
 
   /**
-   * Adds the leader's entries; the one before them is in both logs. Only a conflicting entry truncates the log. So a late append
-   * does not remove later entries, which may be acknowledged.
+   * Appends entries from the leader; the preceding entry must match. Truncates only on a conflict, so that a delayed append
+   * cannot remove later entries that were already acknowledged.
    */
   merge(entries: readonly Entry[]): void {
     const firstNew = entries.findIndex((entry) => !this.holds(entry))
@@ -175,7 +171,7 @@ export class RaftLog {
     for (let i = firstNew; i < entries.length; i++) this.#push(entries[i]!)
   }
 
-  /** Advances the commit index. Lower values of late messages change nothing. */
+  /** Advances the commit index; never lowers it. */
   commitTo(index: number): void {
     if (index <= this.#commitIndex) return
     const lastIndex = this.last.index
@@ -186,21 +182,21 @@ export class RaftLog {
     this.#commitIndex = index
   }
 
-  /** Takes the entries that the writer has not got yet. */
+  /** Returns the entries not yet handed to storage, and marks them as written. */
   takeUnwritten(): readonly Entry[] {
     const entries = this.#entries.slice(this.#placeOf(this.#writtenIndex + 1))
     this.#writtenIndex = this.last.index
     return entries
   }
 
-  /** Takes the leader's snapshot if the writer has not got it yet. It must be stored before the unwritten entries. */
+  /** Returns the leader's snapshot if it was not yet handed to storage. It must be stored before the unwritten entries. */
   takeUnwrittenSnapshot(): Snapshot | null {
     const snapshot = this.#unwrittenSnapshot
     this.#unwrittenSnapshot = null
     return snapshot
   }
 
-  /** Takes the leader's snapshot once it is durable. It replaces the state of the state machine. */
+  /** Returns the leader's snapshot once it is durable, for the state machine to restore. */
   takeRestored(): Snapshot | null {
     const snapshot = this.#unappliedSnapshot
     if (snapshot === null || this.isInstalling) return null
@@ -210,8 +206,8 @@ export class RaftLog {
   }
 
   /**
-   * Replaces the whole log with the leader's snapshot. This log lacks the last entry of the snapshot, so none of its uncommitted
-   * entries was ever committed.
+   * Replaces the whole log with the leader's snapshot. This is safe because the log lacks the snapshot's last entry, so it has no
+   * committed entries beyond the snapshot.
    */
   restore(snapshot: Snapshot): void {
     assert(
@@ -231,7 +227,7 @@ export class RaftLog {
   }
 
   /**
-   * Registers a durable snapshot of the own state, and drops the entries that it covers, except the last few.
+   * Records a durable local snapshot and drops the entries that it covers, except for `trailingEntries`.
    * @returns false if a newer snapshot exists
    */
   compact(snapshot: Snapshot, trailingEntries: number): boolean {
@@ -252,10 +248,7 @@ export class RaftLog {
     return true
   }
 
-  /**
-   * The entries up to this one are durable. Does nothing if the entry was overwritten since; the write of the new entry reports
-   * separately.
-   */
+  /** Marks entries up to `id` as durable. Ignored if that entry was overwritten since; the new write is reported separately. */
   persistedTo(id: EntryId): void {
     if (id.index <= this.#durableIndex || !this.holds(id)) return
     assert(id.index <= this.#writtenIndex, `raft: index ${id.index} cannot be durable before it is written`)
@@ -263,8 +256,8 @@ export class RaftLog {
   }
 
   /**
-   * Takes the entries to apply now. Committed entries that are not durable here wait, so that the applied state never survives a
-   * crash that its entries do not.
+   * Returns the entries to apply. A committed entry must also be locally durable, so that the applied state is never ahead of the
+   * log after a crash.
    */
   takeCommitted(): readonly Entry[] {
     const end = Math.min(this.#commitIndex, this.#durableIndex)

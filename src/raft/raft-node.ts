@@ -1,5 +1,5 @@
-// The Raft core of one node: a synchronous state machine. Its input is messages, time, closed links and completed writes; its
-// output is Ready values with the work for the shell. It uses no clock, disk or network itself.
+// One Raft node as a synchronous state machine without I/O. Inputs are messages, time, connection events and completed writes.
+// Outputs are Ready values, which the Raft driver executes.
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
 import { type RaftConfig, validate } from './config.ts'
@@ -19,44 +19,43 @@ import type { VoterSet } from './voter-history.ts'
 
 export interface RaftNodeOptions {
   readonly id: number
-  /** The directory id of the disk of this node. */
   readonly directoryId: string
   /**
-   * The voters with which the cluster was formed: at least one, without duplicates. The log has the changes since. A node is a
-   * learner if it is no voter, or has another disk than the voter.
+   * The initial voters of the cluster (at least one, no duplicates); later changes are in the log. A node whose id and directory
+   * id are not in the voter set is a learner.
    */
   readonly voters: readonly VoterKey[]
-  /** Nodes to ask for the log when all known voters are gone. Default: none. */
+  /** Additional nodes to send join requests to, in case all known voters are gone. */
   readonly contacts?: readonly number[]
   /** The recovered hard state; term 0 and no vote for a new node. */
   readonly hardState: HardState
-  /** The newest recovered snapshot, which the state machine has loaded; null or absent if none exists. */
+  /** The latest recovered snapshot, if any, already loaded by the state machine. */
   readonly snapshot?: Snapshot | null
   /** The recovered log after the snapshot, or from index 1 without a snapshot. */
   readonly entries: readonly Entry[]
   readonly config: RaftConfig
-  /** Draws election timeouts and retry delays. */
+  /** Randomizes election timeouts and retry delays. */
   readonly random: Random
   readonly nowMs: number
 }
 
 export interface VoterProposal {
   readonly change: types.VoterChange
-  /** The data of the entry, for the state machine. */
+  /** The entry's payload for the state machine. */
   readonly data: Uint8Array
 }
 
 /**
- * One node of a Raft cluster. After each call of a method with `nowMs`, call ready() until it returns null, and carry out each
- * Ready. `nowMs` is monotonic time in milliseconds; it never goes back, lower values are ignored.
+ * After each call that takes `nowMs`, call ready() until it returns null and process each Ready. `nowMs` is monotonic time;
+ * values lower than an earlier one are ignored.
  */
 export class RaftNode {
   readonly #raft: RaftState
   #lastRead = 0
 
   /**
-   * @throws RangeError when a setting is out of range; AssertionError when the recovered state is inconsistent, such as a log
-   *   with a higher term than the hard state, which means that the vote was lost
+   * @throws RangeError for an invalid config; AssertionError if the recovered state is inconsistent, e.g. the log has a higher
+   * term than the hard state
    */
   constructor(options: RaftNodeOptions) {
     const { hardState } = options
@@ -67,7 +66,7 @@ export class RaftNode {
       `raft: the log ends in term ${log.last.term} but the stored term is ${hardState.term}: was the vote lost?`,
     )
     this.#raft = new RaftState({ ...options, contacts: options.contacts ?? [], log })
-    // A single voter need not wait for another leader, and a learner asks for the log at once.
+    // A sole voter campaigns immediately, and a learner sends its join requests immediately.
     if (this.#raft.voters.length === 1 || !this.#raft.isVoter) this.#raft.electionDueMs = options.nowMs
   }
 
@@ -80,12 +79,12 @@ export class RaftNode {
     return this.#raft.term
   }
 
-  /** The known leader of the current term, which may be dead; the own id while leading. */
+  /** The id of the current term's leader, if known. That node may be down. */
   get leader(): number | null {
     return this.#raft.leader
   }
 
-  /** The last entry known to be committed; after a start the end of the snapshot. Never decreases. */
+  /** The last index known to be committed; the snapshot index at startup. Never decreases. */
   get commitIndex(): number {
     return this.#raft.log.commitIndex
   }
@@ -95,7 +94,7 @@ export class RaftNode {
     return this.#raft.log.last.index
   }
 
-  /** The index of the first kept entry; lastIndex + 1 if none is kept. */
+  /** The index of the first retained entry; lastIndex + 1 if there is none. */
   get firstIndex(): number {
     return this.#raft.log.base.index + 1
   }
@@ -105,16 +104,13 @@ export class RaftNode {
     return this.#raft.log.snapshot?.index ?? 0
   }
 
-  /**
-   * Whether this node leads and ready() has handed out an entry of its own term in `committed`, and so all entries committed
-   * before. Once they are applied, the state is up to date.
-   */
+  /** Whether this node is the leader and has applied an entry of its own term, and thus every earlier committed entry. */
   get leaderReady(): boolean {
     const { roleState, log } = this.#raft
     return roleState.role === 'leader' && log.appliedIndex >= roleState.startIndex
   }
 
-  /** The voters by the log of this node, committed or not, and the index of their entry. */
+  /** The latest voter set in the local log, committed or not. */
   get voterSet(): VoterSet {
     return this.#raft.voterSet
   }
@@ -123,22 +119,22 @@ export class RaftNode {
     return this.#raft.isVoter
   }
 
-  /** The voter that gets the leadership while a transfer runs; else null. */
+  /** The target of the leadership transfer in progress, or null. */
   get transferringTo(): number | null {
     const { roleState } = this.#raft
     return roleState.role === 'leader' ? (roleState.transfer?.to ?? null) : null
   }
 
-  /** The followers of this leader; empty in other roles. */
+  /** Empty unless this node is the leader. */
   get followers(): readonly types.FollowerView[] {
     return this.role === 'leader' ? followerViews(this.#raft) : []
   }
 
   /**
-   * Handles a message that raftMessageSchema has decoded and whose sender is authenticated. Late, repeated and reordered messages
-   * do no harm. Messages to other nodes are ignored.
-   * @throws AssertionError when the sender contradicts committed entries, or leads a term that has another leader. Going on would
-   *   destroy data: do not use this object any more.
+   * Handles a decoded message from an authenticated sender. Tolerates delayed, duplicated and reordered messages, and ignores
+   * those addressed to other nodes.
+   * @throws AssertionError if the sender contradicts committed entries, or a term has two leaders. Continuing would destroy data,
+   * so the node must not be used afterwards.
    */
   step(message: Received, nowMs: number): void {
     const raft = this.#at(nowMs)
@@ -146,9 +142,7 @@ export class RaftNode {
     stepMessage(raft, message)
   }
 
-  /**
-   * When to call `tick` next. Any call may change it; messages mostly postpone it. Infinity while the node waits for its disk.
-   */
+  /** When `tick` is next due; any call may change it. Infinity while a non-leader's hard state is being persisted. */
   get dueMs(): number {
     const { roleState, electionDueMs, hardStateIsDurable } = this.#raft
     if (roleState.role === 'leader') return roleState.heartbeatDueMs
@@ -156,15 +150,15 @@ export class RaftNode {
   }
 
   /**
-   * Lets time pass: starts elections, sends heartbeats, resigns without a majority. Call it at `dueMs`; earlier calls are
-   * harmless. After a stall of the event loop, handle waiting messages first.
+   * Runs the timers: starts elections, sends heartbeats, steps down without a quorum. Early calls are harmless. After an event
+   * loop stall, handle queued messages first.
    */
   tick(nowMs: number): void {
     const raft = this.#at(nowMs)
     if (this.role === 'leader') {
       tickLeader(raft)
     } else if (raft.nowMs >= raft.electionDueMs && raft.hardStateIsDurable) {
-      // Requests for votes wait for the disk, so with a slow disk every candidacy would time out before they are sent.
+      // Vote requests wait for the fsync, so without the durability check a slow disk would time out every campaign.
       if (!raft.isVoter) askForLog(raft)
       if (raft.mayCampaign) {
         startPreVote(raft)
@@ -176,33 +170,31 @@ export class RaftNode {
   }
 
   /**
-   * Appends data to the log if this node leads. The entry is committed once `committed` contains its index with the same term. If
-   * it contains that index with another term, the entry is lost.
-   * @param data 0 to config.entryMaxBytes bytes; must not change afterwards
-   * @throws AssertionError when the data is too long
+   * Appends an entry if this node is the leader. It is committed once `Ready.committed` contains its index with the same term; a
+   * different term means that it was lost.
+   * @param data at most config.entryMaxBytes (asserted); must not be modified afterwards
    */
   propose(data: Uint8Array, nowMs: number): ProposeResult {
     return propose(this.#at(nowMs), { data })
   }
 
   /**
-   * Appends an entry that adds or removes a voter, if this node leads and the change is safe now. The change takes effect at
-   * once, and is complete once the entry is committed (see propose). A leader that removes itself leads until then.
-   * @throws AssertionError when the data is too long
+   * Proposes adding or removing a voter. The change takes effect immediately and is complete once its entry is committed (see
+   * propose). A leader that removes itself stays leader until then.
    */
   changeVoters(proposal: VoterProposal, nowMs: number): types.ChangeResult {
     return changeVoters(this.#at(nowMs), proposal)
   }
 
   /**
-   * Lets another voter lead once it has the whole log. This node accepts no proposals meanwhile. If the transfer takes longer
-   * than an election timeout, this node goes on as leader.
+   * Transfers leadership to a voter once it has caught up; proposals are rejected meanwhile. The transfer is aborted after an
+   * election timeout.
    */
   transferLeadership(to: number, nowMs: number): types.TransferResult {
     return startTransfer(this.#at(nowMs), to)
   }
 
-  /** Requests a linearizable read. Answer it once `reads` contains its number. */
+  /** Requests a linearizable read. Serve it once `Ready.reads` contains the returned id. */
   readIndex(nowMs: number): types.ReadResult {
     const raft = this.#at(nowMs)
     if (raft.roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
@@ -213,17 +205,14 @@ export class RaftNode {
     return { kind: 'accepted', read: this.#lastRead }
   }
 
-  /**
-   * The connection to a node closed. If it was the leader, this node campaigns at once. If it was a follower, this leader checks
-   * again which entries it has.
-   */
+  /** Handles a closed connection. A follower that lost its leader campaigns immediately; a leader probes that follower again. */
   linkClosed(peer: number, nowMs: number): void {
     const raft = this.#at(nowMs)
     if (raft.roleState.role === 'leader') {
       raft.roleState.followers.get(peer)?.linkClosed()
     } else if (raft.leader === peer) {
       raft.leader = null
-      // After an election timeout no voter refuses because of the dead leader any more, and the usual timers suffice.
+      // After one election timeout the old leader's lease has expired on all voters, and the normal timer is enough.
       raft.hintUntilMs = raft.nowMs + raft.config.electionTimeoutMs
       if (raft.mayCampaign) startPreVote(raft)
       else raft.retrySoonIfHinted()
@@ -231,15 +220,14 @@ export class RaftNode {
   }
 
   /**
-   * A connection to a node opened. If no leader is known, this may be the first moment at which a majority is connected, as when
-   * a cluster starts or a network heals. So this node asks for pre-votes soon, without waiting for the election timeout. If a
-   * leader is alive, the voters refuse.
+   * Handles a new connection. Without a known leader, a majority may just have become reachable (at startup, or when a network
+   * partition heals), so start a pre-vote early. Voters reject it if a leader is alive.
    */
   linkOpened(peer: number, nowMs: number): void {
     const raft = this.#at(nowMs)
     const { role } = raft.roleState
     if (raft.leader !== null) return
-    // A learner asks for the log, since the other node may be the leader.
+    // The peer may be the leader, so a learner sends its join requests now.
     if (!raft.isVoter) raft.electionDueMs = raft.nowMs
     if (!raft.isVoter || !raft.peers.includes(peer)) return
     if (role !== 'follower' && role !== 'pre-candidate') return
@@ -248,8 +236,8 @@ export class RaftNode {
   }
 
   /**
-   * A leader steps down, for a clean stop or because its disk hangs, and asks the most advanced voter to campaign. It waits a
-   * full election timeout before it campaigns again. Does nothing in other roles.
+   * Steps down as leader (on shutdown or a stalled disk) and tells the most up-to-date voter to campaign. This node then waits a
+   * full election timeout before campaigning. No-op in other roles.
    */
   resign(nowMs: number): void {
     this.#at(nowMs)
@@ -292,9 +280,8 @@ export class RaftNode {
   }
 
   /**
-   * The data of a Ready and of all earlier ones is durable; of several tokens the last one is enough. A token of an earlier term
-   * is ignored: its entries may have been overwritten, and even be written again by a write in flight, whose own token then
-   * covers them.
+   * Reports that a Ready and all earlier ones are durable. Tokens of earlier terms are ignored: their entries may have been
+   * overwritten and then appended again by a write that is still in flight (the ABA problem).
    */
   persisted(token: PersistToken, nowMs: number): void {
     const raft = this.#at(nowMs)
@@ -305,16 +292,15 @@ export class RaftNode {
     if (this.role === 'leader') {
       advanceCommit(raft)
     } else if (this.role === 'candidate') {
-      // The requests for votes are sent only now.
+      // Restart the timer, because the vote requests are sent only now.
       raft.resetElectionTimer()
       recordVote(raft, { voter: raft.id, granted: true })
     }
   }
 
   /**
-   * A snapshot of the own state is durable. Drops the entries that it covers, except the last config.trailingEntries. `committed`
-   * must have contained its last entry.
-   * @returns the stored log may drop the entries up to this index now
+   * Records a durable local snapshot of applied entries and compacts the log, retaining config.trailingEntries.
+   * @returns the index up to which the stored log may be deleted
    */
   compact(snapshot: Snapshot): number {
     const { log, config } = this.#raft

@@ -1,5 +1,4 @@
-// The state of one Raft node, with two rules that hold wherever it changes: when a node campaigns, and which messages must wait
-// for the disk.
+// The mutable state of a Raft node, including the election timer and the rule for which messages must wait for an fsync.
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
 import type { RaftConfig } from './config.ts'
@@ -12,20 +11,20 @@ import { type VoterSet, voterSetOf } from './voter-history.ts'
 
 export interface Leadership {
   readonly role: 'leader'
-  /** By node id: the other voters, and the learners that asked for the log. */
+  /** The other voters and the learners, by node id. */
   readonly followers: Map<number, Progress>
-  /** The index of the empty entry with which this term began. Once it is committed, all earlier entries are. */
+  /** The index of this term's no-op entry. Once it is committed, so are all earlier entries. */
   readonly startIndex: number
   heartbeatDueMs: number
   /** The size of the entries above the commit index. */
   uncommittedBytes: number
   readonly catchUp: CatchUp
-  /** Set while leadership moves to another voter; the leader accepts no proposals meanwhile. */
+  /** The leadership transfer in progress; proposals are rejected meanwhile. */
   transfer: Transfer | null
   readonly reads: ReadQueue
 }
 
-/** A learner is caught up once it has `index`, the end of the log one to two election timeouts ago. */
+/** A learner is caught up once it reaches `index`, the leader's last index as of one to two election timeouts ago. */
 interface CatchUp {
   index: number
   nextIndex: number
@@ -35,9 +34,8 @@ interface CatchUp {
 
 interface Transfer {
   readonly to: number
-  /** When the leader gives the transfer up. */
+  /** When the transfer is aborted. */
   readonly dueMs: number
-  /** Whether the voter has been asked to campaign. */
   asked: boolean
 }
 
@@ -46,14 +44,14 @@ export type RoleState =
   | { readonly role: 'pre-candidate' | 'candidate'; readonly votes: Map<number, boolean> }
   | Leadership
 
-/** The received parts of a snapshot of the leader. */
+/** The chunks received so far of a snapshot from the leader. */
 export interface IncomingSnapshot {
-  /** The term of its sender. Another leader may write other bytes for the same state. */
+  /** The sender's term. Another leader may serialize the same state differently. */
   readonly leaderTerm: number
   readonly index: number
   readonly sizeBytes: number
   readonly parts: Uint8Array[]
-  /** The size of the received parts. */
+  /** Bytes received so far. */
   position: number
 }
 
@@ -72,32 +70,30 @@ export interface RaftStateOptions {
 export class RaftState {
   readonly id: number
   readonly directoryId: string
-  /** A learner asks these nodes for the log, in addition to the voters that it knows. */
+  /** Nodes that a learner sends join requests to, in addition to the known voters. */
   readonly contacts: readonly number[]
-  /** The voters with which the cluster was formed. */
   readonly #firstVoters: VoterSet
   readonly config: RaftConfig
   readonly log: RaftLog
   readonly #random: Random
 
-  /** The time of the present call; never goes back. */
+  /** The time of the current call; never decreases. */
   nowMs: number
   term: number
   votedFor: number | null
   roleState: RoleState = { role: 'follower' }
   /** The known leader of this term; null if unknown or probably dead. */
   leader: number | null = null
-  /** When the leader was last heard. */
+  /** Time of the last message from the leader. */
   leaderHeardAtMs = 0
   /** When to campaign next. */
   electionDueMs: number
-  /** Until then a refused candidacy is repeated soon, because the link to the leader closed. */
+  /** Until this time a failed campaign is retried quickly, because a connection event suggests that there is no leader. */
   hintUntilMs = Number.NEGATIVE_INFINITY
-  /** The unfinished snapshot of the leader of this term. */
+  /** The partially received snapshot from the current leader. */
   incoming: IncomingSnapshot | null = null
-  /** The hard state that the disk is known to hold. */
   durableHardState: HardState
-  /** The hard state last handed to the disk. */
+  /** The hard state last handed to storage; possibly not durable yet. */
   #writtenHardState: HardState
   #messages: Message[] = []
   #messagesAfterPersist: Message[] = []
@@ -119,7 +115,7 @@ export class RaftState {
     this.resetElectionTimer()
   }
 
-  /** The present voters, by the last change in the log, committed or not (RAFT-22). */
+  /** The latest voter set in the log, committed or not (RAFT-22). */
   get voterSet(): VoterSet {
     return this.log.voterSet ?? this.#firstVoters
   }
@@ -134,23 +130,22 @@ export class RaftState {
   }
 
   /**
-   * Whether an entry that may be uncommitted removes the vote of this node. The node still campaigns, without counting its own
-   * vote, since it may be the only one with an entry that the others need, such as this one (RAFT-25).
+   * Whether an uncommitted entry removes this node from the voters. It still campaigns, without counting its own vote, since it
+   * may be the only node with entries that the others need (RAFT-25).
    */
   get isLeaving(): boolean {
     if (this.isVoter || this.voterSet.index <= this.log.commitIndex) return false
     return isAmong(this.log.previousVoterSet ?? this.#firstVoters, this)
   }
 
-  /** Whether the sender is a voter, with the disk that has the vote (RAFT-23). */
+  /** Whether both the node id and the directory id of the sender belong to a voter (RAFT-23). */
   isFromVoter(message: ReceivedOf<'vote-response' | 'pre-vote-response'>): boolean {
     return isAmong(this.voterSet, { id: message.from, directoryId: message.directoryId })
   }
 
   /**
-   * Whether this node may ask for votes. It may not while a snapshot is being installed, since its log then starts after the
-   * entries on its disk (RAFT-18). It may with an uncommitted change of the voters: perhaps only the nodes that know the change
-   * can commit it.
+   * A node must not campaign while installing a snapshot, since its log is then ahead of its disk (RAFT-18). It may campaign with
+   * an uncommitted voter change, since possibly only the nodes that have the change can commit it.
    */
   get mayCampaign(): boolean {
     return (this.isVoter || this.isLeaving) && !this.log.isInstalling
@@ -161,20 +156,19 @@ export class RaftState {
     return this.voters.filter((voter) => voter !== this.id)
   }
 
-  /** The state of leadership; only a leader may ask. */
+  /** The leader-only state; asserts that this node is the leader. */
   get leadership(): Leadership {
     assert(this.roleState.role === 'leader', 'raft: only a leader has followers')
     return this.roleState
   }
 
-  /** Whether the disk is known to hold the current term and vote. */
   get hardStateIsDurable(): boolean {
     return this.durableHardState.term === this.term && this.durableHardState.votedFor === this.votedFor
   }
 
   /**
-   * Draws a new election timeout. Called only after a message of the leader, a granted vote, an own candidacy, and the end of an
-   * own leadership. So a lagging candidate that asks again and again cannot delay elections.
+   * Picks a new random election timeout. Called only on a message from the leader, a granted vote, a campaign or stepping down,
+   * so that a lagging candidate's repeated requests cannot postpone elections.
    */
   resetElectionTimer(): void {
     const { electionTimeoutMs } = this.config
@@ -182,8 +176,8 @@ export class RaftState {
   }
 
   /**
-   * Campaigns again soon after a refusal if the link to the leader closed. The other voters notice that within milliseconds, or
-   * voted for themselves at the same moment, so a full timeout would be wasted.
+   * Shortens the election timer during the fast retry window. Other voters notice a lost leader within milliseconds, or split the
+   * vote by campaigning simultaneously, so a full timeout would be wasted.
    */
   retrySoonIfHinted(): void {
     if (this.nowMs >= this.hintUntilMs) return
@@ -204,9 +198,8 @@ export class RaftState {
   }
 
   /**
-   * Queues a message. It waits for the disk if it acknowledges entries that are not durable, or while term and vote are not
-   * durable: a node that forgets its vote could vote twice, and a candidate that forgets its candidacy could win the same term
-   * twice.
+   * Queues a message. It is held until the next fsync if it acknowledges non-durable entries, or if the hard state is not
+   * durable: after a crash the node could otherwise vote twice, or win the same term twice.
    */
   send(message: Message): void {
     const acknowledgedIndex =

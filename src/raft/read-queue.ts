@@ -1,27 +1,27 @@
-// Linearizable reads (RAFT-31). A leader may have been replaced without knowing it. So before it answers a read, a majority must
-// answer a round of heartbeats that began after the read arrived. One round is in flight at a time; reads that arrive meanwhile
-// share the next one.
+// Linearizable reads with ReadIndex (RAFT-31). A leader may have been deposed without knowing it, so a read is served only after
+// a majority acknowledges a heartbeat round that started after the read arrived. Reads that arrive during a round share the next
+// one.
 
-/** The most waiting reads; each is a number in a list. */
+/** Maximum number of pending reads. */
 export const READS_MAX = 10_000
 
 interface Round {
   readonly round: number
-  /** The commit index at its begin, and so at least that at the arrival of its reads. */
+  /** The commit index when the round started. */
   readonly index: number
   readonly reads: readonly number[]
 }
 
-/** The reads of one leadership. */
+/** The pending reads of one leader term. */
 export class ReadQueue {
   #waiting: number[] = []
   #rounds: Round[] = []
-  /** Confirmed rounds that wait until the entries up to their index are handed out. */
+  /** Rounds acknowledged by a majority, waiting for their index to be applied. */
   #confirmed: Round[] = []
   #round = 0
   #size = 0
 
-  /** The newest round; every heartbeat contains it. */
+  /** The latest round number, sent in every heartbeat. */
   get round(): number {
     return this.#round
   }
@@ -30,7 +30,7 @@ export class ReadQueue {
     return this.#size >= READS_MAX
   }
 
-  /** Whether reads wait and no round is in flight. */
+  /** Whether reads are waiting and no round is in flight. */
   get wantsRound(): boolean {
     return this.#waiting.length > 0 && this.#rounds.length === 0
   }
@@ -40,7 +40,7 @@ export class ReadQueue {
     this.#size += 1
   }
 
-  /** Begins a round for the waiting reads, if any. The caller sends its heartbeats now. */
+  /** Starts a round for the waiting reads, if any. The caller must then send heartbeats. */
   begin(commitIndex: number): void {
     if (this.#waiting.length === 0) return
     this.#round += 1
@@ -48,14 +48,14 @@ export class ReadQueue {
     this.#waiting = []
   }
 
-  /** A majority, including this node, has answered this round or a later one. */
+  /** Records that a majority, including this node, acknowledged `round` or a later one. */
   confirmed(round: number): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.round <= round) {
       this.#confirmed.push(this.#rounds.shift()!)
     }
   }
 
-  /** Takes the reads that may be answered, given that the entries up to the index are handed out. */
+  /** Removes and returns the reads that can be served at `appliedIndex`. */
   take(appliedIndex: number): readonly number[] {
     const reads: number[] = []
     while (this.#confirmed.length > 0 && this.#confirmed[0]!.index <= appliedIndex) {

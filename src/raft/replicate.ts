@@ -1,5 +1,4 @@
-// The messages of a leader. It makes appends when a Ready is taken, so that all entries proposed since the last one travel
-// together.
+// The leader's outgoing messages. Appends are built when a Ready is taken, which batches all entries proposed since the last.
 import type { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
 
@@ -23,8 +22,8 @@ export function replicate(raft: RaftState): void {
 }
 
 /**
- * Asks a replicating follower with an empty append whether it got the entries sent so far. A refusal starts a probe. Otherwise
- * lost appends would never be sent again while no new entry is proposed or the window is full.
+ * Sends an empty append to check that the follower received everything sent so far; a rejection starts a probe. Otherwise lost
+ * appends would not be resent while the log is idle or the in-flight window is full.
  */
 export function sendPositionCheck(raft: RaftState, peer: number): void {
   const progress = raft.leadership.followers.get(peer)!
@@ -33,7 +32,7 @@ export function sendPositionCheck(raft: RaftState, peer: number): void {
   else sendAppend(raft, { peer, bytesMax: 0 })
 }
 
-/** Checks whether this node still leads, if reads wait and no check is in flight. */
+/** Starts a heartbeat round to confirm leadership, if reads are waiting and no round is in flight. */
 export function beginReadRound(raft: RaftState): void {
   const { reads, startIndex } = raft.leadership
   if (!reads.wantsRound || raft.log.commitIndex < startIndex) return
@@ -41,7 +40,7 @@ export function beginReadRound(raft: RaftState): void {
   sendHeartbeats(raft)
 }
 
-/** Their commit index is at most the match index of the follower, since its log may differ beyond. */
+/** Each heartbeat's commit index is capped at the follower's match index, since its log may diverge beyond that. */
 export function sendHeartbeats(raft: RaftState): void {
   const { id: from, term, log, leadership } = raft
   for (const [to, progress] of leadership.followers) {
@@ -52,7 +51,7 @@ export function sendHeartbeats(raft: RaftState): void {
   }
 }
 
-/** Whether the next append would follow an entry that this log has dropped. */
+/** Whether the follower's next entry has been compacted. */
 function needsSnapshot({ log }: RaftState, progress: Progress): boolean {
   return progress.state !== 'snapshot' && progress.nextIndex <= log.base.index
 }

@@ -1,9 +1,8 @@
-// A follower handles appends and heartbeats of its leader.
+// Follower-side handling of appends and heartbeats of the current term.
 import { assert } from '../base/assert.ts'
 import type { MessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
 
-/** Appends and heartbeats of the current term. */
 export function stepFollower(raft: RaftState, message: MessageOf<'append' | 'heartbeat'>): void {
   raft.heardFromLeader(message.from)
   if (message.type === 'append') onAppend(raft, message)
@@ -15,7 +14,7 @@ function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
   const reply = { type: 'append-response', from: raft.id, to: message.from, term: raft.term } as const
   const prev = { index: message.prevIndex, term: message.prevTerm }
   if (prev.index < log.base.index) {
-    // A late append: the entries covered by the snapshot are committed, so the leader has them too.
+    // A delayed append. Entries covered by the snapshot are committed, so they match the leader's.
     raft.send({ ...reply, index: log.commitIndex, conflict: null })
     return
   }
@@ -29,14 +28,14 @@ function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
     return
   }
   log.merge(message.entries)
-  // Commits at most the last entry of this message: later entries of this log may be a stale tail that the leader never had.
+  // Commit no further than this message's last entry: later local entries may be stale ones that the leader never had.
   const lastIndex = prev.index + message.entries.length
   log.commitTo(Math.min(message.commitIndex, lastIndex))
   raft.send({ ...reply, index: lastIndex, conflict: null })
 }
 
 function onHeartbeat(raft: RaftState, message: MessageOf<'heartbeat'>): void {
-  // commitIndex may apply to a former disk of this node. The response tells the leader the present one (RAFT-27).
+  // commitIndex may refer to a previous disk of this node. The response gives the leader the current directory id (RAFT-27).
   if (message.toDirectoryId === raft.directoryId) raft.log.commitTo(message.commitIndex)
   const { id: from, term } = raft
   raft.send({ type: 'heartbeat-response', from, to: message.from, term, round: message.round })

@@ -1,4 +1,4 @@
-// A leader handles the responses of its followers, commits entries and resigns without a majority.
+// Leader-side handling of responses, commit advancement and the quorum check.
 import { assert } from '../base/assert.ts'
 import { dropSilentLearners, followerOf, valuesOfVoters } from './followers.ts'
 import type { ReceivedOf } from './messages.ts'
@@ -9,10 +9,10 @@ import { sendHeartbeats, sendPositionCheck } from './replicate.ts'
 import { endLateTransfer, handOver } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
 
-/** A leader resigns after this number of election timeouts without answers of a majority. */
+/** The leader steps down after this many election timeouts without responses from a majority (CheckQuorum). */
 const SILENT_QUORUM_TIMEOUTS = 1.5
 
-/** Handles responses of the current term, and ignores nodes that are no followers. */
+/** Handles a response of the current term. Ignores senders that are not followers. */
 export function stepLeader(
   raft: RaftState,
   message: ReceivedOf<'append-response' | 'heartbeat-response' | 'snapshot-response'>,
@@ -46,10 +46,9 @@ function onAppendResponse(raft: RaftState, progress: Progress, message: Received
 }
 
 /**
- * Commits the entries that a majority has stored durably, at most up to the durable end of this log: a leader commits nothing
- * that it could forget, and a single voter waits for its disk. Only entries of the current term are counted; they commit all
- * earlier ones. An entry of an earlier term can be on a majority and still be replaced by a leader that never saw it. A leader
- * that lost its vote does not count itself, and hands over once that change is committed (RAFT-25).
+ * Commits the entries that are durable on a majority and on the leader itself. Only entries of the current term are committed by
+ * counting replicas: an older entry can be on a majority and still be overwritten (figure 8 of the Raft paper). A leader that was
+ * removed from the voters does not count itself, and steps down once its removal is committed (RAFT-25).
  */
 export function advanceCommit(raft: RaftState): void {
   const { log, leadership } = raft
@@ -67,7 +66,7 @@ export function advanceCommit(raft: RaftState): void {
   if (!raft.isVoter && log.commitIndex >= raft.voterSet.index) handOver(raft)
 }
 
-/** Confirms reads whose round a majority has answered: no other node can have led when the round began (RAFT-31). */
+/** Confirms the reads whose round a majority acknowledged: no other node was leader when that round started (RAFT-31). */
 export function confirmReads(raft: RaftState): void {
   const { reads } = raft.leadership
   reads.confirmed(
@@ -75,7 +74,7 @@ export function confirmReads(raft: RaftState): void {
   )
 }
 
-/** Resigns if no majority answers, so that clients ask another node; else sends heartbeats when they are due. */
+/** Steps down without a quorum, so that clients try another node; otherwise sends heartbeats when due. */
 export function tickLeader(raft: RaftState): void {
   const { leadership, nowMs, config } = raft
   const heardAtMs = valuesOfVoters(raft, {
@@ -97,7 +96,7 @@ export function tickLeader(raft: RaftState): void {
   }
   if (nowMs >= leadership.heartbeatDueMs) {
     leadership.heartbeatDueMs = nowMs + config.heartbeatIntervalMs
-    // A lost round must not delay later reads.
+    // Start a new read round with each heartbeat, so that a lost round does not block later reads.
     if (raft.log.commitIndex >= leadership.startIndex) leadership.reads.begin(raft.log.commitIndex)
     sendHeartbeats(raft)
   }

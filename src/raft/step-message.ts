@@ -11,9 +11,8 @@ import { answerPreVote, answerVote, stepCandidate } from './vote.ts'
 
 type OfOneTerm = Exclude<Received, ReceivedOf<'pre-vote' | 'vote' | 'join'>>
 
-/** @param message addressed to this node, of any term */
 export function stepMessage(raft: RaftState, message: Received): void {
-  // Requests for votes have their own rules for terms.
+  // Vote requests have their own term handling.
   if (message.type === 'pre-vote') answerPreVote(raft, message)
   else if (message.type === 'vote') answerVote(raft, message)
   else stepWithTerm(raft, message)
@@ -24,7 +23,7 @@ function stepWithTerm(raft: RaftState, message: Exclude<Received, ReceivedOf<'pr
     becomeFollower(raft, { term: message.term, leader: isOfLeader(message) ? message.from : null })
   }
   if (message.type === 'join') {
-    // A learner that asks for the log may not know the term.
+    // A joining learner may not know the current term.
     if (raft.roleState.role === 'leader') onJoin(raft, message)
   } else if (message.term < raft.term) {
     stepOutdated(raft, message)
@@ -35,11 +34,11 @@ function stepWithTerm(raft: RaftState, message: Exclude<Received, ReceivedOf<'pr
 
 function stepOutdated(raft: RaftState, message: OfOneTerm): void {
   if (isOfLeader(message)) {
-    // The sender leads an older term, and while its followers hear it, they refuse to vote for this node. The answer makes it
-    // step down; without one this node would be locked out for ever.
+    // The sender is a stale leader whose followers will not vote for this node while they hear from it. Responding with the newer
+    // term makes it step down; otherwise this node could never rejoin.
     raft.send({ type: 'heartbeat-response', from: raft.id, to: message.from, term: raft.term, round: 0 })
   } else if (message.type === 'pre-vote-response') {
-    // Voters of an older term answer pre-votes too; campaignTerm identifies the request.
+    // Voters in an older term also respond to pre-votes; campaignTerm identifies the request.
     stepCandidate(raft, message)
   }
 }
@@ -56,7 +55,7 @@ function stepCurrent(raft: RaftState, message: OfOneTerm): void {
       else stepFollower(raft, message)
       break
     case 'timeout-now':
-      // Late ones reach a candidate or leader, and are ignored.
+      // Ignore a delayed timeout-now that reaches a candidate or leader.
       if (role === 'follower' && raft.mayCampaign) startElection(raft, true)
       break
     case 'pre-vote-response':
@@ -73,7 +72,7 @@ function stepCurrent(raft: RaftState, message: OfOneTerm): void {
   }
 }
 
-/** Whether only leaders send messages of this type. */
+/** Whether only leaders send this message type. */
 function isOfLeader({ type }: Received): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'snapshot' || type === 'timeout-now'
 }

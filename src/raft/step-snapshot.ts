@@ -1,17 +1,17 @@
-// A follower collects the parts of its leader's snapshot. Once complete, the snapshot replaces the log, and a Ready makes it
-// durable and hands it out (RAFT-28).
+// A follower assembles the chunks of the leader's snapshot. The complete snapshot replaces the log, and is then persisted and
+// applied through a Ready (RAFT-28).
 import { concatBytes } from '../base/bytes.ts'
 import type { MessageOf } from './messages.ts'
 import type { IncomingSnapshot, RaftState } from './raft-state.ts'
 
-/** Handles a part of the current term. */
+/** Handles a snapshot chunk of the current term. */
 export function stepSnapshot(raft: RaftState, message: MessageOf<'snapshot'>): void {
   raft.heardFromLeader(message.from)
   const { log } = raft
   const id = { index: message.snapshotIndex, term: message.snapshotTerm }
   if (log.holds(id)) log.commitTo(id.index)
   if (id.index <= log.commitIndex) {
-    // This log has all entries of the snapshot. Later entries stay, since they may be acknowledged.
+    // The log already contains the snapshot's entries. Keep later entries, since they may have been acknowledged.
     raft.incoming = null
     acknowledge(raft, { leader: message.from, index: log.commitIndex })
     return
@@ -39,7 +39,7 @@ function acknowledge(raft: RaftState, { leader, index }: { leader: number; index
   raft.send({ type: 'append-response', from, to: leader, term, index, conflict: null })
 }
 
-/** Adds the part if it is the next one. The position in the response asks for the next part in any case. */
+/** Adds the chunk if it is the next one expected. Either way, the response tells the leader where to continue. */
 function collect(raft: RaftState, message: MessageOf<'snapshot'>): IncomingSnapshot {
   const { snapshotIndex: index, sizeBytes, position, part } = message
   let { incoming } = raft

@@ -1,5 +1,5 @@
-// Moves leadership to a chosen voter without waiting for an election timeout: the leader asks a voter with its whole log to
-// campaign at once, and the other voters do not refuse that campaign (RAFT-16).
+// Leadership transfer: the leader sends timeout-now to a caught-up voter, which campaigns immediately. The other voters grant
+// their votes despite the leader lease (RAFT-16).
 import { isCaughtUp, progressOfVoter } from './followers.ts'
 import type { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
@@ -7,8 +7,8 @@ import { becomeFollower } from './transitions.ts'
 import type { TransferResult } from './types.ts'
 
 /**
- * Begins a transfer. The leader accepts no proposals meanwhile, so that the voter can catch up. It refuses a transfer to a voter
- * that lacks many entries or does not answer, since proposals would have to wait long.
+ * Proposals are rejected during a transfer so that the target can catch up. A lagging or unresponsive target is rejected, because
+ * it would block proposals for too long.
  */
 export function startTransfer(raft: RaftState, to: number): TransferResult {
   const { roleState, nowMs, config } = raft
@@ -21,7 +21,7 @@ export function startTransfer(raft: RaftState, to: number): TransferResult {
   return { kind: 'started' }
 }
 
-/** Asks the voter to campaign once it has the whole log. */
+/** Sends timeout-now once the target has the whole log. */
 export function advanceTransfer(raft: RaftState): void {
   const { transfer } = raft.leadership
   if (transfer === null || transfer.asked || matchOf(raft, transfer.to) < raft.log.last.index) return
@@ -29,15 +29,13 @@ export function advanceTransfer(raft: RaftState): void {
   askToCampaign(raft, transfer.to)
 }
 
-/** Gives the transfer up after an election timeout, as when the voter is dead. This leader goes on. */
+/** Aborts the transfer after an election timeout, e.g. if the target is down. This node remains leader. */
 export function endLateTransfer(raft: RaftState): void {
   const { leadership, nowMs } = raft
   if (leadership.transfer !== null && nowMs >= leadership.transfer.dueMs) leadership.transfer = null
 }
 
-/**
- * Gives up leadership and asks the most advanced voter to campaign. If no voter answers, an election follows as after a crash.
- */
+/** Steps down and tells the most up-to-date voter to campaign. If none is caught up, a normal election follows. */
 export function handOver(raft: RaftState): void {
   const answering = raft.peers.filter((id) => matchOf(raft, id) > 0 && canLeadSoon(raft, id))
   const [successor] = answering.toSorted((a, b) => matchOf(raft, b) - matchOf(raft, a))

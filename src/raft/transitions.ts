@@ -1,11 +1,11 @@
-// The changes of roles: follower -> pre-candidate -> candidate -> leader, and from each back to follower.
+// Role transitions: follower -> pre-candidate -> candidate -> leader, and from each back to follower.
 import { assert } from '../base/assert.ts'
 import { firstFollowers } from './followers.ts'
 import { voteOutcome } from './quorum.ts'
 import type { RaftState } from './raft-state.ts'
 import { ReadQueue } from './read-queue.ts'
 
-/** Follows in this or a higher term. The leader is null if only the term is known. */
+/** Becomes a follower in the same or a higher term. `leader` is null if unknown. */
 export function becomeFollower(raft: RaftState, next: { term: number; leader: number | null }): void {
   assert(next.term >= raft.term, `raft: the term cannot go back from ${raft.term} to ${next.term}`)
   if (next.term > raft.term) {
@@ -14,7 +14,7 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
     raft.leader = null
     raft.incoming = null
   }
-  // Only leaders have no election timer; all other roles keep theirs (see resetElectionTimer).
+  // Only a leader has no running election timer; the other roles keep theirs (see resetElectionTimer).
   if (raft.roleState.role === 'leader') {
     raft.leader = null
     raft.resetElectionTimer()
@@ -25,8 +25,8 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
 }
 
 /**
- * Asks whether a majority would vote for this node, without changing term and vote. So a node that was cut off cannot depose a
- * living leader with a higher term.
+ * Checks whether a majority would vote for this node, without changing term or vote. This keeps a partitioned node from deposing
+ * a healthy leader with a higher term.
  */
 export function startPreVote(raft: RaftState): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
@@ -41,7 +41,7 @@ export function startPreVote(raft: RaftState): void {
   recordVote(raft, { voter: from, granted: true })
 }
 
-/** @param forced whether the leader asked for the election; voters then vote although they hear a leader */
+/** @param forced true in a leadership transfer, where voters ignore the leader lease */
 export function startElection(raft: RaftState, forced: boolean): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
   raft.term += 1
@@ -52,10 +52,10 @@ export function startElection(raft: RaftState, forced: boolean): void {
   const { id: from, term, log } = raft
   const last = { lastIndex: log.last.index, lastTerm: log.last.term }
   for (const to of raft.peers) raft.send({ type: 'vote', from, to, term, ...last, forced })
-  // RaftNode.persisted counts the own vote once it is durable.
+  // RaftNode.persisted counts the candidate's own vote once it is durable.
 }
 
-/** Counts the first answer of each voter to a candidacy. */
+/** Counts the first response of each voter in a campaign. */
 export function recordVote(raft: RaftState, vote: { voter: number; granted: boolean }): void {
   const { roleState } = raft
   assert(

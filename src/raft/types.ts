@@ -1,29 +1,24 @@
-// The types of the interface between the Raft core and its shell.
+// The interface between RaftNode and the Raft driver.
 import type { Entry, Message, VoterKey } from './messages.ts'
 
 export type { Entry, VoterKey } from './messages.ts'
 
-/**
- * The newest term that a node saw, and its vote in that term. A node must never forget them. A new node starts with 0 and null.
- */
+/** The latest term and the vote cast in it, which must survive a crash. A new node starts with 0 and null. */
 export interface HardState {
   readonly term: number
   readonly votedFor: number | null
 }
 
-/**
- * The state after all entries up to and including `index`. It covers them: a log may drop them, and a node that lacks them gets
- * the snapshot. `data` is opaque to the core and must not change.
- */
+/** The state machine's state up to and including `index`. `data` is opaque to Raft and must not be modified. */
 export interface Snapshot {
   readonly index: number
   readonly term: number
   readonly data: Uint8Array
-  /** The voters after that entry. Absent: the first voters of the cluster, which never changed. */
+  /** The voter set as of `index`; absent if the initial voters never changed. */
   readonly voters?: readonly VoterKey[]
 }
 
-/** Identifies data that must become durable. The shell passes it to persisted() afterwards. */
+/** Identifies the data of a Ready. The driver passes it to persisted() once that data is durable. */
 export interface PersistToken {
   readonly term: number
   readonly votedFor: number | null
@@ -31,36 +26,31 @@ export interface PersistToken {
   readonly lastTerm: number
 }
 
-/**
- * Work for the shell. Readys must become durable in their order; several writes may be in flight.
- */
+/** A batch of work for the driver. Several Readys may be in flight, but they must become durable in order. */
 export interface Ready {
   /**
-   * Set if term or vote changed. Make it durable before `entries` or in the same write, never after. A node does not start if its
-   * log ends in a higher term than its hard state, because a lost vote looks the same.
+   * Set if the term or vote changed. Persist it before or together with `entries`: a node refuses to start if its log has a
+   * higher term than its hard state, which is indistinguishable from a lost vote.
    */
   readonly hardState: HardState | null
   /**
-   * A snapshot of the leader. Make it durable before `entries`. It replaces the whole stored log. A crash in between must leave
-   * the old log or the snapshot, never a log with a gap.
+   * A snapshot from the leader, which replaces the whole stored log. Persist it before `entries`. A crash must leave either the
+   * old log or the snapshot, never a log with a gap.
    */
   readonly snapshot: Snapshot | null
-  /** Make them durable. If the first index is stored already, truncate the stored log from there first. */
+  /** Entries to persist. If the first index is already stored, truncate the stored log from there first. */
   readonly entries: readonly Entry[]
-  /** Send them at once: appends of a leader travel in parallel with its own write. */
+  /** Messages to send immediately, so that the leader replicates in parallel with its own write. */
   readonly messages: readonly Message[]
-  /** Send them once the data of this Ready and of all earlier ones is durable. */
+  /** Messages to send once this Ready and all earlier ones are durable. */
   readonly messagesAfterPersist: readonly Message[]
   /** A durable snapshot that replaces the whole state before `committed` is applied. */
   readonly restored: Snapshot | null
-  /** Apply them in this order. They are committed and durable here. Each entry comes once in a run of the process. */
+  /** Committed, locally durable entries to apply in order. Each is returned once per process lifetime. */
   readonly committed: readonly Entry[]
-  /**
-   * Numbers of readIndex() that may be answered from the state after `committed`: this node still led after they were requested.
-   * Reads of an ended leadership never come.
-   */
+  /** Ids from readIndex() that can be served after applying `committed`. Reads pending when leadership ends are dropped. */
   readonly reads: readonly number[]
-  /** Pass it to persisted() once the data is durable; null if this Ready has no data to persist. */
+  /** Pass to persisted() once the data is durable; null if there is nothing to persist. */
   readonly persistToken: PersistToken | null
 }
 
@@ -68,13 +58,12 @@ export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
 interface NotLeader {
   readonly kind: 'not-leader'
-  /** The leader, if known. */
   readonly leader: number | null
 }
 
 /**
- * The answer to a proposal. An accepted entry is not committed yet: one of another term may still replace it. `overloaded`: too
- * many bytes are uncommitted. `transferring`: leadership is moving to `to`.
+ * `accepted`: appended but not committed, so a later leader may still overwrite it. `overloaded`: too many uncommitted bytes.
+ * `transferring`: a leadership transfer to `to` is in progress.
  */
 export type ProposeResult =
   | { readonly kind: 'accepted'; readonly index: number; readonly term: number }
@@ -88,23 +77,23 @@ export interface VoterChange {
   readonly voter: VoterKey
 }
 
-/** Why a change of the voters cannot be made, or not yet. */
+/** The reason a voter change is rejected. */
 export type ChangeRefusal =
   /** No entry of this leader's term is committed yet (RAFT-20). Temporary. */
   | 'term-not-committed'
   /** The previous change is not committed yet (RAFT-21). Temporary. */
   | 'change-pending'
-  /** The node votes already with that directory. */
+  /** The node is already a voter with this directory id. */
   | 'already-voter'
-  /** The node votes with another directory, which must be removed first. */
+  /** The node is a voter with another directory id, which must be removed first. */
   | 'other-directory'
   /** No voter has that node id and directory id. */
   | 'unknown-voter'
   | 'last-voter'
   | 'too-many-voters'
-  /** The node has not asked for the log, or lacks too many entries (RAFT-24). */
+  /** The node has not joined as a learner, or lags too far behind (RAFT-24). */
   | 'not-caught-up'
-  /** No majority of the remaining voters has answered lately. */
+  /** No majority of the remaining voters has responded recently. */
   | 'quorum-at-risk'
 
 export type ChangeResult = ProposeResult | { readonly kind: 'refused'; readonly reason: ChangeRefusal }
@@ -112,32 +101,32 @@ export type ChangeResult = ProposeResult | { readonly kind: 'refused'; readonly 
 type TransferRefusal =
   | 'unknown-voter'
   | 'is-leader'
-  /** Another transfer is running. */
+  /** Another transfer is in progress. */
   | 'transferring'
-  /** The voter has not answered lately, or lacks too many entries. */
+  /** The target has not responded recently, or lags too far behind. */
   | 'not-caught-up'
 
-/** The answer to a transfer of leadership. A started transfer can still fail (see RaftNode.transferLeadership). */
+/** A started leadership transfer can still fail (see RaftNode.transferLeadership). */
 export type TransferResult =
   | { readonly kind: 'started' }
   | NotLeader
   | { readonly kind: 'refused'; readonly reason: TransferRefusal }
 
-/** `accepted`: `reads` will contain the number, unless this node stops leading. `overloaded`: too many reads wait. */
+/** `accepted`: `Ready.reads` will contain the id, unless leadership is lost. `overloaded`: too many pending reads. */
 export type ReadResult =
   | { readonly kind: 'accepted'; readonly read: number }
   | NotLeader
   | { readonly kind: 'overloaded' }
 
-/** A follower as its leader knows it. */
+/** The leader's view of a follower, for status reports. */
 export interface FollowerView {
   readonly id: number
   readonly directoryId: string
   readonly isVoter: boolean
-  /** Its durable log is known to agree with the leader's up to this index. */
+  /** The follower's durable log is known to match the leader's up to this index. */
   readonly matchIndex: number
-  /** When it last answered, in monotonic milliseconds. */
+  /** Monotonic time of the follower's last response. */
   readonly heardAtMs: number
-  /** Whether a learner may become a voter. */
+  /** Whether the node is caught up enough to be promoted to voter. */
   readonly isCaughtUp: boolean
 }

@@ -1,14 +1,13 @@
-// Elections: requests for votes, and the answers to them. Every role answers requests, learners too, since they may be voters by
-// a change that they have not seen yet.
+// Vote and pre-vote handling. Learners respond too, since a voter change that they have not yet seen may have promoted them.
 import { admit } from './followers.ts'
 import type { MessageOf, ReceivedOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
 import { becomeFollower, recordVote } from './transitions.ts'
 
-/** Tells whether this node would vote for the sender. Changes neither term nor vote nor timer. */
+/** Responds whether this node would vote for the sender, without changing term, vote or timer. */
 export function answerPreVote(raft: RaftState, message: ReceivedOf<'pre-vote'>): void {
   const { from, campaignTerm } = message
-  // The sender may have lost its vote while it was unreachable. The log tells it so, or it would campaign for ever.
+  // The sender may have been removed from the voters while unreachable. Replicate to it, or it would campaign forever.
   if (raft.roleState.role === 'leader') admit(raft, message)
   clearLeaseOf(raft, { candidate: from, term: campaignTerm })
   const granted =
@@ -19,8 +18,8 @@ export function answerPreVote(raft: RaftState, message: ReceivedOf<'pre-vote'>):
 }
 
 /**
- * Votes at most once per term. While this node hears a leader, it ignores requests of higher terms: their senders only cannot
- * hear the leader. Forced requests are the exception, since the leader asked for them.
+ * Grants at most one vote per term. During the leader lease, higher-term requests are ignored (the candidate merely cannot reach
+ * the leader), unless they are part of a leadership transfer.
  */
 export function answerVote(raft: RaftState, message: MessageOf<'vote'>): void {
   const { from, term } = message
@@ -40,21 +39,21 @@ export function answerVote(raft: RaftState, message: MessageOf<'vote'>): void {
   raft.send({ type: 'vote-response', from: raft.id, to: from, term: raft.term, granted })
 }
 
-/** Whether this node leads, or heard its leader within an election timeout. */
+/** Whether this node is the leader, or heard from the leader within the election timeout. */
 function holdsLease(raft: RaftState): boolean {
   if (raft.roleState.role === 'leader') return true
   return raft.leader !== null && raft.nowMs - raft.leaderHeardAtMs < raft.config.electionTimeoutMs
 }
 
 /**
- * A leader that campaigns for a later term has restarted and does not lead any more. Otherwise its former followers would refuse
- * it and each other for a whole election timeout.
+ * A leader that campaigns for a later term has restarted and no longer leads. Clear its lease, or its former followers would
+ * reject all candidates for a whole election timeout.
  */
 function clearLeaseOf(raft: RaftState, campaign: { candidate: number; term: number }): void {
   if (campaign.candidate === raft.leader && campaign.term > raft.term) raft.leader = null
 }
 
-/** Handles an answer to a candidacy; ignores those to earlier candidacies and those of disks without a vote. */
+/** Counts a vote response, unless it belongs to an earlier campaign or comes from a non-voter. */
 export function stepCandidate(
   raft: RaftState,
   message: ReceivedOf<'pre-vote-response' | 'vote-response'>,

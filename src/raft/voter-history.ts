@@ -1,13 +1,13 @@
-// The voters after each entry of the log. A change of the voters takes effect once it is in the log, committed or not, and loses
-// it if the entry is truncated (RAFT-22). So the history keeps all uncommitted changes and the voters before them.
+// The history of the voter set. A change takes effect as soon as it is appended and is reverted if its entry is truncated
+// (RAFT-22), so the history retains every uncommitted change and the voter set before them.
 import { assert } from '../base/assert.ts'
 import type { VoterKey } from './messages.ts'
 
 export interface VoterSet {
-  /** The index of the entry that made the change; 0 for the first voters of a cluster. */
+  /** The index of the entry that made the change; 0 for the initial voters. */
   readonly index: number
   readonly voters: readonly VoterKey[]
-  /** Their node ids, in the same order. */
+  /** The node ids of `voters`, in the same order. */
   readonly ids: readonly number[]
 }
 
@@ -23,17 +23,17 @@ export class VoterHistory {
   /** Ascending by index. */
   #sets: VoterSet[] = []
 
-  /** The newest voters; null if no entry has changed the first ones. */
+  /** Null if the initial voters never changed. */
   get latest(): VoterSet | null {
     return this.#sets.at(-1) ?? null
   }
 
-  /** The voters before the newest ones; null if they are the first ones or forgotten. */
+  /** The voter set before `latest`; null if that was the initial set or has been compacted. */
   get previous(): VoterSet | null {
     return this.#sets.at(-2) ?? null
   }
 
-  /** The voters after the entry at the index; null as for `latest`. The entry must not be forgotten. */
+  /** The voter set as of `index`, which must not be compacted; null for the initial voters. */
   at(index: number): VoterSet | null {
     return this.#sets.findLast((set) => set.index <= index) ?? null
   }
@@ -43,12 +43,11 @@ export class VoterHistory {
     this.#sets.push(voterSetOf(index, voters))
   }
 
-  /** The log was truncated: the entries from the index on are gone. */
   truncateFrom(index: number): void {
     this.#sets = this.#sets.filter((set) => set.index < index)
   }
 
-  /** Drops voters that are only needed for entries before the index. */
+  /** Drops the voter sets that were superseded at or before `index`. */
   forgetBefore(index: number): void {
     const first = this.at(index)
     if (first !== null) this.#sets = this.#sets.filter((set) => set.index >= first.index)
