@@ -1,28 +1,24 @@
-// Checks of a fetch before the log is read: whether the reader is in the same leader epoch, and whether its log matches ours up
-// to the fetch offset (REP-07, REP-14).
+// Validates a fetch before the log is read: the leader epoch must be current, and the fetcher's log must match ours up to the
+// fetch offset (REP-07, REP-14).
 import type { EpochView } from '../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 
 export type LeaderEpochError = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
 
-/** The bounds and epochs of a log at one moment. */
+/** A point-in-time view of a log's offsets and leader epochs. */
 export interface LogBounds {
   readonly logStartOffset: Offset
-  /** Exclusive. */
   readonly logEndOffset: Offset
   readonly epochs: EpochView
 }
 
 export interface FetchPosition {
   readonly fetchOffset: Offset
-  /** The leader epoch of the last record below `fetchOffset`; -1 for a reader without records. */
+  /** The leader epoch of the last record below `fetchOffset`; -1 if the fetcher has no records. */
   readonly lastFetchedEpoch: LeaderEpoch
 }
 
-/**
- * The reader's log diverges from ours: it truncates to the end of this epoch and fetches again. The answer has both numbers
- * (REP-05) and no records.
- */
+/** The fetcher's log diverges from ours: it must truncate to the end of this epoch and fetch again (REP-05). */
 export interface Diverging {
   readonly kind: 'diverging'
   readonly epoch: LeaderEpoch
@@ -38,10 +34,8 @@ const VALID: FetchCheck = { kind: 'valid' }
 const OUT_OF_RANGE: FetchCheck = { kind: 'error', code: 'OFFSET_OUT_OF_RANGE' }
 
 /**
- * Refuses a request from another leader epoch. With an older epoch the sender needs newer metadata; with a newer one this broker
- * does.
- * @param current the epoch of the request.
- * @param local the epoch of this replica.
+ * Rejects a request with a different leader epoch: if older, the sender's metadata is stale; if newer, this broker's is.
+ * @param current the leader epoch in the request
  */
 export function checkLeaderEpoch(current: LeaderEpoch, local: LeaderEpoch): LeaderEpochError | null {
   if (current < local) return 'FENCED_LEADER_EPOCH'
@@ -50,13 +44,13 @@ export function checkLeaderEpoch(current: LeaderEpoch, local: LeaderEpoch): Lead
 }
 
 /**
- * Compares the position of a reader with our log. The range is checked first: the epochs below the log start are gone, and the
- * end of another one would send the reader to the wrong offset.
+ * Checks the fetch position for divergence. The range check comes first: epochs below the log start offset are deleted, so the
+ * epoch lookup would return a wrong truncation offset.
  */
 export function checkFetchPosition(position: FetchPosition, log: LogBounds): FetchCheck {
   const { fetchOffset, lastFetchedEpoch } = position
   if (fetchOffset < log.logStartOffset) return OUT_OF_RANGE
-  // A reader without records cannot diverge.
+  // An empty log cannot diverge.
   if (lastFetchedEpoch < 0) return fetchOffset > log.logEndOffset ? OUT_OF_RANGE : VALID
   const end = log.epochs.endOffsetFor(lastFetchedEpoch, log.logEndOffset)
   if (end === null) return OUT_OF_RANGE
@@ -69,10 +63,9 @@ export function checkFetchPosition(position: FetchPosition, log: LogBounds): Fet
 export type ReadError = 'OFFSET_OUT_OF_RANGE' | 'OFFSET_NOT_AVAILABLE' | 'UNKNOWN_LEADER_EPOCH'
 
 /**
- * Checks the position of a consumer at a leader. A reader with records of a newer epoch proves that another leader replaced this
- * one, so our log end says nothing. A cleanly elected leader has all records that consumers read, so no reader diverges from it
- * (REP-13); therefore divergence is reported before an offset that is not available.
- * @returns null where it may.
+ * Validates a consumer's fetch position on the leader; null means valid. A newer last fetched epoch proves that this leader is
+ * stale. Divergence takes precedence over OFFSET_NOT_AVAILABLE, because a cleanly elected leader has every record that a consumer
+ * has read (REP-13).
  */
 export function checkReadPosition(
   position: FetchPosition,
@@ -86,9 +79,8 @@ export function checkReadPosition(
 }
 
 /**
- * The same at a follower, whose log is known to match the leader's only up to its high watermark. Beyond that it reports neither
- * a divergence nor an offset out of range (REP-34).
- * @returns null where the consumer may read on.
+ * Validates a consumer's fetch position on a follower; null means valid. A follower's log is only known to match up to its high
+ * watermark, so beyond that it reports neither divergence nor OFFSET_OUT_OF_RANGE (REP-34).
  */
 export function checkReplicaReadPosition(
   position: FetchPosition,
@@ -100,14 +92,13 @@ export function checkReplicaReadPosition(
   if (fetchOffset > log.highWatermark) return 'OFFSET_NOT_AVAILABLE'
   const check = lastFetchedEpoch < 0 ? VALID : checkFetchPosition(position, log)
   if (check.kind !== 'diverging') return null
-  // The reader's epoch may begin at this offset, with a record that this follower does not have yet.
+  // The consumer's epoch may start at this offset, with a record that this follower does not have yet.
   return fetchOffset === log.highWatermark && check.epoch < lastFetchedEpoch ? 'OFFSET_NOT_AVAILABLE' : check
 }
 
 /**
- * Whether a consumer may read from an offset. Between the high watermark and the log end the answer is retriable: a new
- * leader may not know yet that the offset is committed, and "out of range" would make the consumer reset its position
- * and skip or repeat records (REP-33).
+ * Validates a consumer's fetch offset. Between the high watermark and the log end the error is retriable: a new leader may not
+ * know yet that the offset is committed, and OFFSET_OUT_OF_RANGE would trigger an offset reset (REP-33).
  */
 export function checkReadOffset(
   offset: Offset,

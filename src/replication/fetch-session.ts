@@ -1,24 +1,23 @@
-// The broker's end of a fetch session: what the reader said of each partition, what it was told since, and which partitions
-// may have news. A round looks at those alone; the others cost nothing. Without sockets and logs: the shell says when a
-// partition moved, looks at it, and says what it told.
+// Broker-side state of an incremental fetch session: each partition's last request, the offsets last sent to the fetcher, and a
+// queue of dirty partitions. A fetch visits only dirty partitions, so idle ones cost nothing. Performs no I/O.
 import { assert } from '../base/assert.ts'
 import type { Offset, PartitionKey } from '../model/ids.ts'
 
-/** The facts about a partition that a reader gets beside records. */
+/** The partition offsets last sent to the fetcher. */
 export interface ToldBounds {
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
 }
 
-/** One partition of a session; the shell only reads it. */
+/** A read-only view of one partition in a fetch session. */
 export interface SessionPartition<S> {
   readonly key: PartitionKey
   readonly statement: S
-  /** Whether an answer since the statement was about it: each statement gets one, so that its reader knows it holds. */
+  /** Whether a response has included the partition since its last request. Every request gets one, as a confirmation. */
   readonly isAnswered: boolean
-  /** null while nothing was told under `source`. */
+  /** Null until a response was sent under the current partition leader. */
   readonly told: ToldBounds | null
-  /** Whether the statement holds: it has not been ended by an answer. */
+  /** False once a response requires the fetcher to send a new fetch offset for this partition. */
   readonly isWatched: boolean
 }
 
@@ -33,9 +32,9 @@ interface Entry<S> extends SessionPartition<S> {
 export class FetchSession<S> {
   readonly #partitionsMax: number
   readonly #partitions = new Map<PartitionKey, Entry<S>>()
-  /** Partitions to look at, the longest waiting first. */
+  /** Partitions that may have something to send, oldest first. */
   readonly #news = new Set<Entry<S>>()
-  /** Partitions that moved since the reader's last request. */
+  /** Partitions that changed since the last fetch request. */
   readonly #unheard = new Set<Entry<S>>()
   #nextEpoch = 0
 
@@ -43,7 +42,7 @@ export class FetchSession<S> {
     this.#partitionsMax = options.partitionsMax
   }
 
-  /** Partitions whose statement holds, or is being made anew by the reader. */
+  /** The number of partitions in the session, including those waiting for a new fetch offset. */
   get size(): number {
     return this.#partitions.size
   }
@@ -56,14 +55,14 @@ export class FetchSession<S> {
     return this.#partitions.get(key) ?? null
   }
 
-  /** Takes the epoch of the next request. @returns false where it is not the one that follows. */
+  /** Advances the session epoch. @returns false if `epoch` is not the expected one. */
   advance(epoch: number): boolean {
     if (epoch !== this.#nextEpoch) return false
     this.#nextEpoch++
     return true
   }
 
-  /** How many of the partitions are not in the session. */
+  /** Counts the keys that are not in the session yet. */
   countNew(keys: readonly PartitionKey[]): number {
     let count = 0
     for (const key of keys) if (!this.#partitions.has(key)) count++
@@ -71,8 +70,8 @@ export class FetchSession<S> {
   }
 
   /**
-   * The reader says where it stands.
-   * @param stated `source`: the leader of the partition; a new one makes earlier answers void.
+   * Adds a partition, or replaces its request.
+   * @param update `source` identifies the partition leader; a change invalidates the offsets sent so far.
    */
   state(key: PartitionKey, stated: { readonly statement: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
@@ -83,7 +82,7 @@ export class FetchSession<S> {
     } else {
       if (before.source !== stated.source) before.told = null
       Object.assign(before, stated, { isAnswered: false, isWatched: true })
-      // It waits behind those that have not been looked at since.
+      // Move the partition to the back of the queue.
       this.#news.delete(before)
       this.#unheard.delete(before)
     }
@@ -91,7 +90,7 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** The reader does not want the partition any more. @returns null where it is not in the session. */
+  /** Removes a partition from the session. @returns null if it was not in the session. */
   forget(key: PartitionKey): SessionPartition<S> | null {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return null
@@ -102,7 +101,7 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** Something about the partition changed: records, bounds, its in-sync set, its leader. */
+  /** Marks a partition as changed (records, offsets, ISR or leader). */
   moved(key: PartitionKey): void {
     const entry = this.#partitions.get(key)
     if (entry?.isWatched !== true) return
@@ -110,14 +109,14 @@ export class FetchSession<S> {
     this.#unheard.add(entry)
   }
 
-  /** The reader sent a request. @returns those that moved since its last one and that it did not state anew. */
+  /** Call on each fetch request. @returns the partitions that changed since the last request and are not listed in this one. */
   heard(): readonly SessionPartition<S>[] {
     const unheard = [...this.#unheard].filter(({ isWatched }) => isWatched)
     this.#unheard.clear()
     return unheard
   }
 
-  /** Takes the partitions to look at, in their turn. Each leaves the queue unless `keep` puts it back. */
+  /** Dequeues the dirty partitions in order. Use `requeue` to put one back. */
   *look(): Generator<SessionPartition<S>> {
     for (const entry of this.#news) {
       this.#news.delete(entry)
@@ -125,27 +124,27 @@ export class FetchSession<S> {
     }
   }
 
-  /** Puts partitions back in the queue, because there is more to tell about them. */
+  /** Requeues partitions that still have data to send. */
   keep(keys: Iterable<PartitionKey>): void {
     const again: Entry<S>[] = []
     for (const key of keys) {
       const entry = this.#partitions.get(key)
       if (entry?.isWatched === true) again.push(entry)
     }
-    // Before those that moved meanwhile: they have waited longer.
+    // Requeued partitions go first, since they have waited longer.
     const meanwhile = [...this.#news]
     this.#news.clear()
     for (const entry of again) this.#news.add(entry)
     for (const entry of meanwhile) this.#news.add(entry)
   }
 
-  /** The reader was told of a high watermark outside of an answer. */
+  /** Records a high watermark that was sent in a notification rather than in a fetch response. */
   noted(key: PartitionKey, highWatermark: Offset): void {
     const entry = this.#partitions.get(key)
     if (entry !== undefined) entry.told = { highWatermark, logStartOffset: entry.told?.logStartOffset ?? -1 }
   }
 
-  /** An answer is about the partition. @param what `ends`: it ends the statement. */
+  /** Records that a response included the partition. With `ends`, the fetcher must send a new fetch offset for it. */
   answered(key: PartitionKey, what: { readonly told: ToldBounds | null; readonly ends: boolean }): void {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return
@@ -158,7 +157,7 @@ export class FetchSession<S> {
   }
 }
 
-/** Whether a reader without new records has to hear of the bounds, and how soon it can. */
+/** For a partition without new records: whether a response must include it, and whether its high watermark changed. */
 export function newsOf(
   partition: Pick<SessionPartition<unknown>, 'isAnswered' | 'told'>,
   bounds: ToldBounds,

@@ -1,18 +1,18 @@
-// A leader's view of its followers.
+// The partition leader's view of its followers.
 import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 
-/** An offset or broker epoch that is not known yet. It is below every real one, so it never counts. */
+/** An unknown offset or broker epoch. Compares lower than any real value. */
 export const UNKNOWN = -1
 
-/** The leader's log end at a time. */
+/** The leader's log end offset at a point in time. */
 export interface LeaderEnd {
   readonly logEndOffset: Offset
   readonly nowMs: number
 }
 
 /**
- * The progress of one follower in one leader epoch. Its offsets come from one run (broker epoch) of the follower: older ones say
- * nothing about what it holds now, so a new run begins with UNKNOWN (REP-17, REP-24, REP-25).
+ * The progress of one follower within one leader epoch. Offsets reset to UNKNOWN when the follower's broker epoch changes, since
+ * a restarted broker may have lost data (REP-17, REP-24, REP-25).
  */
 export class FollowerProgress {
   readonly replicaId: NodeId
@@ -23,25 +23,25 @@ export class FollowerProgress {
   #caughtUpAtMs: number
   #countsWritten = false
   /**
-   * An earlier log end of the leader, and when the leader had it. When the follower reaches the mark, it was caught up at that
-   * time, and the mark moves to the present log end. It must not move with each fetch: a follower whose fsync takes longer than
-   * its next fetch would never reach it, and would leave the ISR although it is healthy.
+   * An earlier log end offset of the leader, with its time. When the follower reaches it, the follower was caught up as of that
+   * time, and the target moves to the current log end. It must not move on every fetch: a healthy follower whose fsync takes
+   * longer than its next fetch would never reach it and would drop out of the ISR.
    */
   #markOffset: Offset = UNKNOWN
   #markAtMs = 0
   #isSilentOutside = false
-  /** An observer gets records like the others, but never joins the ISR and never delays a commit. */
+  /** An observer replicates like a follower, but never joins the ISR or delays a commit. */
   isObserver = false
-  /** Whether its last fetch reported damage in its log. */
+  /** Whether the follower's last fetch reported corruption in its log. */
   isDamaged = false
 
-  /** @param caughtUpAtMs when the follower last had all records of the leader; -Infinity for never in this leadership. */
+  /** @param caughtUpAtMs -Infinity if the follower has not been caught up in this leader epoch. */
   constructor(replicaId: NodeId, caughtUpAtMs: number) {
     this.replicaId = replicaId
     this.#caughtUpAtMs = caughtUpAtMs
   }
 
-  /** The newest in metadata or in a fetch. */
+  /** The latest broker epoch seen in the metadata or in a fetch. */
   get brokerEpoch(): BrokerEpoch {
     return this.#brokerEpoch
   }
@@ -51,43 +51,43 @@ export class FollowerProgress {
     return this.#fetchOffset
   }
 
-  /** Everything below it is fsynced on the follower, by its last fetch or note. */
+  /** The follower's fsynced offset (exclusive), from its last fetch or flush notification. */
   get flushedOffset(): Offset {
     return this.#flushedOffset
   }
 
-  /** Where the follower's log started at its last accepted fetch. */
+  /** The follower's log start offset at its last accepted fetch. */
   get logStartOffset(): Offset {
     return this.#logStartOffset
   }
 
-  /** When the follower last had all records of the leader, as far as they count. */
+  /** When the follower's counted offset last reached the leader's log end (Kafka's lastCaughtUpTimeMs). */
   get caughtUpAtMs(): number {
     return this.#caughtUpAtMs
   }
 
   /**
-   * The follower counts as holding all records below it: they do not diverge from the leader's, and are fsynced (written is
-   * enough with flush.messages above 1). UNKNOWN before the first fetch that did not diverge.
+   * The offset up to which this follower counts toward the high watermark: its fsynced offset, or its log end offset if
+   * flush.messages > 1. UNKNOWN until the first non-diverging fetch.
    */
   get countedOffset(): Offset {
     return this.#countsWritten ? this.#fetchOffset : Math.min(this.#fetchOffset, this.#flushedOffset)
   }
 
   /**
-   * Whether the follower left the ISR and has sent nothing since. It must fetch again before it can rejoin: below
-   * min.insync.replicas the high watermark stands still, so a dead replica that once reached it would seem to qualify for ever.
+   * Whether the follower has sent nothing since it left the ISR. It must fetch again before rejoining: below min.insync.replicas
+   * the high watermark does not advance, so a dead replica at that offset would look eligible forever.
    */
   get isSilentOutside(): boolean {
     return this.#isSilentOutside
   }
 
-  /** @param countsWritten whether written records count (flush.messages above 1), not only fsynced ones. */
+  /** @param countsWritten true if flush.messages > 1, where records count toward the high watermark before their fsync. */
   setCountsWritten(countsWritten: boolean): void {
     this.#countsWritten = countsWritten
   }
 
-  /** A newer broker epoch is another run of the follower, which may hold less on its disk. */
+  /** A newer broker epoch means that the follower restarted and may have lost data, so its offsets are reset. */
   seenInBrokerEpoch(brokerEpoch: BrokerEpoch): void {
     if (brokerEpoch <= this.#brokerEpoch) return
     this.#brokerEpoch = brokerEpoch
@@ -97,7 +97,7 @@ export class FollowerProgress {
     this.#markOffset = UNKNOWN
   }
 
-  /** The follower joined the ISR, and now has the full lag time to reach the log end. */
+  /** A follower that joins the ISR gets the full replica.lag.time.max.ms to reach the log end. */
   joinedIsr(nowMs: number): void {
     this.#caughtUpAtMs = nowMs
     this.#isSilentOutside = false
@@ -107,7 +107,7 @@ export class FollowerProgress {
     this.#isSilentOutside = true
   }
 
-  /** Takes the offsets of a fetch that did not diverge, from the run of `brokerEpoch`. */
+  /** Records the offsets of a non-diverging fetch in the current broker epoch. */
   fetched(
     fetch: {
       readonly fetchOffset: Offset
@@ -123,7 +123,7 @@ export class FollowerProgress {
     this.#updateCaughtUp(leader)
   }
 
-  /** Takes an fsync between two fetches. It counts only after a first fetch that did not diverge. */
+  /** Records an fsync reported between fetches. Ignored before the first non-diverging fetch. */
   flushed(flushedOffset: Offset, leader: LeaderEnd): void {
     if (this.#fetchOffset === UNKNOWN) return
     this.#isSilentOutside = false
@@ -131,12 +131,12 @@ export class FollowerProgress {
     this.#updateCaughtUp(leader)
   }
 
-  /** Call it before the log end moves: a follower that has all records begins to lag now, however long the log was idle. */
+  /** Call before the log end advances: a caught-up follower starts lagging only now, however long the log was idle. */
   leaderAppends(leader: LeaderEnd): void {
     if (this.countedOffset >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
   }
 
-  /** Whether the follower has all records of the leader, or had them within the window. */
+  /** Whether the follower is caught up, or was within the last `windowMs`. */
   hasBeenCaughtUp(leader: LeaderEnd, windowMs: number): boolean {
     return this.countedOffset >= leader.logEndOffset || leader.nowMs - this.#caughtUpAtMs <= windowMs
   }
@@ -153,17 +153,17 @@ export class FollowerProgress {
   }
 }
 
-/** Signs of life of brokers, from their fetches and notes for any partition. */
+/** Per-broker health of followers, derived from their fetches and notifications across all partitions. */
 export interface FollowerSigns {
-  /** A broker that lacks records counts as gone, not slow, after this much silence. */
+  /** A lagging broker that is silent for this long is considered down rather than slow. */
   readonly goneAfterMs: number
-  /** Milliseconds since the last fetch or note of the broker; Infinity before the first. */
+  /** Time since the broker's last fetch or notification; Infinity before the first. */
   silentMs(replicaId: NodeId): number
   /** Whether the broker last reported a full disk. */
   isFull(replicaId: NodeId): boolean
 }
 
-/** No broker is ever gone or full. */
+/** Reports every follower as healthy. */
 export const NO_SIGNS: FollowerSigns = {
   goneAfterMs: Number.POSITIVE_INFINITY,
   silentMs: () => 0,

@@ -1,16 +1,12 @@
 import { assert } from '../base/assert.ts'
 import type { Offset } from '../model/ids.ts'
 
-/**
- * The high watermark of one replica in one leader epoch: everything below it is committed. It never goes back, but the next
- * leader may begin with a lower one (REP-32).
- */
+/** A replica's high watermark within one leader epoch. It never decreases, but the next leader may start lower (REP-32). */
 export class HighWatermark {
   #offset: Offset
 
   /**
-   * @param checkpointed as the replica knew it before. After a crash it may lie beyond the log end, and after a deletion before
-   *   the log start; it is moved between them.
+   * @param checkpointed the last known value. It is clamped to the log's range, since a crash or a deletion may leave it outside.
    */
   constructor(checkpointed: Offset, log: { readonly logStartOffset: Offset; readonly logEndOffset: Offset }) {
     assert(log.logStartOffset <= log.logEndOffset, 'a log must not end before it starts')
@@ -21,10 +17,7 @@ export class HighWatermark {
     return this.#offset
   }
 
-  /**
-   * A lower offset changes nothing.
-   * @returns whether it moved.
-   */
+  /** Ignores lower offsets. @returns whether the high watermark advanced. */
   raiseTo(offset: Offset): boolean {
     if (offset <= this.#offset) return false
     this.#offset = offset

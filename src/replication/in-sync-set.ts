@@ -1,5 +1,5 @@
-// Decides for a leader which followers a record must reach before it is committed, and which changes of the ISR to propose.
-// isr.ts has the states of the ISR and their transitions; follower-progress.ts has the facts about each follower.
+// Leader-side ISR management: which followers must have a record before it is committed, and which ISR changes to propose. See
+// isr.ts for the state machine and follower-progress.ts for the per-follower state.
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
 import { type FollowerProgress, type FollowerSigns, NO_SIGNS, UNKNOWN } from './follower-progress.ts'
@@ -17,13 +17,13 @@ import {
 import { type BrokerStates, ISR_BACKOFF_MS, JoinEligibility } from './join-eligibility.ts'
 
 /**
- * The high watermark waits for a replica that is about to join the ISR if it was caught up within this time (Kafka's
- * shouldWaitForReplicaToJoinIsr). Otherwise a follower under constant load would always be one fsync behind the high watermark,
- * and never join. Kafka waits up to replica.lag.time.max.ms; a second is enough, and limits the delay by a follower that stopped.
+ * The high watermark waits for a replica outside the ISR that was caught up within this time (Kafka's
+ * shouldWaitForReplicaToJoinIsr). Otherwise a follower under constant load would stay one fsync behind and never join. Kafka
+ * waits up to replica.lag.time.max.ms; one second is enough, and limits the delay caused by a stopped follower.
  */
 export const JOIN_WAIT_MAX_MS = 1_000
 
-/** The limit of the field in the metadata log. */
+/** Maximum length of the reason field in the metadata log. */
 const REASON_CHARACTERS_MAX = 300
 
 export interface InSyncSetOptions {
@@ -36,12 +36,12 @@ export interface InSyncSetOptions {
   readonly synced?: boolean
   readonly brokers: BrokerStates
   readonly lagTimeMaxMs: number
-  /** Default: no broker is ever gone or full. */
+  /** By default all followers are considered healthy. */
   readonly signs?: FollowerSigns
   readonly nowMs: number
 }
 
-/** The offsets and time of the leader at a decision. */
+/** The leader's current offsets and time. */
 export interface LeaderPosition {
   readonly highWatermark: Offset
   readonly leaderEpochStartOffset: Offset
@@ -50,7 +50,7 @@ export interface LeaderPosition {
   readonly nowMs: number
 }
 
-/** Invariants: the ISR contains the leader, and at most one proposal is under way. */
+/** Invariants: the ISR contains the leader, and at most one proposal is in flight. */
 export class InSyncSet {
   readonly #options: InSyncSetOptions
   readonly #followers: readonly FollowerProgress[]
@@ -63,9 +63,7 @@ export class InSyncSet {
   #shrinkBackoffUntilMs = Number.NEGATIVE_INFINITY
   #syncBackoffUntilMs = Number.NEGATIVE_INFINITY
 
-  /**
-   * @param followers all replicas but the leader. This object updates their broker epochs and tells them when they join or leave.
-   */
+  /** @param followers all replicas except the leader. This object updates their broker epochs and ISR membership. */
   constructor(options: InSyncSetOptions, followers: readonly FollowerProgress[]) {
     this.#options = options
     this.#followers = followers
@@ -82,7 +80,6 @@ export class InSyncSet {
     return this.#state
   }
 
-  /** @param lagTimeMaxMs replica.lag.time.max.ms as it is now. */
   lagTimeMaxChanged(lagTimeMaxMs: number): void {
     this.#lagTimeMaxMs = lagTimeMaxMs
   }
@@ -92,7 +89,7 @@ export class InSyncSet {
     this.#updateBrokerEpochs()
   }
 
-  /** Takes a committed ISR from metadata. One that is not newer, or of another leader epoch, changes nothing. */
+  /** Applies a committed ISR from the metadata. Ignored if it is not newer or belongs to another leader epoch. */
   committed(commit: IsrCommit, nowMs: number): void {
     if (commit.leaderEpoch !== this.#options.leaderEpoch) return
     const state = adoptCommitted(this.#state, commit)
@@ -123,7 +120,7 @@ export class InSyncSet {
     )
   }
 
-  /** Whether time alone changes nothing: no follower can begin to lag or may join, and no proposal is due or under way. */
+  /** Whether no tick is needed: no follower can start lagging or join the ISR, and no proposal is due or in flight. */
   isAtRest(
     { logEndOffset }: LeaderPosition,
     { mayBeUnsynced }: { readonly mayBeUnsynced: boolean },
@@ -145,9 +142,9 @@ export class InSyncSet {
   }
 
   /**
-   * A follower may join when its counted offset reaches the high watermark and the start of this leader epoch. The high watermark
-   * alone is not enough: that of a new leader lags, so a replica without some committed records would join (REP-15). A replica
-   * that left the ISR must fetch again before it can rejoin (REP-39).
+   * Proposes an ISR expansion once the follower has reached both the high watermark and the leader epoch start offset. A new
+   * leader's high watermark lags, so on its own it would admit a replica that lacks committed records (REP-15). A replica that
+   * left the ISR must fetch again before it can rejoin (REP-39).
    */
   proposeJoin(follower: FollowerProgress, leader: LeaderPosition): IsrProposal | null {
     if (this.#state.kind !== 'committed' || this.#state.isr.includes(follower.replicaId)) return null
@@ -162,7 +159,7 @@ export class InSyncSet {
     })
   }
 
-  /** The members that lack records, so that the high watermark waits for them. */
+  /** The ISR members behind the log end, which hold back the high watermark. */
   awaited({ logEndOffset }: Pick<LeaderPosition, 'logEndOffset'>): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(
@@ -170,7 +167,7 @@ export class InSyncSet {
     )
   }
 
-  /** The voters outside the ISR whose brokers are active, so that they should fetch and join. */
+  /** The non-observer replicas outside the ISR whose brokers are active, and which should therefore rejoin. */
   get expected(): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(
@@ -180,8 +177,8 @@ export class InSyncSet {
   }
 
   /**
-   * A member leaves when it has lacked records for longer than the lag time. When it is gone or its disk is full, it leaves at
-   * once, if at least `minIsr` members stay. A member that has all records stays, however silent.
+   * Proposes removing members that have lagged for longer than replica.lag.time.max.ms. A lagging member that is down or has a
+   * full disk is removed immediately if at least `minIsr` members remain. A fully caught-up member is never removed.
    */
   proposeShrink(leader: LeaderPosition, minIsr: number): IsrProposal | null {
     if (this.#state.kind !== 'committed' || leader.nowMs < this.#shrinkBackoffUntilMs) return null
@@ -208,15 +205,15 @@ export class InSyncSet {
   }
 
   /**
-   * After flush.messages went back to 1, proposes to note in the metadata that every member has fsynced all committed records.
-   * Call it only while fsynced records alone count, so that it stays true.
-   * @param flushedOffset of the leader itself.
+   * After flush.messages returns to 1, proposes recording in the metadata that every ISR member has fsynced all committed
+   * records. Call only while flush.messages is 1, so that this remains true.
+   * @param flushedOffset the leader's own fsynced offset.
    */
   proposeSynced(leader: LeaderPosition, flushedOffset: Offset): IsrProposal | null {
     if (this.#isSynced || this.#state.kind !== 'committed') return null
     if (leader.nowMs < this.#syncBackoffUntilMs) return null
     const { isr } = this.#state
-    // Earlier leaders may have committed records up to the start of this leadership.
+    // Previous leaders may have committed records up to the leader epoch start offset.
     const committedBelow = Math.max(leader.leaderEpochStartOffset, leader.highWatermark)
     const hasAll = this.#followers.every(
       ({ replicaId, countedOffset }) => !isr.includes(replicaId) || countedOffset >= committedBelow,
@@ -232,20 +229,20 @@ export class InSyncSet {
     return !follower.hasBeenCaughtUp(leader, this.#lagTimeMaxMs)
   }
 
-  /** Why the follower takes no records, in words; null where it does, however slowly. */
+  /** Describes why the follower cannot replicate at all (full disk or down); null if it is merely slow. */
   #absenceOf({ replicaId }: FollowerProgress, { nowMs }: LeaderPosition): string | null {
     if (this.#signs.isFull(replicaId)) return 'and its disk takes no records'
-    // Before this leadership the follower had no reason to fetch from this broker.
+    // Count silence only since this leadership began: before that, the follower had no reason to fetch from this broker.
     const silentMs = Math.min(this.#signs.silentMs(replicaId), nowMs - this.#options.nowMs)
     return silentMs > this.#signs.goneAfterMs ? `and silent for ${Math.round(silentMs)} ms` : null
   }
 
-  /** A follower with a full disk would leave again at once. */
+  /** A follower with a full disk would be removed again immediately. */
   #mayJoin(follower: FollowerProgress, leader: LeaderPosition): boolean {
     return this.#eligibility.mayJoin(follower, leader) && !this.#signs.isFull(follower.replicaId)
   }
 
-  /** @returns null while the broker epoch of a member is unknown; metadata with it is under way. */
+  /** @returns null while the metadata has not yet delivered the broker epoch of every member. */
   #propose(
     change: IsrProposal['change'],
     wanted: { readonly isr: readonly NodeId[]; readonly reason: string },
@@ -276,7 +273,7 @@ export class InSyncSet {
     }
   }
 
-  /** Delays the same proposal. Each joining replica has a delay of its own, so that one does not keep others out. */
+  /** Backs off after a rejected proposal. Expansions back off per replica, so that one replica does not block the others. */
   #delayRetry(proposal: IsrProposal, nowMs: number): void {
     if (proposal.change === 'shrink') {
       this.#shrinkBackoffUntilMs = nowMs + ISR_BACKOFF_MS

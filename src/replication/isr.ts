@@ -1,41 +1,38 @@
-// The states of an ISR as its leader sees it, and the transitions between them: the ISR that the controller committed, and at
-// most one proposed change. The high watermark waits for the maximal ISR, which has proposed additions already and proposed
-// removals still, because the controller may have committed the change before the leader hears of it (REP-18, REP-19). The table
-// in test/replication/isr.test.ts has all transitions. in-sync-set.ts decides which changes to propose.
+// The leader's ISR state machine: the committed ISR plus at most one pending change. The high watermark waits for the maximal
+// ISR, which includes both pending additions and pending removals, because the controller may have committed the change before
+// the leader learns of it (REP-18, REP-19). test/replication/isr.test.ts lists all transitions.
 import { assert, unreachable } from '../base/assert.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch } from '../model/ids.ts'
 
 interface IsrMember {
   readonly replicaId: NodeId
-  /** The run of the member that the leader knows. The controller refuses the change if there is a newer run. */
+  /** The member's broker epoch as known to the leader. The controller rejects the change if it is stale. */
   readonly brokerEpoch: BrokerEpoch
 }
 
-/** A change that the leader asks the controller for. Answers are matched by the identity of this object. */
+/** An ISR change for an AlterPartition request. Responses are matched by object identity. */
 export interface IsrProposal {
   readonly leaderEpoch: LeaderEpoch
-  /** The committed state that the proposal changes. The controller refuses the change if there is a newer state. */
+  /** The partition epoch that the proposal is based on. The controller rejects the change if it is stale. */
   readonly partitionEpoch: PartitionEpoch
   readonly isr: readonly IsrMember[]
-  /** `sync` keeps the members and notes that each has fsynced all committed records. */
+  /** `sync` keeps the members and records that each has fsynced all committed records. */
   readonly change: 'expand' | 'shrink' | 'sync'
-  /** The observation of the leader, for the cause in the metadata log; at most 300 characters. */
+  /** Human-readable reason, stored in the metadata log; at most 300 characters. */
   readonly reason: string
 }
 
-/** A committed change, from the metadata log or as the controller's answer to a proposal. */
+/** A committed ISR, from the metadata log or from the controller's response to a proposal. */
 export interface IsrCommit {
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
   readonly isr: readonly NodeId[]
-  /**
-   * By the metadata, every replica has fsynced all records that it counts. False after flush.messages was above 1. Default true.
-   */
+  /** Whether all committed records are known to be fsynced on the ISR. False after flush.messages was above 1. Default true. */
   readonly synced?: boolean
 }
 
-/** The controller's answer, or the error of the request, such as REQUEST_TIMED_OUT. */
+/** The controller's response, or a request error such as REQUEST_TIMED_OUT. */
 export type IsrAnswer =
   | ({ readonly kind: 'committed' } & IsrCommit)
   | { readonly kind: 'error'; readonly code: ErrorName }
@@ -44,7 +41,7 @@ interface CommittedPart {
   readonly partitionEpoch: PartitionEpoch
   /** The committed ISR. Its size is compared with min.insync.replicas. */
   readonly isr: readonly NodeId[]
-  /** A record is committed when all of these hold it. It includes every ISR that the controller may have committed. */
+  /** A record is committed once all of these replicas have it. A superset of every ISR the controller may have committed. */
   readonly maximalIsr: readonly NodeId[]
 }
 
@@ -60,11 +57,11 @@ export interface PendingIsr extends CommittedPart {
 export type IsrState = CommittedIsr | PendingIsr
 
 /**
- * The meaning of an answer for the leader:
- * `ignored`: the state changed meanwhile, or the answer is of another epoch.
- * `rolled-back`: the change was not made, and may be proposed again later.
- * `awaiting-metadata`: the leader is out of date, and newer metadata will correct it.
- * `send-again`: the change may have been made or not.
+ * How the leader handles the response to a proposal:
+ * `ignored`: the state changed meanwhile, or the response is for another epoch.
+ * `rolled-back`: the change was not applied, and may be proposed again later.
+ * `awaiting-metadata`: the leader's state is stale, and newer metadata will correct it.
+ * `send-again`: the outcome is unknown, so the proposal is retried.
  */
 export type AnswerOutcome = 'ignored' | 'committed' | 'rolled-back' | 'awaiting-metadata' | 'send-again'
 
@@ -72,7 +69,7 @@ export function committedIsr(partitionEpoch: PartitionEpoch, isr: readonly NodeI
   return { kind: 'committed', partitionEpoch, isr, maximalIsr: isr }
 }
 
-/** Only from a committed state: with two changes under way, the maximal ISR could miss a member. */
+/** Requires a committed state: with two changes in flight, the maximal ISR could miss a member. */
 export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
   assert(state.kind === 'committed', 'only one ISR change may be under way')
   assert(proposal.partitionEpoch === state.partitionEpoch, 'an ISR change must build on the committed state')
@@ -102,9 +99,9 @@ export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
 }
 
 /**
- * Takes a committed state from the metadata log. A newer partition epoch also ends a pending proposal, because the controller
- * refuses one for an older state. The caller has checked the leader epoch.
- * @returns the same object where the state is not newer.
+ * Applies a committed ISR from the metadata log; the caller has checked the leader epoch. A newer partition epoch also clears a
+ * pending proposal, which the controller would reject as stale.
+ * @returns `state` itself if the commit is not newer.
  */
 export function adoptCommitted(state: IsrState, commit: IsrCommit): IsrState {
   return commit.partitionEpoch > state.partitionEpoch
@@ -112,7 +109,6 @@ export function adoptCommitted(state: IsrState, commit: IsrCommit): IsrState {
     : state
 }
 
-/** Takes the answer to a proposal. */
 export function adoptAnswer(
   state: IsrState,
   answered: { readonly proposal: IsrProposal; readonly result: IsrAnswer },

@@ -1,21 +1,21 @@
-// Which replicas the controller would let into an ISR, by the metadata and its last refusal. The leader proposes no others
-// (KIP-841), and the high watermark does not wait for others to join.
+// Predicts which replicas the controller would accept into the ISR (KIP-841). The leader neither proposes ineligible replicas nor
+// holds back the high watermark for them.
 import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 import type { FollowerProgress } from './follower-progress.ts'
 
-/** The part of a broker's metadata that decides whether it may join an ISR. */
+/** The broker metadata that determines ISR eligibility. */
 export interface BrokerState {
   readonly brokerEpoch: BrokerEpoch
   readonly fenced: boolean
   readonly shuttingDown: boolean
 }
 
-/** The registered brokers. Immutable; a change makes a new map. */
+/** The registered brokers. Immutable: each change creates a new map. */
 export type BrokerStates = ReadonlyMap<NodeId, BrokerState>
 
 /**
- * The pause before a refused change is proposed again. After INELIGIBLE_REPLICA the leader's metadata is behind the controller's,
- * usually by milliseconds. A second prevents a loop of refusals (REP-23).
+ * Backoff before a rejected ISR change is proposed again. INELIGIBLE_REPLICA means that the leader's metadata lags the
+ * controller's, usually by milliseconds; the backoff prevents a retry loop (REP-23).
  */
 export const ISR_BACKOFF_MS = 1_000
 
@@ -27,7 +27,7 @@ export class JoinEligibility {
     this.#brokers = brokers
   }
 
-  /** Takes newer metadata. A changed broker may be proposed again at once. */
+  /** Clears the backoff of every broker whose state changed. */
   brokersChanged(brokers: BrokerStates): void {
     for (const replicaId of this.#refusedUntilMs.keys()) {
       if (!sameState(this.#brokers.get(replicaId), brokers.get(replicaId)))
@@ -41,7 +41,7 @@ export class JoinEligibility {
     return this.#brokers.get(replicaId)?.brokerEpoch ?? -1
   }
 
-  /** Whether the broker is registered, unfenced and not about to stop. */
+  /** Whether the broker is registered, unfenced and not shutting down. */
   isActive(replicaId: NodeId): boolean {
     const broker = this.#brokers.get(replicaId)
     return broker !== undefined && !broker.fenced && !broker.shuttingDown
@@ -52,8 +52,9 @@ export class JoinEligibility {
   }
 
   /**
-   * A follower may join if it is a voter with an undamaged log, is registered, unfenced and in the broker epoch of its last
-   * fetch, and has deleted all that the leader has. Otherwise deleted records would return if it were elected (REP-44).
+   * A follower may join the ISR if it is not an observer, its log is not corrupt, its broker is active in the epoch of its last
+   * fetch, and its log start offset has reached the leader's. Without the last check, electing it could resurrect deleted records
+   * (REP-44).
    */
   mayJoin(
     follower: FollowerProgress,

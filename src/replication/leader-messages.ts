@@ -1,4 +1,4 @@
-// The types of the arguments and results of PartitionLeader.
+// Argument and result types of PartitionLeader.
 import type { EpochView } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
@@ -8,73 +8,71 @@ import type { IsrProposal } from './isr.ts'
 import type { BrokerStates } from './join-eligibility.ts'
 
 export interface PartitionLeaderOptions {
-  /** This broker. */
   readonly brokerId: NodeId
-  /** Constant: a new broker epoch of this broker ends the leadership. */
+  /** Never changes: a new broker epoch ends the leadership. */
   readonly brokerEpoch: BrokerEpoch
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
-  /** All replicas, this broker among them. */
+  /** All replicas, including this broker. */
   readonly replicas: readonly NodeId[]
-  /** Default none. */
   readonly observers?: readonly NodeId[]
-  /** The committed in-sync set, this broker among them. */
+  /** The committed ISR, including this broker. */
   readonly isr: readonly NodeId[]
   /** See `IsrCommit.synced`. Default true. */
   readonly synced?: boolean
   readonly brokers: BrokerStates
-  /** min.insync.replicas as configured, 1 or more; at most the number of voters counts. */
+  /** The configured min.insync.replicas. The effective value is capped at the number of non-observer replicas. */
   readonly minInsyncReplicas: number
-  /** flush.messages: with 1 only fsynced records count on a replica, with more also written ones. */
+  /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
   readonly flushMessages: number
   readonly logStartOffset: Offset
-  /** The log end when the leadership begins, exclusive: the leader epoch start offset. */
+  /** Becomes the leader epoch start offset. */
   readonly logEndOffset: Offset
-  /** Everything below it is fsynced; at most the log end. */
+  /** The fsynced offset (exclusive); at most the log end offset. */
   readonly flushedOffset: Offset
-  /** As this replica knew it before; moved to the nearest offset of the log. */
+  /** The last known high watermark; clamped to the log's range. */
   readonly highWatermark: Offset
-  /** A live view. This leader epoch must be in it already, on disk (REP-08). */
+  /** A live view of the leader epoch cache, which must already contain this epoch durably (REP-08). */
   readonly epochs: EpochView
-  /** replica.lag.time.max.ms: how long an ISR member may lack the log end before its removal is proposed. */
+  /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
-  /** A live view. Default: no broker is ever gone or full. */
+  /** A live view. By default all followers are considered healthy. */
   readonly signs?: FollowerSigns
   readonly nowMs: number
 }
 
-/** The result of a call, for the LeaderRole to carry out. */
+/** The effects of an event, for LeaderRole to execute. */
 export interface LeaderUpdate {
   readonly highWatermark: Offset
-  /** Whether this call moved it: settle waiting produces, wake fetches, tell followers. */
+  /** If true, complete delayed produce requests, wake parked fetches and notify the followers. */
   readonly highWatermarkAdvanced: boolean
   /**
-   * Send it to the controller, and pass the answer to `isrAnswered`. It may be sent again only when the controller can no longer
-   * decide an earlier copy, because the connection is closed on both sides: a copy that is committed after the first was refused
-   * would add a member that the leader does not count.
+   * Send this to the controller and pass the response to `onIsrResponse`. Resend only after the connection is closed on both
+   * sides: if a duplicate were committed after the original was rejected, the ISR would gain a member that the leader does not
+   * wait for.
    */
   readonly isrProposal: IsrProposal | null
 }
 
 export interface FollowerFetch {
-  /** As the connection proved it, never from a message. */
+  /** Taken from the authenticated connection, never from the request body. */
   readonly replicaId: NodeId
   readonly brokerEpoch: BrokerEpoch
   readonly currentLeaderEpoch: LeaderEpoch
-  /** The follower's log end, exclusive. */
+  /** The follower's log end offset. */
   readonly fetchOffset: Offset
-  /** The epoch of its last record; -1 where its log is empty. */
+  /** The leader epoch of the follower's last record; -1 if its log is empty. */
   readonly lastFetchedEpoch: LeaderEpoch
-  /** Everything below it is fsynced. */
+  /** The follower's fsynced offset (exclusive). */
   readonly flushedOffset: Offset
-  /** The durable start of its log. Default 0. */
+  /** The follower's durable log start offset. Default 0. */
   readonly logStartOffset?: Offset
-  /** Whether a part of its log is damaged; it joins the ISR only after the repair. Default false. */
+  /** Whether the follower's log is corrupt; it cannot join the ISR until repaired. Default false. */
   readonly isDamaged?: boolean
   readonly nowMs: number
 }
 
-/** A follower's note of an fsync while its fetch is parked. */
+/** A follower's notification of an fsync, sent while its fetch is parked. */
 export interface FollowerFlush {
   readonly replicaId: NodeId
   readonly brokerEpoch: BrokerEpoch
@@ -88,16 +86,16 @@ export type FollowerFetchResult =
   | Diverging
   | ({ readonly kind: 'accepted' } & LeaderUpdate)
 
-/** One replica as the leader sees it; offsets are -1 until the leader learns them in this leadership. */
+/** The leader's view of one replica. Offsets are -1 until reported in this leader epoch. */
 export interface ReplicaDescription {
   readonly replicaId: NodeId
   readonly logEndOffset: Offset
   readonly flushedOffset: Offset
-  /** Counts toward the high watermark: the flushed offset, or with flush.messages above 1 the log end. */
+  /** The offset that counts toward the high watermark: the flushed offset, or the log end offset if flush.messages > 1. */
   readonly countedOffset: Offset
-  /** When it last had all records of the leader, as far as they count; null for never in this leadership. */
+  /** When the replica was last caught up with the leader; null if never in this leader epoch. */
   readonly caughtUpAtMs: number | null
   readonly isObserver: boolean
-  /** Whether it is in the committed ISR. */
+  /** Whether the replica is in the committed ISR. */
   readonly inIsr: boolean
 }

@@ -1,9 +1,8 @@
-// The decisions of a follower of one partition, in one leader epoch: what to fetch next, and what to do with the answer. Code
-// that does I/O (broker/partition/follower-role.ts) carries out each step, and reports its end (`appended`, `truncated`,
-// `restarted`) before the next fetch.
+// Follower logic for one partition and leader epoch: what to fetch next and how to handle the response. The caller
+// (broker/partition/follower-role.ts) executes each step and reports its completion before the next fetch.
 //
-// A follower truncates only where its log diverges from the leader's, found by leader epoch and offset, never at its high
-// watermark: that travels behind the records, so a restarted follower would drop committed ones (REP-01).
+// A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark
+// lags the records, so a restarted follower would drop committed ones (REP-01).
 import { assert, unreachable } from '../base/assert.ts'
 import type { EpochView } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
@@ -14,33 +13,32 @@ export interface PartitionFollowerOptions {
   readonly leaderId: NodeId
   readonly leaderEpoch: LeaderEpoch
   readonly logStartOffset: Offset
-  /** Exclusive. */
   readonly logEndOffset: Offset
-  /** Everything below it is fsynced; at most the log end. */
+  /** The fsynced offset (exclusive); at most the log end offset. */
   readonly flushedOffset: Offset
-  /** As this replica knew it before; moved to the nearest offset of the log. */
+  /** The last known high watermark; clamped to the log's range. */
   readonly highWatermark: Offset
-  /** The live view of the log's epochs. */
+  /** A live view of the leader epoch cache. */
   readonly epochs: EpochView
 }
 
-/** One fetch of one partition. It also tells the leader what the follower holds. */
+/** A fetch for one partition, which also reports the follower's progress to the leader. */
 export interface FetchRequest {
-  /** The follower's log end, exclusive. */
+  /** The follower's log end offset. */
   readonly fetchOffset: Offset
   readonly flushedOffset: Offset
-  /** The epoch of its last record; -1 while its log is empty. */
+  /** The leader epoch of the follower's last record; -1 if its log is empty. */
   readonly lastFetchedEpoch: LeaderEpoch
   readonly currentLeaderEpoch: LeaderEpoch
 }
 
-/** A leader's answer. `B` stands for record batches, which this class passes on unread. */
+/** `B` is the record batch type; batches are passed through without being read. */
 export type FetchResponse<B> =
   | {
       readonly kind: 'records'
       readonly batches: readonly B[]
       readonly highWatermark: Offset
-      /** The leader's log start. */
+      /** The leader's log start offset. */
       readonly logStartOffset: Offset
     }
   | {
@@ -52,39 +50,39 @@ export type FetchResponse<B> =
   | {
       readonly kind: 'error'
       readonly code: ErrorName
-      /** The leader's log start where it says so (with OFFSET_OUT_OF_RANGE), else null. */
+      /** The leader's log start offset with OFFSET_OUT_OF_RANGE, otherwise null. */
       readonly logStartOffset: Offset | null
     }
 
-/** The next step for the shell. */
+/** The action that the caller must execute next. */
 export type FollowerStep<B> =
-  /** Append the batches, whose base offset continues the log, then call `appended`. */
+  /** Append the batches at the log end, then call `appended`. */
   | { readonly kind: 'append'; readonly batches: readonly B[] }
   /** Nothing to append; the high watermark may have moved. */
   | ({ readonly kind: 'idle' } & FollowerUpdate)
   /**
-   * Truncate the log and its epochs at the offset (the epochs also where no record goes), then call `truncated`.
-   * `belowHighWatermark`: records go that this replica took for committed. Only an unclean election causes that; log it.
+   * Truncate the log and the leader epoch cache (even if no record is removed), then call `truncated`. `belowHighWatermark` means
+   * that committed records are lost, which only an unclean election causes; log it.
    */
   | { readonly kind: 'truncate'; readonly offset: Offset; readonly belowHighWatermark: boolean }
-  /** Drop the whole log with its epochs, begin an empty one at the offset, then call `restarted`. */
+  /** Delete the whole log and its epochs, start an empty log at the offset, then call `restarted`. */
   | { readonly kind: 'restart-at'; readonly offset: Offset; readonly belowHighWatermark: boolean }
-  /** The answer is to a fetch from an earlier state of the log. */
+  /** The response is stale: the log changed after the fetch was sent. */
   | { readonly kind: 'ignore' }
-  /** Fetch again after a pause; most often metadata is under way, here or at the leader. */
+  /** Fetch again after a backoff. Usually this broker or the leader has stale metadata. */
   | { readonly kind: 'retry-later'; readonly code: ErrorName; readonly reason: string }
 
 export interface FollowerUpdate {
   readonly highWatermark: Offset
   readonly highWatermarkAdvanced: boolean
   /**
-   * The leader deleted everything below it. The records here may differ from the committed ones, because the leader has no epoch
-   * left to compare them with. So this log must be trimmed before readers see the new high watermark.
+   * The leader's log start offset. Local records below it cannot be checked for divergence, so they must be deleted before
+   * consumers see the new high watermark.
    */
   readonly logStartOffset: Offset
 }
 
-/** The step that the shell carries out; `ready` when it may fetch. */
+/** The step in progress; `ready` if there is none and the follower may fetch. */
 type Activity = 'ready' | 'appending' | 'truncating' | 'restarting'
 
 export class PartitionFollower {
@@ -96,9 +94,9 @@ export class PartitionFollower {
   #logEndOffset: Offset
   #flushedOffset: Offset
   #activity: Activity = 'ready'
-  /** Where the step under way truncates or begins anew. */
+  /** The target offset of the truncation or restart in progress. */
   #activityOffset: Offset = 0
-  /** The highest that the leader told. It may lie beyond the log end; `#highWatermark` follows as records arrive. */
+  /** The highest high watermark received from the leader. It may exceed the local log end offset. */
   #leaderHighWatermark: Offset = 0
   #matchesLeader = false
 
@@ -114,7 +112,7 @@ export class PartitionFollower {
     this.#flushedOffset = options.flushedOffset
   }
 
-  /** Everything below it is committed. It is at most the leader's high watermark and this log's end. */
+  /** At most the leader's high watermark and the local log end offset. */
   get highWatermark(): Offset {
     return this.#highWatermark.offset
   }
@@ -123,7 +121,6 @@ export class PartitionFollower {
     return this.#logStartOffset
   }
 
-  /** Exclusive. */
   get logEndOffset(): Offset {
     return this.#logEndOffset
   }
@@ -133,12 +130,12 @@ export class PartitionFollower {
     return this.#matchesLeader
   }
 
-  /** Whether a step under way removes records from the end of the log. */
+  /** Whether a truncation or a restart of the log is in progress. */
   get isTruncating(): boolean {
     return this.#activity === 'truncating' || this.#activity === 'restarting'
   }
 
-  /** The next fetch; null while a step is under way. */
+  /** Null while a step is in progress. */
   nextFetch(): FetchRequest | null {
     if (this.#activity !== 'ready') return null
     return {
@@ -150,8 +147,8 @@ export class PartitionFollower {
   }
 
   /**
-   * Decides what follows from the leader's answer. An answer to a fetch from an earlier state of the log is dropped: its records
-   * would leave a gap or overwrite others, and its divergence would truncate records that were fetched since (REP-41).
+   * Decides how to handle a fetch response. A response is ignored if the log changed since the request: its records would leave a
+   * gap or overlap, and its divergence point would truncate records fetched since (REP-41).
    */
   onFetchResponse<B>(request: FetchRequest, response: FetchResponse<B>): FollowerStep<B> {
     const isCurrent =
@@ -172,7 +169,7 @@ export class PartitionFollower {
     }
   }
 
-  /** The batches of an `append` step were written, up to the first that the log refused. */
+  /** Completes an `append` step. The log may have accepted only a prefix of the batches. */
   appended(logEndOffset: Offset): FollowerUpdate {
     this.#endStep('appending')
     assert(logEndOffset > this.#logEndOffset, 'an append must move the log end')
@@ -180,14 +177,14 @@ export class PartitionFollower {
     return this.#raiseHighWatermark()
   }
 
-  /** The log refused the first batch of an `append` step (wrong checksum, gap). Nothing was written; all are fetched again. */
+  /** Completes an `append` step whose first batch was rejected (bad checksum or offset gap). All batches are refetched. */
   appendRefused(): void {
     this.#endStep('appending')
   }
 
   /**
-   * The log was truncated.
-   * @param logEndOffset the offset of the step, or less where that was inside of a batch (REP-03).
+   * Completes a `truncate` step.
+   * @param logEndOffset lower than the requested offset if that was inside a batch (REP-03).
    */
   truncated(logEndOffset: Offset): void {
     this.#endStep('truncating')
@@ -199,7 +196,7 @@ export class PartitionFollower {
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
-  /** The log was dropped and begins, empty, at the offset of the step. */
+  /** Completes a `restart-at` step. */
   restarted(): void {
     this.#endStep('restarting')
     this.#logStartOffset = this.#activityOffset
@@ -208,7 +205,7 @@ export class PartitionFollower {
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
-  /** This replica deleted the records below the offset. */
+  /** Records that this replica deleted the records below the offset. */
   logStartMoved(logStartOffset: Offset): void {
     assert(
       logStartOffset <= this.#highWatermark.offset,
@@ -218,9 +215,8 @@ export class PartitionFollower {
   }
 
   /**
-   * Everything below the offset is fsynced. Call `appended` first.
-   * @returns the offset to tell the leader while a fetch is parked; null while the logs may still diverge, because the leader
-   *   would count other records.
+   * Records an fsync up to the offset. Call `appended` first.
+   * @returns the offset to report to the leader; null while the logs may diverge, since the leader would count the wrong records.
    */
   flushed(flushedOffset: Offset): Offset | null {
     assert(flushedOffset <= this.#logEndOffset, 'what is fsynced must have been written')
@@ -229,8 +225,8 @@ export class PartitionFollower {
   }
 
   /**
-   * The leader told its high watermark while a fetch was parked. The note can overtake the answer that confirms the log, and the
-   * leader sends it once only: so the value is kept, and counts as soon as `matchesLeader` is true.
+   * Handles a high watermark notification from the leader. It is sent only once and can overtake the fetch response that confirms
+   * that the logs match, so the value is kept until `matchesLeader` is true.
    */
   highWatermarkNoted(note: {
     readonly leaderEpoch: LeaderEpoch
@@ -250,16 +246,16 @@ export class PartitionFollower {
     return { kind: 'append', batches: response.batches }
   }
 
-  /** The lower end of the epoch counts: it may end earlier in this log, when both logs forked from it (REP-05). */
+  /** Truncates to the lower of the leader's and the local end offset of the diverging epoch (REP-05). */
   #onDiverging<B>(response: Extract<FetchResponse<B>, { kind: 'diverging' }>): FollowerStep<B> {
     const ownEnd = this.#epochs.endOffsetFor(response.epoch, this.#logEndOffset)
     const offset = Math.min(response.endOffset, ownEnd?.endOffset ?? this.#logEndOffset)
-    // Each truncation must remove records or an epoch, or the next answer would be the same.
+    // A truncation must remove records or an epoch, or the next response would be identical.
     if (offset === this.#logEndOffset && response.epoch >= this.#epochs.latestEpoch) {
       const reason = `leader ${this.leaderId} says that the logs part in epoch ${response.epoch}, where they agree`
       return { kind: 'retry-later', code: 'PROTOCOL_VIOLATION', reason }
     }
-    // The logs part below our log start: only a whole copy helps.
+    // The logs diverge below the local log start offset, so the whole log must be refetched.
     if (offset < this.#logStartOffset) return this.#restartAt(response.logStartOffset)
     this.#beginStep('truncating', offset)
     return { kind: 'truncate', offset, belowHighWatermark: offset < this.#highWatermark.offset }
@@ -270,7 +266,7 @@ export class PartitionFollower {
     if (code !== 'OFFSET_OUT_OF_RANGE' || logStartOffset === null) {
       return { kind: 'retry-later', code, reason: `leader ${this.leaderId} answered ${code}` }
     }
-    // The leader's log starts beyond our end, or we hold no record and begin beyond its end (REP-43).
+    // The leader's log starts after our log end, or our log is empty and starts after the leader's log end (REP-43).
     const isEmpty = this.#logStartOffset === this.#logEndOffset
     if (logStartOffset > this.#logEndOffset || isEmpty) return this.#restartAt(logStartOffset)
     const reason =

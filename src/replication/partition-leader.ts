@@ -1,9 +1,8 @@
-// The decisions of the leader of one partition: when the high watermark moves, which fetches are valid, when to propose another
-// ISR. Code that does I/O (broker/partition/leader-role.ts) reports each event in order, and carries out the result. Each leader
-// epoch has a new object, because nothing learned in an older one counts (REP-11, REP-17).
+// Leader logic for one partition: advances the high watermark, validates fetches and proposes ISR changes. The caller
+// (broker/partition/leader-role.ts) reports events in order and executes the results. Each leader epoch gets a new instance,
+// because follower state from older epochs is invalid (REP-11, REP-17).
 //
-// The rules are those of Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records
-// count.
+// Follows Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
 import { assert, unreachable } from '../base/assert.ts'
 import type { EpochView } from '../log/epoch-history.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
@@ -31,11 +30,11 @@ import type {
 export class PartitionLeader {
   readonly brokerId: NodeId
   readonly leaderEpoch: LeaderEpoch
-  /** The log end when the leadership began. */
+  /** The log end offset when this leadership began. */
   readonly leaderEpochStartOffset: Offset
   readonly epochs: EpochView
   readonly #highWatermark: HighWatermark
-  /** All replicas but this one, in the order of the assignment. */
+  /** The other replicas, in assignment order. */
   readonly #followers: readonly FollowerProgress[]
   readonly #inSync: InSyncSet
   /** As configured; `#minIsr` is the effective value. */
@@ -70,11 +69,10 @@ export class PartitionLeader {
     this.#logEndOffset = options.logEndOffset
     this.#flushedOffset = 0
     this.#nowMs = nowMs
-    // With one replica no fetch will come: its fsynced records are committed now.
+    // With a single replica no follower will fetch, so commit the fsynced records now.
     this.flushed(options.flushedOffset)
   }
 
-  /** Everything below it is committed. */
   get highWatermark(): Offset {
     return this.#highWatermark.offset
   }
@@ -83,12 +81,11 @@ export class PartitionLeader {
     return this.#logStartOffset
   }
 
-  /** Exclusive. */
   get logEndOffset(): Offset {
     return this.#logEndOffset
   }
 
-  /** The committed in-sync set and the change under way. */
+  /** The committed ISR and the pending change, if any. */
   get isr(): IsrState {
     return this.#inSync.state
   }
@@ -99,24 +96,23 @@ export class PartitionLeader {
   }
 
   /**
-   * Whether the high watermark covers everything that earlier leaders may have committed. Until then nothing that is computed
-   * from the committed records (groups, deduplication, the latest offset) may answer, because it could miss some (REP-32,
-   * REP-46).
+   * Whether the high watermark covers everything that previous leaders may have committed. Until then, results derived from
+   * committed records (group state, deduplication, the latest offset) may be incomplete and must not be served (REP-32, REP-46).
    */
   get isSettled(): boolean {
     return this.#highWatermark.offset >= this.leaderEpochStartOffset
   }
 
   /**
-   * Whether records of earlier epochs that this log lacks are gone for good: every replica that a clean election could choose
-   * has cut its log to this one.
+   * Whether records of earlier epochs that this log lacks are permanently lost: every replica that could win a clean election has
+   * truncated to match this log.
    */
   get isPastFinal(): boolean {
     if (!this.isSettled || this.isBelowMinIsr) return false
     return this.isr.maximalIsr.every((id) => this.#followerOf(id)?.logEndOffset !== UNKNOWN)
   }
 
-  /** The write of appended records returned. */
+  /** Records that a write up to `logEndOffset` completed. */
   written(logEndOffset: Offset, nowMs: number): LeaderUpdate {
     assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
     this.#advanceTime(nowMs)
@@ -125,7 +121,7 @@ export class PartitionLeader {
     return this.#update(null)
   }
 
-  /** Everything below the offset is fsynced. Call `written` first. */
+  /** Records an fsync up to the offset. Call `written` first. */
   flushed(flushedOffset: Offset): LeaderUpdate {
     assert(flushedOffset >= this.#flushedOffset, 'what is fsynced must stay so')
     assert(flushedOffset <= this.#logEndOffset, 'what is fsynced must have been written')
@@ -143,15 +139,12 @@ export class PartitionLeader {
     this.#logStartOffset = logStartOffset
   }
 
-  /**
-   * A follower fetches. Errors and divergence change nothing, except that a newer broker epoch voids what was known of the run
-   * before.
-   */
+  /** Handles a follower's fetch. An error or divergence does not advance its progress, but a newer broker epoch resets it. */
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
     const follower = this.#followerOf(fetch.replicaId)
-    // As in Kafka: a replica may know of its assignment before the leader does, and must try again.
+    // As in Kafka: a replica may learn of its assignment before the leader does, and must retry.
     if (follower === null) return { kind: 'error', code: 'UNKNOWN_LEADER_EPOCH' }
     if (fetch.brokerEpoch < follower.brokerEpoch) return { kind: 'error', code: 'STALE_BROKER_EPOCH' }
     follower.seenInBrokerEpoch(fetch.brokerEpoch)
@@ -163,7 +156,7 @@ export class PartitionLeader {
     return { kind: 'accepted', ...this.#update(this.#inSync.proposeJoin(follower, this)) }
   }
 
-  /** A follower fsynced. A note from another leader epoch or broker epoch is ignored. */
+  /** Handles a follower's flush notification. Ignored if its leader epoch or broker epoch is not current. */
   followerFlushed(note: FollowerFlush): LeaderUpdate {
     const follower = this.#followerOf(note.replicaId)
     const counts =
@@ -175,13 +168,13 @@ export class PartitionLeader {
   }
 
   /**
-   * Metadata brought a committed ISR. One that is not newer, or of another leader epoch, is ignored. Call `brokersChanged` first
-   * if the same metadata changes brokers: otherwise a member that was fenced and removed would be proposed again at once.
-   * @param commit `observers`: the observers in the same metadata; default as before.
+   * Applies a committed ISR from the metadata, unless it is stale. If the same metadata changes brokers, call `brokersChanged`
+   * first, or a member that was fenced and removed would immediately be proposed again.
+   * @param commit `observers` is unchanged if omitted.
    */
   isrCommitted(commit: IsrCommit & { readonly observers?: readonly NodeId[] }): LeaderUpdate {
     const { leaderEpoch, observers } = commit
-    // First, because more voters can raise the effective min.insync.replicas, which the next commit must respect.
+    // Update observers first: a promotion can raise the effective min.insync.replicas, which the next commit must respect.
     if (observers !== undefined && leaderEpoch === this.leaderEpoch) this.#setObservers(observers)
     this.#inSync.committed(commit, this.#nowMs)
     return this.#updateThenJoin()
@@ -213,19 +206,18 @@ export class PartitionLeader {
     return this.#update(this.#inSync.proposeAnyJoin(this))
   }
 
-  /** @param minInsyncReplicas as configured, 1 or more. */
   minInsyncReplicasChanged(minInsyncReplicas: number): LeaderUpdate {
     assert(minInsyncReplicas >= 1, 'min.insync.replicas must be 1 or more')
     this.#minInsyncReplicas = minInsyncReplicas
     return this.#update(null)
   }
 
-  /** @param lagTimeMaxMs replica.lag.time.max.ms; counts from the next tick. */
+  /** The new replica.lag.time.max.ms applies from the next tick. */
   lagTimeMaxChanged(lagTimeMaxMs: number): void {
     this.#inSync.lagTimeMaxChanged(lagTimeMaxMs)
   }
 
-  /** @param flushMessages as configured, 1 or more. The high watermark does not fall. */
+  /** Changing flush.messages never lowers the high watermark. */
   flushMessagesChanged(flushMessages: number): LeaderUpdate {
     assert(flushMessages >= 1, 'flush.messages must be 1 or more')
     this.#flushMessages = flushMessages
@@ -234,8 +226,8 @@ export class PartitionLeader {
   }
 
   /**
-   * Call it several times within replica.lag.time.max.ms, after waiting input was read. Otherwise a stall of this process would
-   * look like a lag of its followers.
+   * Call several times per replica.lag.time.max.ms, after processing pending input. Otherwise a local stall would look like
+   * follower lag.
    */
   tick(nowMs: number): LeaderUpdate {
     this.#advanceTime(nowMs)
@@ -247,35 +239,35 @@ export class PartitionLeader {
   }
 
   /**
-   * Whether `tick` would change nothing: all voters are in sync and have all records, and no proposal is due or under way. Any
-   * event may change that.
+   * Whether `tick` would be a no-op until the next event: all non-observers are in the ISR and caught up, and no proposal is due
+   * or in flight.
    */
   get isAtRest(): boolean {
     return this.#inSync.isAtRest(this, { mayBeUnsynced: this.#countsWritten })
   }
 
-  /** Whether a produce may be appended; null: it may. acks=all (-1) needs min.insync.replicas. */
+  /** Returns the error for a produce request, or null if it may be appended. acks=all (-1) requires min.insync.replicas. */
   produceCheck(acks: -1 | 0 | 1): 'NOT_ENOUGH_REPLICAS' | null {
     return acks === -1 && this.isBelowMinIsr ? 'NOT_ENOUGH_REPLICAS' : null
   }
 
-  /** Whether a consumer may read on from its position; null: it may, up to the high watermark. */
+  /** Validates a consumer's fetch position; null means that it may read up to the high watermark. */
   readCheck(fetchOffset: Offset, lastFetchedEpoch: LeaderEpoch = -1): ReadError | Diverging | null {
     return checkReadPosition({ fetchOffset, lastFetchedEpoch }, this)
   }
 
-  /** The followers that commits wait for: ISR members that lack records, and below min.insync.replicas the voters that could join. */
+  /** The followers that block commits: lagging ISR members and, below min.insync.replicas, the replicas that could rejoin. */
   get awaited(): readonly NodeId[] {
     const missing = this.isBelowMinIsr ? this.#inSync.expected : []
     return [...this.#inSync.awaited(this), ...missing].map(({ replicaId }) => replicaId)
   }
 
-  /** The log start in the last fetch of a follower; UNKNOWN before one in this leadership and broker epoch. */
+  /** The follower's log start offset; UNKNOWN until it has fetched in this leader epoch and broker epoch. */
   logStartOf(replicaId: NodeId): Offset {
     return this.#followerOf(replicaId)?.logStartOffset ?? UNKNOWN
   }
 
-  /** The replicas that are known to hold the records below the offset. This one has written them, and comes first. */
+  /** The replicas known to have all records below `endOffset`, starting with the leader. */
   holdersOf(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
     const holders = [{ id: this.brokerId, flushed: this.#flushedOffset >= endOffset }]
     for (const { replicaId, logEndOffset, flushedOffset } of this.#followers) {
@@ -284,7 +276,7 @@ export class PartitionLeader {
     return holders
   }
 
-  /** All replicas, this one first. */
+  /** Describes all replicas, starting with the leader. */
   describe(): readonly ReplicaDescription[] {
     const own: ReplicaDescription = {
       replicaId: this.brokerId,
@@ -307,7 +299,7 @@ export class PartitionLeader {
     return [own, ...followers]
   }
 
-  /** Below min.insync.replicas other replicas are eligible too, and the leader does not know what they have fsynced. */
+  /** Skipped below min.insync.replicas: the ELR members could then be elected too, and their fsync state is unknown. */
   #proposeSynced(): IsrProposal | null {
     if (this.#countsWritten || this.isBelowMinIsr) return null
     return this.#inSync.proposeSynced(this, this.#flushedOffset)
@@ -322,7 +314,6 @@ export class PartitionLeader {
     for (const follower of this.#followers) follower.isObserver = observers.includes(follower.replicaId)
   }
 
-  /** Time never goes back. */
   #advanceTime(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
   }
@@ -335,15 +326,15 @@ export class PartitionLeader {
     return this.#countsWritten ? this.#logEndOffset : this.#flushedOffset
   }
 
-  /** Makes the result of each event. The high watermark moves last, because it depends on the maximal ISR after the event. */
+  /** Builds the result of an event. The high watermark advances last, because it depends on the resulting maximal ISR. */
   #update(isrProposal: IsrProposal | null): LeaderUpdate {
     const highWatermarkAdvanced = !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#countedByAll())
     return { highWatermark: this.#highWatermark.offset, highWatermarkAdvanced, isrProposal }
   }
 
   /**
-   * After the ISR may have shrunk, the high watermark moves before any replica may join. Otherwise a replica that was removed for
-   * its lag, and stands at the old high watermark, would rejoin at once and hold it there for ever.
+   * After a possible ISR shrink, advances the high watermark before considering expansion. Otherwise a replica removed for lag
+   * would rejoin immediately at the old high watermark and block it forever.
    */
   #updateThenJoin(): LeaderUpdate {
     const { highWatermarkAdvanced } = this.#update(null)
@@ -351,12 +342,12 @@ export class PartitionLeader {
     return highWatermarkAdvanced ? { ...update, highWatermarkAdvanced } : update
   }
 
-  /** Whether the ISR is too small to commit records. Then replicas that left it may still be eligible as leader (KIP-966). */
+  /** Whether the ISR is too small to commit records. Replicas that leave it then remain eligible leaders (KIP-966). */
   get isBelowMinIsr(): boolean {
     return this.#inSync.state.isr.length < this.#minIsr
   }
 
-  /** min.insync.replicas, at most the number of voters. */
+  /** min.insync.replicas, capped at the number of non-observer replicas. */
   get #minIsr(): number {
     let voters = 1
     for (const follower of this.#followers) if (!follower.isObserver) voters++

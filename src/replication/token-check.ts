@@ -1,11 +1,11 @@
-// Whether a replica has the record that a token names (ADR 30).
+// Checks whether a replica has the record that a read-your-writes token refers to (ADR 30).
 import type { EpochPosition } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import type { LogBounds } from './fetch-check.ts'
 
 /**
- * `met`: the record is committed here, or was deleted since. `behind`: it may still come. `lost`: no clean election brings it
- * back. `unwritten`: the leader of its own epoch never wrote it.
+ * `met`: the record is committed here, or was deleted since. `behind`: it may still arrive. `lost`: no clean election can bring
+ * it back. `unwritten`: the leader of its epoch never wrote it.
  */
 export type TokenVerdict = 'met' | 'behind' | 'lost' | 'unwritten'
 
@@ -16,17 +16,17 @@ export interface TokenReplica extends LogBounds {
   readonly leader: { readonly isPastFinal: boolean } | null
 }
 
-/** @param mark the offset behind the record, and the record's leader epoch; -1 if it was deleted before the token was made. */
+/** @param mark the offset after the record, and its leader epoch (-1 if it was deleted before the token was created). */
 export function checkToken(mark: EpochPosition, replica: TokenReplica): TokenVerdict {
   const { offset, leaderEpoch } = mark
   const { logStartOffset, logEndOffset, highWatermark, epochs, leader } = replica
-  // This replica has missed an election, so its offsets may mean other records.
+  // This replica has missed an election, so its offsets may refer to different records.
   if (leaderEpoch > replica.leaderEpoch) return 'behind'
   if (offset <= logStartOffset) return 'met'
   const isCommitted = offset <= highWatermark
   const isSameRecord = leaderEpoch < 0 || epochs.epochAt(offset - 1) === leaderEpoch
   if (offset <= logEndOffset && isSameRecord) return isCommitted ? 'met' : 'behind'
-  // Epochs only grow along a log, so a committed record of a later one leaves no place for this one.
+  // Epochs only increase along a log, so a committed record of a later epoch rules this one out.
   if (isCommitted || (leaderEpoch >= 0 && epochs.epochAt(highWatermark - 1) > leaderEpoch)) return 'lost'
   if (leader === null) return 'behind'
   if (leaderEpoch === replica.leaderEpoch) return 'unwritten'
