@@ -1,4 +1,4 @@
-// Answers the requests about users, rules and quotas. The node that a client reached has checked its rights.
+// Handlers for user, ACL and quota requests. The broker that forwarded the request has already authorized it.
 import type { Clock } from '../base/clock.ts'
 import type { AccessImage } from '../metadata/cluster-image.ts'
 import type { Decision } from '../metadata/decisions/decision.ts'
@@ -22,7 +22,7 @@ import {
 } from '../protocol/security/access-admin.ts'
 import type { Controller } from './controller.ts'
 
-/** How long a change may take to reach the brokers before the answer goes without them. */
+/** Maximum time to wait for brokers to apply a change before responding anyway. */
 const APPLIED_WAIT_MS = 2_000
 
 export interface AccessFlowsOptions {
@@ -67,8 +67,8 @@ function read({ controller }: AccessFlowsOptions, { timeoutMs }: Timed): Promise
 }
 
 /**
- * Answers once the serving brokers have applied the change. Clients take a refused login as final, so a new user must not reach
- * a broker before its record does. The wait is here and not in the client, so that Kafka's tools get it too.
+ * Commits a change and responds once the unfenced brokers have applied it. Clients treat failed authentication as fatal, so a new
+ * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
 async function change<Response extends AccessChanged>(
   { controller: current, clock, rules }: AccessFlowsOptions,
@@ -78,7 +78,7 @@ async function change<Response extends AccessChanged>(
   const controller = current()
   const deadlineMs = clock.monotonicMs() + timeoutMs
   const body = await controller.runOnce((context) => decide({ ...context, rules }), timeoutMs)
-  // The change is made. Half of the time is left for the answer, so that a slow broker cannot turn it into a timeout.
+  // The change is committed. Wait at most half the remaining time, so that a slow broker cannot cause a request timeout.
   const waitMs = Math.min(APPLIED_WAIT_MS, Math.max(0, deadlineMs - clock.monotonicMs()) / 2)
   await controller.sessions?.whenApplied(body.metadataOffset, waitMs)
   return { body }

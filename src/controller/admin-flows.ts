@@ -1,4 +1,4 @@
-// Answers what operators and programs ask of the active controller: topics, settings, replicas and brokers.
+// The active controller's handlers for admin requests: topics, configs, replicas and brokers.
 import type { Log } from '../base/log.ts'
 import type { Random } from '../base/random.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -33,7 +33,7 @@ import { withoutCredentials } from './credential-secrecy.ts'
 export interface AdminFlowsOptions {
   readonly controller: Controller
   readonly random: Random
-  /** Which nodes may be about to register as brokers. */
+  /** Returns the nodes that may be about to register as brokers. */
   readonly awaited: (image: ClusterImage) => AwaitedBrokers
   readonly log: Log
 }
@@ -176,7 +176,7 @@ export class AdminFlows {
     return { body }
   }
 
-  /** Answers at once, from memory. A request from before the start of the log gets the log from its start. */
+  /** Served from memory without waiting. An offset below the log start is clamped to it. */
   readMetadataLog({ body }: Call<typeof readMetadataLog>): { body: ResponseOf<typeof readMetadataLog> } {
     const { controller } = this.#options
     const { committedLog } = controller

@@ -1,4 +1,4 @@
-// Answers what brokers ask of the active controller. The connection proves which broker asks (SEC-33).
+// The active controller's handlers for broker requests. The broker id comes from the authenticated connection (SEC-33).
 import type { Log } from '../base/log.ts'
 import {
   type AlterPartitionAnswer,
@@ -35,7 +35,7 @@ type Answer<A> = Promise<{ readonly body: ResponseOf<A> }>
 
 export class BrokerFlows {
   readonly #options: BrokerFlowsOptions
-  /** The newest alter-partition request of each broker. */
+  /** The latest AlterPartition request of each broker. */
   readonly #isrRequests = new Map<NodeId, { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }>()
 
   constructor(options: BrokerFlowsOptions) {
@@ -70,13 +70,14 @@ export class BrokerFlows {
     const identity = identityOf(connection)
     const { nodeId: brokerId } = identity
     const { sessions } = controller
-    // First, in the turn in which the heartbeat was read: the session must not depend on how fast a command is.
+    // Renew the session synchronously, so that liveness does not depend on commit latency.
     sessions?.noteContact(identity, connection)
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
     const appliedByOthers = sessions?.appliedByOthers(brokerId) ?? 0
     const decide: Decide<HeartbeatAnswer> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
-      // A heartbeat can report a reason for other leaders. If it changes partitions itself, the next heartbeat moves them.
+      // A heartbeat may report conditions that require a leader change. If it produces records itself, that waits for the next
+      // one.
       return sessions === null || decision.records.length > 0
         ? decision
         : { ...decision, records: sessions.handOvers.decide(context).records }
@@ -129,7 +130,7 @@ export class BrokerFlows {
     }
   }
 
-  /** Answers at once, from memory. */
+  /** Served from memory without waiting. */
   fetchSnapshot(call: Call<typeof fetchSnapshot>): {
     body: ResponseOf<typeof fetchSnapshot>
   } {
@@ -155,8 +156,8 @@ export class BrokerFlows {
   }
 
   /**
-   * A request that was stuck on one route can arrive after its retry on another. If the retry was refused, the leader no longer
-   * waits for the proposed replica, so the old request would add a replica that lacks committed records to the ISR.
+   * Rejects a delayed AlterPartition request that arrives after its retry. If the retry was rejected, the leader has stopped
+   * waiting for the proposed replica, so the old request could add a replica that lacks committed records to the ISR.
    */
   #checkOrder(brokerId: NodeId, { brokerEpoch, sequence }: RequestOf<typeof alterPartition>): void {
     if (this.#options.controller.image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
@@ -169,8 +170,8 @@ export class BrokerFlows {
   }
 
   /**
-   * The version of these calls is the metadata version that the caller reads. A node ends when it gets records that it cannot
-   * read.
+   * Rejects a caller that cannot read the current metadata version, since unknown records would crash it. The API version of
+   * these requests is the caller's metadata version.
    */
   #checkReader({ connection, apiVersion }: Call<typeof fetchMetadata> | Call<typeof fetchSnapshot>): void {
     const { nodeId } = identityOf(connection)
@@ -178,7 +179,7 @@ export class BrokerFlows {
   }
 }
 
-/** The table of APIs lets only peers call what needs an identity (SEC-31). This checks it a second time. */
+/** Defense in depth: the API table already restricts these requests to authenticated peers (SEC-31). */
 export function identityOf({ identity }: Connection): PeerIdentity {
   if (identity !== null) return identity
   throw new VltavaError('CLUSTER_AUTHORIZATION_FAILED')

@@ -1,5 +1,5 @@
-// The sessions of brokers with the active controller. It watches their heartbeats and links, and fences a broker whose session
-// ends. After a stall of this process heartbeats wait in the sockets, so these are read before a broker is fenced.
+// Tracks broker heartbeats and connections on the active controller, and fences brokers whose session expires. Pending socket
+// input is read before fencing, since heartbeats may have queued up during a local stall.
 
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
@@ -13,47 +13,46 @@ import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
 import { describeReplicas } from '../protocol/describe-replicas.ts'
 
-/** The shortest pause before a failed fencing is tried again. */
+/** Minimum backoff before a failed attempt to fence a broker is retried. */
 const RETRY_PAUSE_MIN_MS = 50
 
 export interface BrokerSessionsOptions {
   readonly clock: Clock
   readonly settings: LivenessSettings
-  /** Whether the link of this node to that run of a broker closed or was refused. */
+  /** Whether this node's connection to that broker incarnation closed or was refused. */
   readonly isLinkDown: (broker: BrokerImage) => boolean
-  /** Resolves to true when the broker is fenced or no longer needs to be. Never rejects. */
+  /** Resolves to true once the broker is fenced or no longer needs to be. Never rejects. */
   readonly fence: (due: DueBroker) => Promise<boolean>
 }
 
-/** The last request of one run of a broker. The connection may be closed by now. */
+/** The time and connection (possibly closed since) of a broker incarnation's last request. */
 interface Contact {
   connection: Connection
   heardAtMs: number
-  /** The connections of the run that have not closed. It has several while it changes between the direct link and a relay. */
+  /** The incarnation's open connections. There are several while it switches between a direct connection and a relay. */
   readonly open: Set<Connection>
 }
 
 export class BrokerSessions {
-  /** The state of links and disks, as the watched brokers reported it. */
+  /** The connectivity and disk state that unfenced brokers reported. */
   readonly conditions = new BrokerConditions()
-  /** Finds leaderships that must move because of these conditions. */
+  /** Finds the partitions that need a new leader because of `conditions`. */
   readonly handOvers = new HandOvers(this.conditions)
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
   readonly #applied: ThresholdWaiters
-  /** Keyed by run, because a request of a dead run may arrive after the first one of its successor. */
+  /** Keyed by incarnation, because a dead incarnation's request may arrive after its successor's. */
   readonly #contacts = new Map<IncarnationId, Contact>()
   /** All registered brokers, fenced ones included. */
   #registered: ClusterImage['brokers'] = new Map()
-  /** The unfenced brokers. */
   #watched = new Map<NodeId, BrokerImage>()
   readonly #startedAtMs: number
   #timer: Timer | null = null
   #stopped = false
 
   /**
-   * Every unfenced broker starts with a full session. When the link of this node to it is down, it gets only the disconnect grace:
-   * the failure that ended the old controller may have ended the broker too.
+   * Every unfenced broker starts with a full session timeout, or only the disconnect grace period if this node's connection to it
+   * is down: whatever killed the previous controller may have killed that broker too.
    */
   constructor(options: BrokerSessionsOptions, image: ClusterImage) {
     this.#options = options
@@ -74,7 +73,7 @@ export class BrokerSessions {
     this.#timer?.cancel()
   }
 
-  /** Watches the unfenced brokers of a new image. A new run of a broker starts with a full session. */
+  /** Updates the sessions from a new image. A new broker epoch starts with a full session timeout. */
   follow(image: ClusterImage): void {
     const watched = new Map<NodeId, BrokerImage>()
     for (const broker of image.brokers.values()) {
@@ -94,7 +93,7 @@ export class BrokerSessions {
     this.#schedule()
   }
 
-  /** Records that a request of this run of a broker came in over the connection. */
+  /** Records that a request from this broker incarnation arrived on the connection. */
   noteContact(run: PeerIdentity, connection: Connection): void {
     const { nodeId, incarnationId } = run
     const heardAtMs = this.#options.clock.monotonicMs()
@@ -118,7 +117,7 @@ export class BrokerSessions {
     })
   }
 
-  /** Whether this run, fenced or not, sent a request within the session timeout and its connection is still open. */
+  /** Whether the incarnation, fenced or not, sent a request within the session timeout on a connection that is still open. */
   isHeard(incarnationId: IncarnationId): boolean {
     const contact = this.#contacts.get(incarnationId)
     if (contact === undefined || !contact.connection.isOpen) return false
@@ -126,7 +125,7 @@ export class BrokerSessions {
     return clock.monotonicMs() - contact.heardAtMs < settings.sessionTimeoutMs
   }
 
-  /** Like `isHeard`, but a silent run is `unknown` until this controller was active for one session timeout. */
+  /** Like `isAlive`, but a silent incarnation is `unknown` until this controller has been active for one session timeout. */
   contactOf(incarnationId: IncarnationId): RunContact {
     if (this.isHeard(incarnationId)) return 'heard'
     const { clock, settings } = this.#options
@@ -145,12 +144,12 @@ export class BrokerSessions {
     this.#applied.reached(this.appliedByOthers(null))
   }
 
-  /** Resolves when all unfenced brokers have applied the offset, when the time is up, or when this controller steps down. */
+  /** Resolves when all unfenced brokers have applied the offset, on timeout, or when this controller steps down. */
   whenApplied(metadataOffset: MetadataOffset, timeoutMs: number): Promise<void> {
     return this.#applied.when(metadataOffset, timeoutMs)
   }
 
-  /** The metadata offset that all other unfenced brokers are known to have applied; Infinity without other brokers. */
+  /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
   appliedByOthers(brokerId: NodeId | null): MetadataOffset {
     let lowest = Number.POSITIVE_INFINITY
     for (const other of this.#watched.keys()) {
@@ -160,8 +159,8 @@ export class BrokerSessions {
   }
 
   /**
-   * A link that heals may deliver old requests and then close, while the broker lives on a relay. An open connection proves nothing,
-   * because it may be the silent link of a dead broker. So only a response ends the grace.
+   * Checks whether the broker is alive on another connection: a recovering link may deliver old requests and then close while the
+   * broker still uses a relay. An open socket may belong to a dead broker, so only a response cancels the grace period.
    */
   #probe(run: PeerIdentity, connection: Connection): void {
     const timeoutMs = this.#options.settings.sessionTimeoutMs
@@ -177,12 +176,12 @@ export class BrokerSessions {
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)
     this.conditions.forget(broker.brokerId)
-    // The link may have closed before the broker was watched.
+    // The connection may have closed before the broker was tracked.
     const isClosed = this.#contacts.get(broker.incarnationId)?.connection.isOpen === false
     if (isClosed) this.#liveness.linkClosed(broker.brokerId, nowMs)
   }
 
-  /** Forgets the contacts of replaced runs. A contact with an open connection goes when the connection closes. */
+  /** Drops the contacts of replaced incarnations. One with an open connection is dropped when that closes. */
   #forgetEarlierRuns(image: ClusterImage): void {
     for (const { brokerId, incarnationId } of this.#registered.values()) {
       if (image.brokers.get(brokerId)?.incarnationId === incarnationId) continue
@@ -202,7 +201,7 @@ export class BrokerSessions {
   #fenceDue(): void {
     this.#timer = null
     for (const due of this.#liveness.due(this.#options.clock.monotonicMs())) {
-      // No longer tracked, so that the same broker is not fenced twice at once.
+      // Stop tracking the broker, so that it is not fenced twice concurrently.
       this.#liveness.forget(due.brokerId)
       const retry = (): void => this.#tryAgain(due)
       this.#options.fence(due).then((done) => (done ? this.#watchAgain(due) : retry()), retry)
@@ -210,7 +209,7 @@ export class BrokerSessions {
     this.#schedule()
   }
 
-  /** The broker may have been unfenced in the same commit. Then no image showed it fenced, and it still needs a session. */
+  /** If the broker was unfenced again in the same commit, no image showed it as fenced, and it needs a new session. */
   #watchAgain({ brokerId }: DueBroker): void {
     const broker = this.#watched.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
@@ -218,13 +217,13 @@ export class BrokerSessions {
     this.#schedule()
   }
 
-  /** The fencing failed. The broker is due again after another disconnect grace, or after the minimal pause if that is longer. */
+  /** Retries a failed fencing after the disconnect grace period, but no sooner than RETRY_PAUSE_MIN_MS. */
   #tryAgain({ brokerId, brokerEpoch }: DueBroker): void {
     const broker = this.#watched.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)
-    // With a grace of 0 it would fail in a busy loop for as long as leadership moves or the queue is full.
+    // With a grace period of 0, this would busy-loop during a leadership transfer or while the proposal queue is full.
     const pauseMs = Math.max(0, RETRY_PAUSE_MIN_MS - this.#options.settings.disconnectGraceMs)
     this.#liveness.linkClosed(brokerId, nowMs + pauseMs)
     this.#schedule()

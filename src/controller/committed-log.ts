@@ -1,5 +1,5 @@
-// The committed metadata log in memory, and the brokers that wait for new entries. It keeps a few entries from before the newest
-// snapshot. A broker that needs older ones starts with the snapshot.
+// The committed metadata log in memory, and the metadata fetches parked on it. A few entries from before the latest snapshot are
+// retained; a broker that needs older ones fetches the snapshot.
 import { assert } from '../base/assert.ts'
 import { Sleeper } from '../base/async/sleeper.ts'
 import type { Clock } from '../base/clock.ts'
@@ -8,24 +8,23 @@ import type { MetadataOffset } from '../model/ids.ts'
 import { NODES_MAX } from '../model/limits.ts'
 import type { Entry, Snapshot } from '../raft/types.ts'
 
-/** Bytes of entries in one answer, beyond the first entry: with its own fields it fits into a 4 MiB frame header. */
+/** Maximum bytes of entries per response (but at least one entry), so that the response fits into a 4 MiB frame header. */
 const READ_MAX_BYTES = 2 * 1024 * 1024
 const READ_MAX_ENTRIES = 10_000
-/** The size of an entry in an answer, without its data. */
+/** Encoding overhead per entry in a response. */
 const ENTRY_OVERHEAD_BYTES = 5
-/** The objects of an entry here and in the Raft log. */
+/** Estimated heap overhead per entry, here and in the Raft log. */
 const ENTRY_OBJECTS_BYTES = 256
-/** Two requests for each node: after a reconnect the parked request of the old link may still wait. */
+/** Two per node, because a fetch from the previous connection may still be parked after a reconnect. */
 const PARKED_MAX = 2 * NODES_MAX
 
 export interface ReadRange {
-  /** The first offset wanted. */
   readonly fromOffset: MetadataOffset
   readonly maxBytes: number
 }
 
 export class CommittedLog {
-  /** The entry of offset i stands at i - startOffset; null is the empty entry that starts a term. */
+  /** Indexed by offset - startOffset. Null is the no-op entry that starts a term. */
   #entries: (Uint8Array | null)[] = []
   #startOffset: MetadataOffset = 1
   #snapshot: Snapshot | null = null
@@ -45,17 +44,17 @@ export class CommittedLog {
     return this.#startOffset
   }
 
-  /** The estimated memory of the entries. It takes time in proportion to their number. */
+  /** Estimated memory use of the entries. Takes O(n) time. */
   get memoryBytes(): number {
     return this.#entries.reduce((sum, data) => sum + ENTRY_OBJECTS_BYTES + (data?.length ?? 0), 0)
   }
 
-  /** Covers everything up to its index, which is `startOffset - 1` or higher. */
+  /** The latest snapshot; its index is at least `startOffset - 1`. */
   get snapshot(): Snapshot | null {
     return this.#snapshot
   }
 
-  /** Begins anew behind a snapshot. */
+  /** Discards all entries and continues after the snapshot. */
   restore(snapshot: Snapshot): void {
     assert(
       snapshot.index >= this.endOffset,
@@ -66,7 +65,7 @@ export class CommittedLog {
     this.#snapshot = snapshot
   }
 
-  /** Takes over a snapshot of what was appended, and drops the entries up to and with an offset that it stands for. */
+  /** Records a local snapshot and drops the entries up to and including `lastDropped`. */
   compact(snapshot: Snapshot, lastDropped: MetadataOffset): void {
     assert(
       lastDropped <= snapshot.index && snapshot.index <= this.endOffset,
@@ -83,7 +82,7 @@ export class CommittedLog {
     this.#entries.push(entry.data)
   }
 
-  /** The entries from an offset on, which must be `startOffset` or higher. At least one entry, if one exists. */
+  /** Returns entries from `fromOffset` (not below `startOffset`), at least one if any exists. */
   read({ fromOffset, maxBytes }: ReadRange): readonly (Uint8Array | null)[] {
     assert(fromOffset >= this.#startOffset, `offset ${fromOffset} is in the snapshot`)
     const bytesMax = Math.min(maxBytes, READ_MAX_BYTES)
@@ -100,8 +99,8 @@ export class CommittedLog {
   }
 
   /**
-   * Resolves when the log reaches the offset or the time is up. `wakeAll` may end the wait earlier.
-   * @throws VltavaError SERVER_BUSY when too many wait already
+   * Resolves when the log reaches the offset, on timeout, or on `wakeAll`.
+   * @throws VltavaError SERVER_BUSY if too many requests are parked
    */
   waitFor(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
     if (this.endOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
@@ -111,7 +110,7 @@ export class CommittedLog {
     return this.#parked.sleep(maxWaitMs)
   }
 
-  /** Ends all waits, because entries were committed or this node no longer leads. */
+  /** Wakes all parked requests, after a commit or a loss of leadership. */
   wakeAll(): void {
     this.#parked.wake()
   }

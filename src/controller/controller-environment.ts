@@ -1,4 +1,4 @@
-// The ports and the settings of a controller.
+// The controller's injected dependencies and settings.
 import type { Clock } from '../base/clock.ts'
 import type { Cpu } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
@@ -10,7 +10,7 @@ import type { Connection } from '../net/connection.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 
-/** The ports of one controller, one set per run of its process. */
+/** Platform dependencies, created once per process. */
 export interface ControllerEnvironment {
   readonly clock: Clock
   readonly random: Random
@@ -20,17 +20,17 @@ export interface ControllerEnvironment {
   readonly process: Process
 }
 
-/** Settings of a controller: fields by src/metadata/settings/node-settings.ts, each looked up at every use. */
+/** The controller's settings from src/metadata/settings/node-settings.ts. Each field is a getter for the current value. */
 export type ControllerSettings = SettingsOf<'controller'>
 
-/** The data directory of the node as a controller uses it. */
+/** The parts of the node's data directory that the controller uses. */
 export type ControllerDirectory = Pick<
   LogDirectory,
   'path' | 'directoryId' | 'clusterId' | 'adoptClusterId' | 'noteMetadataVersion' | 'openMetadataLog'
 >
 
-/** Returns the authenticated connection to another node, and opens it if needed. An address in the settings wins over `url`. */
+/** Returns an authenticated connection to another node, opening it if needed. A configured address overrides `url`. */
 export type ConnectPeer = (nodeId: NodeId, url?: string | null) => Promise<Connection>
 
-/** Requests wait this long for their commit, unless they bring a timeout of their own. */
+/** How long a request without its own timeout waits for its records to be committed. */
 export const COMMAND_TIMEOUT_MS = 2_000

@@ -1,5 +1,5 @@
-// The controller role of one node. It reads the data directory, forms or finds the cluster, and then takes part in the quorum,
-// with a vote or without. With a directory that may have lost its votes, it only tells others to which cluster it belongs.
+// The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter
+// or learner. If the directory may have lost its Raft votes, the node stays out and only reports its cluster id.
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
@@ -46,11 +46,10 @@ import { Voter } from './voter.ts'
 
 export interface ControllerNodeOptions extends ControllerEnvironment {
   readonly nodeId: NodeId
-  /** Of this run of the process. */
   readonly incarnationId: IncarnationId
-  /** The controllers of the cluster, this one included. */
+  /** The configured controllers, including this one. */
   readonly voters: readonly { readonly nodeId: NodeId }[]
-  /** Where other nodes reach this one; null where their settings have its address. */
+  /** This node's advertised URL; null if the other nodes have it in their configuration. */
   readonly url: string | null
   readonly directory: ControllerDirectory
   readonly connectPeer: ConnectPeer
@@ -87,12 +86,12 @@ export class ControllerNode {
     })
   }
 
-  /** Resolves with the id of the cluster once it was formed or found; stays pending until then. */
+  /** Resolves with the cluster id once the cluster has been bootstrapped or discovered. */
   get formed(): Promise<ClusterId> {
     return this.#formed.promise
   }
 
-  /** The node that leads the quorum, as far as this one knows; null while it knows none. */
+  /** The id of the quorum leader, or null if unknown. */
   get controllerId(): NodeId | null {
     return this.#voter?.driver.leader ?? null
   }
@@ -102,14 +101,14 @@ export class ControllerNode {
     return this.#voter !== null && this.#voter.controller.activeTerm !== null
   }
 
-  /** Whether this directory votes, as far as this node knows; null while it knows no cluster. */
+  /** Whether this node is a voter according to its local state; null until it has joined a cluster. */
   get isVoter(): boolean | null {
     const { membership } = this.#formation
     if (membership === null) return null
     return membership.takesPart ? (this.#voter?.driver.isVoter ?? null) : false
   }
 
-  /** The member of the quorum at work, with a vote or without; null while this node takes no part. For metrics and tests. */
+  /** The running quorum member (voter or learner), or null. Exposed for metrics and tests. */
   get voter(): Voter | null {
     return this.#voter
   }
@@ -119,21 +118,20 @@ export class ControllerNode {
     return { usedBytes, limitBytes: METADATA_LOG_FACTOR * this.#options.settings.bytesBetweenSnapshots }
   }
 
-  /** The committed metadata, as far as this node knows it. */
+  /** The locally committed metadata image. */
   get image(): ClusterImage {
     return this.#voter?.controller.image ?? EMPTY_IMAGE
   }
 
-  /** Calls back with each image committed from now on. @returns a function that removes the listener */
+  /** Calls the listener with each newly committed image. @returns a function that removes the listener */
   onImage(listener: (image: ClusterImage) => void): () => void {
     this.#imageListeners.add(listener)
     return () => this.#imageListeners.delete(listener)
   }
 
   /**
-   * Reads what the directory holds and starts; forming the cluster may go on long after it resolves (see `formed`).
-   * @throws VltavaError STORAGE_ERROR when what is stored cannot be read, INCONSISTENT_CLUSTER_ID when it is of two
-   *   clusters.
+   * Loads the data directory and starts. Cluster formation may continue in the background (see `formed`).
+   * @throws VltavaError STORAGE_ERROR if the stored state is unreadable, INCONSISTENT_CLUSTER_ID if it mixes two clusters
    */
   async start(): Promise<void> {
     const { fileSystem, directory, process } = this.#options
@@ -149,7 +147,7 @@ export class ControllerNode {
     })
   }
 
-  /** Gives up leadership, and resolves when all work has ended. */
+  /** Resigns leadership and resolves once all background work has stopped. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.#formation.stop()
@@ -157,7 +155,6 @@ export class ControllerNode {
     await this.#voter?.stop()
   }
 
-  /** Registers a handler for each API of the controller. */
   addHandlers(router: Pick<Router, 'handle'>): void {
     this.#addQuorumHandlers(router)
     addAccessHandlers(router, { ...this.#options, controller: () => this.#member().controller })
@@ -200,7 +197,7 @@ export class ControllerNode {
     router.handle(quorumProbe, () => ({ body: this.#answerProbe() }))
   }
 
-  /** @throws VltavaError NOT_CONTROLLER while this node takes no part in the quorum */
+  /** @throws VltavaError NOT_CONTROLLER if this node is not a running member of the quorum */
   #member(): Voter {
     if (this.#voter !== null && !this.#stopped) return this.#voter
     const why = this.#stopped
@@ -212,7 +209,7 @@ export class ControllerNode {
   }
 
   #answerProbe(): ResponseOf<typeof quorumProbe> {
-    // Before its directory is read it would look empty.
+    // Until the data directory is loaded, this node would wrongly look empty.
     if (!this.#isLoaded) throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
     return this.#formation.answer()
   }

@@ -1,5 +1,5 @@
-// The controller of one quorum member. On every member it keeps the committed image. On the leader of the quorum it is active: it
-// decides on the speculative image, proposes the records, and answers once they are committed.
+// The metadata state machine. Every quorum member maintains the committed image. The quorum leader is the active controller: it
+// runs commands against the speculative image, proposes their records, and responds once they are committed.
 import { assert } from '../base/assert.ts'
 import type { DueBroker } from '../metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
@@ -37,10 +37,10 @@ export interface ControllerOptions {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
   readonly formation: Formation
-  /** The size limit of one batch of records. */
+  /** Maximum size of one batch of metadata records. */
   readonly entryMaxBytes: number
   readonly peers: Pick<RaftPeers, 'isDown' | 'metadataVersionOf'>
-  /** The newest snapshot in the data directory; null while the log still begins with the first entry. */
+  /** The latest snapshot on disk, or null if there is none. */
   readonly loaded: LoadedSnapshot | null
   readonly snapshotFiles: SnapshotFiles
 }
@@ -65,7 +65,7 @@ export class Controller implements StateMachine {
   #image: ClusterImage = EMPTY_IMAGE
   #active: ActiveTerm | null = null
 
-  /** @param driver returns the driver, which is made after the controller because each needs the other. */
+  /** @param driver a getter, because the driver and the controller depend on each other */
   constructor(options: ControllerOptions, driver: () => RaftDriver) {
     this.#options = options
     this.#driver = driver
@@ -86,12 +86,12 @@ export class Controller implements StateMachine {
     })
   }
 
-  /** The image of everything that is committed here. */
+  /** The locally committed metadata image. */
   get image(): ClusterImage {
     return this.#image
   }
 
-  /** The metadata version that a node must read to get the log. Proposed records count. */
+  /** The metadata version that a node must support to read the log, including uncommitted records. */
   get metadataVersion(): number {
     return this.#newestImage.metadataVersion
   }
@@ -101,7 +101,7 @@ export class Controller implements StateMachine {
     return nodesBelow(this.#newestImage, version, this.#otherMembers())
   }
 
-  /** The address of a controller in the metadata: as a voter, else as a broker. */
+  /** A node's URL from its voter entry, falling back to its broker registration. */
   urlOf(nodeId: NodeId): string | null {
     const voter = this.#image.voters.find((candidate) => candidate.nodeId === nodeId)
     return voter?.url ?? this.#image.brokers.get(nodeId)?.url ?? null
@@ -112,12 +112,12 @@ export class Controller implements StateMachine {
     return this.#active?.term ?? null
   }
 
-  /** The sessions of the brokers with this active controller; null on a standby. */
+  /** Null on a standby controller. */
   get sessions(): BrokerSessions | null {
     return this.#active?.sessions ?? null
   }
 
-  /** Calls back with each committed image. Returns a function that ends this. */
+  /** Calls the listener with each committed image. @returns a function that removes the listener */
   onImage(listener: (image: ClusterImage) => void): () => void {
     this.#imageListeners.add(listener)
     return () => this.#imageListeners.delete(listener)
@@ -158,11 +158,11 @@ export class Controller implements StateMachine {
   }
 
   /**
-   * Decides at once, on the speculative image, and settles when the outcome is committed. An error of the decision and an
-   * answer without records wait as well, because the records that they were decided on could still be lost.
-   * @throws VltavaError errors of the decision; NOT_CONTROLLER on a standby, and when leadership is lost (indefinite
-   *   once records were proposed); REQUEST_TIMED_OUT; SERVER_BUSY when too many changes are uncommitted; INVALID_REQUEST when
-   *   the records do not fit into one batch; UNSUPPORTED_VERSION when a node could not read them.
+   * Runs a command synchronously against the speculative image, and resolves once its records are committed. Errors and read-only
+   * results also wait, because the uncommitted records that they are based on could still be lost.
+   * @throws VltavaError the command's own errors; NOT_CONTROLLER on a standby or when leadership is lost (outcome unknown if
+   * records were proposed); REQUEST_TIMED_OUT; SERVER_BUSY if too much is uncommitted; INVALID_REQUEST if the records exceed one
+   * batch; UNSUPPORTED_VERSION if a node could not read them
    */
   async run<Response>(decide: Decide<Response>, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Response> {
     const active = this.#active
@@ -189,8 +189,8 @@ export class Controller implements StateMachine {
   }
 
   /**
-   * Like `run`, for commands that a client must not repeat blindly. An error travels as its code, and NOT_CONTROLLER says
-   * that nothing happened. When leadership was lost after the proposal, the outcome is unknown: REQUEST_TIMED_OUT.
+   * Like `run`, for non-idempotent commands. Clients retry NOT_CONTROLLER, so losing leadership after the records were proposed
+   * is reported as REQUEST_TIMED_OUT (outcome unknown) instead.
    */
   async runOnce<Response>(decide: Decide<Response>, timeoutMs: number): Promise<Response> {
     try {
@@ -202,7 +202,7 @@ export class Controller implements StateMachine {
     }
   }
 
-  /** The error for requests to a standby. It names the active controller, if this node knows it. */
+  /** Builds the NOT_CONTROLLER error, naming the active controller if known. */
   notController(): VltavaError {
     const { nodeId } = this.#options
     const { leader } = this.#driver()
@@ -222,12 +222,12 @@ export class Controller implements StateMachine {
     await this.#maker.stop()
   }
 
-  /** The speculative image of the active controller, else the committed one. */
+  /** The speculative image on the active controller, otherwise the committed one. */
   get #newestImage(): ClusterImage {
     return this.#active?.speculative.image ?? this.#image
   }
 
-  /** The other nodes that get the metadata log as members of the quorum, with a vote or without. */
+  /** The other voters and learners of the quorum. */
   #otherMembers(): readonly QuorumMember[] {
     const { nodeId: own, peers } = this.#options
     const { voterSet, followers } = this.#driver()
@@ -285,7 +285,7 @@ export class Controller implements StateMachine {
   #activate(term: number): void {
     const { environment, settings, nodeId, incarnationId: own, peers, formation } = this.#options
     const { lastIndex } = this.#driver()
-    // Only the active controller proposes, so the first entry of its term is still the last.
+    // Nothing has been proposed in this term yet, so the applied no-op entry must be the last one.
     assert(
       this.#image.metadataOffset === lastIndex,
       `the log ends at ${lastIndex}, but only ${this.#image.metadataOffset} is applied`,
@@ -294,7 +294,7 @@ export class Controller implements StateMachine {
       {
         clock: environment.clock,
         settings,
-        // This node has no link to itself, but it knows the run of its own broker.
+        // This node has no connection to itself, so compare incarnation ids for its own broker.
         isLinkDown: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
         fence: (due) => this.#fence(due).catch(this.#fail),
@@ -339,7 +339,7 @@ export class Controller implements StateMachine {
     return await this.#runInternal('fence-broker', (context) => decideFenceBroker(context, due))
   }
 
-  /** Runs a command of the controller itself, without a client. @returns whether it was committed. */
+  /** Runs a command that the controller itself initiated. @returns whether it was committed */
   async #runInternal(what: string, decide: Decide<unknown>): Promise<boolean> {
     try {
       await this.run(decide)
@@ -358,7 +358,7 @@ export class Controller implements StateMachine {
   }
 }
 
-/** The records and the Raft entry (or the snapshot) both name the voters. They must agree. */
+/** Asserts that the image and the Raft entry (or snapshot) list the same voters. */
 function assertSameVoters(image: ClusterImage, voters: readonly VoterKey[]): void {
   const shown = (keys: readonly VoterKey[]): string =>
     keys.map(({ id, directoryId }) => `${id}@${directoryId}`).join(', ')

@@ -1,4 +1,4 @@
-// The metadata holds salts and keys, with which a reader could guess passwords offline. They stay with the nodes (SEC-36).
+// Keeps SCRAM salts and keys inside the cluster, since they would allow offline password guessing (SEC-36).
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
 import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
@@ -6,7 +6,7 @@ import type { ControllerEnvironment } from './controller-environment.ts'
 
 const NONE = new Uint8Array(0)
 
-/** An entry of the metadata log as a client may read it. */
+/** Redacts the SCRAM credentials in a metadata log entry before it is sent to a client. */
 export function withoutCredentials(entry: Uint8Array | null): Uint8Array | null {
   const records = entry === null ? [] : decodeWire(metadataBatchSchema, entry)
   return records.some(({ type }) => type === 'user-changed')
@@ -27,8 +27,8 @@ function masked(record: MetadataRecord): MetadataRecord {
 }
 
 /**
- * A listener that closes the directory to other accounts, once in each run, when an image has users. Without users the mode
- * stays, as a backup may run under another account. Some mounts have no modes, so a failure is only a warning.
+ * Returns an image listener that makes the directory owner-only once the cluster has users. Until then the permissions stay,
+ * since backups may run under another account. Some mounts do not support chmod, so a failure is only logged.
  */
 export function privateOnceUsersExist(
   { fileSystem, log }: Pick<ControllerEnvironment, 'fileSystem' | 'log'>,

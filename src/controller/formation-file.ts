@@ -1,4 +1,4 @@
-// The file metadata/formation: the cluster of this node, its first voters, and whether this node may vote.
+// The metadata/formation file: the cluster id, the initial voters, and whether this node may vote.
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
 import { formationSchema } from '../protocol/quorum.ts'
@@ -9,14 +9,14 @@ import type { ControllerEnvironment } from './controller-environment.ts'
 
 export type Formation = Infer<typeof formationSchema>
 
-/** The place of this data directory in the controller quorum. */
+/** This data directory's status in the controller quorum. */
 export interface Membership {
   readonly formation: Formation
-  /** Whether this directory is one of the first voters, and still has its votes. */
+  /** Whether this directory is one of the initial voters and has not lost its Raft state. */
   readonly isVoter: boolean
   /**
-   * Whether this directory takes part in the quorum, as a first voter or without a vote until an operator adds it. False
-   * when it may have lost its votes: then it must never vote again (RAFT-23).
+   * Whether this directory joins the quorum, as an initial voter or as a learner. False if it may have lost its Raft state, in
+   * which case it must never vote again (RAFT-23).
    */
   readonly takesPart: boolean
 }
@@ -33,7 +33,7 @@ export class FormationFile {
     })
   }
 
-  /** @throws VltavaError STORAGE_ERROR when the file cannot be read, because then this node cannot know whether it may vote. */
+  /** @throws VltavaError STORAGE_ERROR if the file is unreadable, since this node then cannot know whether it may vote */
   async read(): Promise<Membership | null> {
     const content = await this.#file.read()
     switch (content.status) {
@@ -50,7 +50,7 @@ export class FormationFile {
     }
   }
 
-  /** Durable when it resolves. */
+  /** Resolves once the file is durable. */
   async write({ formation, isVoter, takesPart }: Membership): Promise<void> {
     const { clusterId, voters } = formation
     const orderedVoters = voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId }))

@@ -1,7 +1,7 @@
-// Forms a new cluster, or finds the existing cluster of a node with an empty directory. A cluster forms only when all listed voters
-// answer, all are empty, and all have the same list. The voter with the lowest id then draws the cluster id, and the others copy it
-// from its answers. The voters (node and directory ids) are durable before another node learns them (RAFT-23). A node with an empty
-// directory that finds a cluster takes part without a vote, until an operator adds it as a voter.
+// Cluster bootstrap and discovery for a node with an empty data directory. A new cluster forms only if all configured voters
+// respond, are empty, and have the same voter list. The lowest node id then generates the cluster id, and the others copy it from
+// its probe responses. The voter set is durable before any other node learns it (RAFT-23). An empty node that finds an existing
+// cluster joins as a learner until an operator adds it as a voter.
 import { Sleeper } from '../base/async/sleeper.ts'
 import { toBase64Url } from '../base/bytes.ts'
 import { sameMembers } from '../metadata/partition-change.ts'
@@ -14,9 +14,9 @@ import type { ConnectPeer, ControllerDirectory, ControllerEnvironment } from './
 import { type Formation, FormationFile, type Membership } from './formation-file.ts'
 
 const PROBE_TIMEOUT_MS = 1_000
-/** The longest pause between rounds. A cluster forms within this time after its last node started. */
+/** Maximum backoff between probe rounds, and thus the bootstrap delay after the last node has started. */
 const PAUSE_MAX_MS = 500
-/** The same warning is repeated after this time. */
+/** Minimum interval between identical warnings. */
 const WARNING_INTERVAL_MS = 10_000
 const CLUSTER_ID_BYTES = 16
 
@@ -29,12 +29,12 @@ interface Answer extends ProbeAnswer {
 export interface FormationOptions {
   readonly environment: ControllerEnvironment
   readonly nodeId: NodeId
-  /** The listed voters, this node included. */
+  /** The configured voters, including this node. */
   readonly voters: readonly NodeId[]
   readonly directory: Omit<ControllerDirectory, 'openMetadataLog' | 'noteMetadataVersion'>
   readonly metadataPath: string
   readonly connectPeer: ConnectPeer
-  /** Stores term 0 without a vote, if nothing is stored. */
+  /** Creates the initial hard state (term 0, no vote) if there is none. */
   readonly prepareToVote: () => Promise<void>
 }
 
@@ -43,7 +43,6 @@ export class ClusterFormation {
   readonly #file: FormationFile
   readonly #sleeper: Sleeper
   #membership: Membership | null = null
-  /** The last warning, and when it was given. */
   #warned = { text: '', atMs: 0 }
 
   constructor(options: FormationOptions) {
@@ -52,7 +51,7 @@ export class ClusterFormation {
     this.#sleeper = new Sleeper(options.environment.clock)
   }
 
-  /** The durable membership; null before the cluster is formed or found. */
+  /** The stored membership; null until the cluster is bootstrapped or discovered. */
   get membership(): Membership | null {
     return this.#membership
   }
@@ -77,7 +76,7 @@ export class ClusterFormation {
     return membership
   }
 
-  /** Forms or finds the cluster, however long that takes. Resolves to null after `stop`. */
+  /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<Membership | null> {
     for (let attempt = 1; !this.#sleeper.isStopped; attempt++) {
       const membership = await this.#attempt()
@@ -93,9 +92,9 @@ export class ClusterFormation {
   }
 
   /**
-   * The answer to the probe of another voter.
-   * @throws VltavaError INCONSISTENT_CLUSTER_ID when the directory belongs to a cluster but lost its formation. A voter that
-   *   took it for empty could form a second cluster.
+   * Builds the response to another voter's probe.
+   * @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory has a cluster id but no formation file; reporting it as empty
+   * could bootstrap a second cluster
    */
   answer(): ProbeAnswer {
     const { directory, voters } = this.#options
@@ -135,7 +134,7 @@ export class ClusterFormation {
     }
   }
 
-  /** Joins an existing cluster. This directory is one of its first voters, or new, or it may have lost its votes. */
+  /** Joins an existing cluster: as an initial voter, as a learner, or outside the quorum if the Raft state was lost. */
   async #join(answers: readonly Answer[]): Promise<Membership | null> {
     const { nodeId, directory } = this.#options
     const formation = answers[0]!.formation!
@@ -152,15 +151,14 @@ export class ClusterFormation {
     const isListed = formation.voters.some(
       (voter) => voter.nodeId === nodeId && voter.directoryId === directory.directoryId,
     )
-    // A directory with a cluster id took part before, perhaps as a voter that was added later. Its formation file is lost, so its
-    // votes may be lost too.
+    // A directory with a cluster id but no formation file has lost data. It may have been a voter, so its votes may be lost too.
     const takesPart = directory.clusterId === null
     const membership = { formation, isVoter: isListed && takesPart, takesPart }
     if (!membership.isVoter) this.#warnThatItDoesNotVote(membership)
     return await this.#settle(membership)
   }
 
-  /** Forms a new cluster if all voters answered and agree, and this node has the lowest id. */
+  /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
   async #formNew(answers: readonly Answer[]): Promise<Membership | null> {
     const { voters, nodeId, directory, environment } = this.#options
     const disagreeing = answers.find((answer) => !sameMembers(answer.voters, voters))
@@ -199,8 +197,7 @@ export class ClusterFormation {
   }
 
   async #settle(membership: Membership): Promise<Membership> {
-    // The order shows a loss later: a formation without a stored vote, or a cluster id without a formation, means that the missing
-    // file existed and is lost.
+    // Write order: hard state, formation, cluster id. If a later file exists without an earlier one, data was lost.
     if (membership.takesPart) await this.#options.prepareToVote()
     await this.#file.write(membership)
     await this.#adopt(membership)

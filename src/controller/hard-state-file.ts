@@ -1,5 +1,5 @@
-// The file metadata/hard-state: term and vote. A node that forgets its vote could vote twice in one term. So a missing or damaged
-// file stops the node; it never starts with an empty one (RAFT-02).
+// The metadata/hard-state file: Raft term and vote. A node that forgot its vote could vote twice in one term, so a missing or
+// corrupt file is fatal (RAFT-02).
 import { VltavaError } from '../model/errors.ts'
 import type { HardState } from '../raft/types.ts'
 import { AtomicFile, isCount, isObject } from '../storage/files/atomic-file.ts'
@@ -20,13 +20,13 @@ export class HardStateFile {
     })
   }
 
-  /** Creates the file with term 0 and no vote, before the node becomes a voter. Keeps an existing file. */
+  /** Creates the file with term 0 and no vote, unless it exists. Call before the node joins the quorum. */
   async prepare(): Promise<void> {
     const content = await this.#file.read()
     if (content.status === 'absent') await this.write(NEW_NODE)
   }
 
-  /** @throws VltavaError STORAGE_ERROR when the file of a voter is missing or cannot be read. */
+  /** @throws VltavaError STORAGE_ERROR if the file is missing or unreadable */
   async read(): Promise<HardState> {
     const content = await this.#file.read()
     switch (content.status) {
@@ -41,7 +41,7 @@ export class HardStateFile {
     }
   }
 
-  /** Durable when it resolves. After a crash the file holds either the old or the new state. */
+  /** Replaces the file atomically, and resolves once it is durable. */
   async write({ term, votedFor }: HardState): Promise<void> {
     await this.#file.write({ term, votedFor })
   }

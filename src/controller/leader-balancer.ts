@@ -1,22 +1,22 @@
-// The active controller moves leaderships back to the preferred replicas, at an interval and soon after brokers came back. Without
-// it, the leaderships of a restarted broker would stay with the other brokers.
+// Automatic preferred leader election, run periodically and shortly after brokers return. Without it, a restarted broker would
+// never get its leaderships back.
 import type { Clock, Timer } from '../base/clock.ts'
 import { type ClusterImage, isActive } from '../metadata/cluster-image.ts'
 import { hasLeadershipsToReturn } from '../metadata/decisions/decide-elect-leader.ts'
 import type { ControllerSettings } from './controller-environment.ts'
 
-/** The pause after the last change of a broker, so that leaderships move once when nodes start one after the other. */
+/** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */
 const QUIET_MS = 5_000
-/** The same pause while a broker is away: it may come back soon, or a rolling restart is in progress. */
+/** The debounce delay while some broker is down, as during a rolling restart. */
 const QUIET_WITHOUT_ALL_MS = 30_000
-/** The longest pause. It doubles after each move, in case one broker keeps coming and going. */
+/** Maximum debounce delay. The delay doubles after each rebalance, in case a broker is flapping. */
 const QUIET_MAX_MS = 60_000
 
 export interface LeaderBalancerOptions {
   readonly clock: Clock
   /** `balanceIntervalMs` may change at any time. */
   readonly settings: Pick<ControllerSettings, 'balanceIntervalMs'>
-  /** Decides and commits the moves. The next check tries again after a failure. */
+  /** Runs one preferred leader election. Failures are retried at the next check. */
   readonly balance: () => void
 }
 
@@ -24,12 +24,11 @@ export class LeaderBalancer {
   readonly #options: LeaderBalancerOptions
   #image: ClusterImage
   #timer: Timer | null = null
-  /** The interval of the current timer. */
   #intervalMs = 0
   #quietTimer: Timer | null = null
   #quietMs = QUIET_MS
 
-  /** The first move waits for a pause, because a new active controller knows little of its brokers. */
+  /** The first rebalance is delayed, because a new active controller has few heartbeats from its brokers yet. */
   constructor(options: LeaderBalancerOptions, image: ClusterImage) {
     this.#options = options
     this.#image = image
@@ -37,7 +36,7 @@ export class LeaderBalancer {
     this.#waitForQuiet()
   }
 
-  /** Takes each committed image, and starts the timer anew when the interval has changed. */
+  /** Call with each committed image. Restarts the timers if the interval or a broker changed. */
   follow(image: ClusterImage): void {
     const { brokers } = this.#image
     this.#image = image
@@ -71,7 +70,7 @@ export class LeaderBalancer {
     this.#quietTimer = this.#options.clock.setTimer(pauseMs, () => {
       if (!hasLeadershipsToReturn(this.#image)) return
       this.#quietMs = Math.min(this.#quietMs * 2, QUIET_MAX_MS)
-      // Preferred replicas that are not in sync yet get their leaderships at a later check.
+      // Check again later for preferred replicas that are not in the ISR yet.
       this.#waitForQuiet()
       this.#options.balance()
     })

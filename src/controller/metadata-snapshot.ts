@@ -1,5 +1,5 @@
-// The format of metadata snapshots: record batches with one piece of the image in each record, and the term as leader epoch. The
-// file holds these bytes, and other controllers and brokers get the same ones.
+// The metadata snapshot format, on disk and on the wire: record batches with one snapshot record per value, and the Raft term as
+// the leader epoch.
 import type { Cpu } from '../base/cpu.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../metadata/image-snapshot.ts'
@@ -11,11 +11,11 @@ import { packValues, unpackValues } from '../record/batch-values.ts'
 
 export interface SnapshotState {
   readonly image: ClusterImage
-  /** The term of the last entry that was applied. */
+  /** The term of the last applied entry. */
   readonly term: number
 }
 
-/** Yields the snapshot batch by batch, so that the work spreads over several turns. */
+/** Yields the snapshot batch by batch, so that encoding does not block the event loop. */
 export function encodeSnapshot(
   { image, term }: SnapshotState,
   options: { readonly cpu: Cpu; readonly wallMs: number },
@@ -28,14 +28,14 @@ export function encodeSnapshot(
   })
 }
 
-/** The voters of an image in the terms of the consensus; undefined before the cluster is formed. */
+/** The image's voters as Raft voter keys; undefined before the cluster is formed. */
 export function voterKeysOf({ voters }: Pick<ClusterImage, 'voters'>): readonly VoterKey[] | undefined {
   return voters.length === 0
     ? undefined
     : voters.map(({ nodeId, directoryId }) => ({ id: nodeId, directoryId }))
 }
 
-/** @throws VltavaError when the bytes are damaged, incomplete, or end at another offset. */
+/** @throws VltavaError if the data is corrupt or incomplete, or ends at a different offset */
 export function decodeSnapshot({ index, term, data }: Snapshot, cpu: Cpu): ClusterImage {
   const image = imageOfRecords(decoded(unpackValues(data, { cpu, leaderEpoch: term })))
   if (image.metadataOffset !== index) {

@@ -1,13 +1,13 @@
-// Commands that wait for a commit: of their own records, or of earlier records that their decision read.
+// Controller commands waiting for a commit, either of their own records or of earlier records that they depend on.
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
 
 interface Pending {
-  /** The last batch that the outcome depends on. */
+  /** The offset of the last batch that the result depends on. */
   readonly offset: MetadataOffset
-  /** Whether the command proposed that batch itself. Then its outcome is unknown when leadership ends. */
+  /** Whether the command proposed that batch itself. If so, losing leadership leaves its outcome unknown. */
   readonly proposed: boolean
   readonly timer: Timer
   settled: boolean
@@ -21,11 +21,11 @@ export interface CommitWait {
   readonly timeoutMs: number
 }
 
-/** The waits of one term of an active controller. */
+/** The pending commands of one controller term. */
 export class PendingCommands {
   readonly #clock: Clock
   readonly #term: number
-  /** In the order of their offsets. */
+  /** Sorted by offset. */
   #pending: Pending[] = []
 
   constructor(clock: Clock, term: number) {
@@ -52,7 +52,7 @@ export class PendingCommands {
 
   /**
    * Settles the commands up to a committed entry.
-   * @param term of that entry; another term than this one means that another leader replaced the proposals
+   * @param term that entry's term; if it differs from ours, another leader overwrote the proposals
    */
   settleUpTo(offset: MetadataOffset, term: number): void {
     let count = 0
@@ -65,7 +65,7 @@ export class PendingCommands {
     this.#pending.splice(0, count)
   }
 
-  /** Rejects all commands, because this node no longer leads. */
+  /** Rejects all commands after a loss of leadership. */
   failAll(): void {
     const pendings = this.#pending
     this.#pending = []

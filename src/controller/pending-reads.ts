@@ -1,4 +1,4 @@
-// Reads of the newest state. They wait until a majority confirms that this node still leads (RAFT-31).
+// Linearizable reads waiting for a majority to confirm that this node is still the leader (RAFT-31).
 import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 
@@ -31,12 +31,12 @@ export class PendingReads {
     })
   }
 
-  /** Lets these reads go on with the state as it is now. Reads that timed out are skipped. */
+  /** Resolves the confirmed reads, skipping those that timed out. */
   resolve(reads: readonly number[]): void {
     for (const read of reads) this.#take(read)?.resolve()
   }
 
-  /** Rejects all reads, because this node stops or no longer leads. */
+  /** Rejects all reads on shutdown or loss of leadership. */
   failAll(): void {
     for (const read of [...this.#waiting.keys()]) {
       this.#take(read)?.reject(

@@ -1,5 +1,4 @@
-// Requests about the controller quorum: Raft messages of its members, and requests of operators to see the members, to add or
-// remove a voter, and to transfer leadership.
+// Handlers for quorum requests: Raft messages, describing the quorum, adding or removing voters, and leadership transfer.
 import { Sleeper } from '../base/async/sleeper.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
@@ -20,7 +19,7 @@ import type { RaftDriver } from './raft-driver.ts'
 import type { RaftPeers } from './raft-peers.ts'
 import { transferRefusalOf } from './refusals.ts'
 
-/** How often a transfer checks whether leadership has moved. */
+/** Polling interval while waiting for a leadership transfer. */
 const TRANSFER_POLL_MS = 5
 
 export interface QuorumFlowsOptions {
@@ -46,12 +45,12 @@ export class QuorumFlows {
     this.#sleeper = new Sleeper(options.clock)
   }
 
-  /** Ends all waits. */
+  /** Aborts the requests that are waiting for a leadership transfer. */
   stop(): void {
     this.#sleeper.stop()
   }
 
-  /** The answer covers everything that was committed before the request came in (RAFT-31). */
+  /** A linearizable read: the response reflects everything committed before the request arrived (RAFT-31). */
   async describe({ body }: Call<typeof describeQuorum>): Answer<typeof describeQuorum> {
     const { controller, driver, nodeId } = this.#options
     this.#demandActive()
@@ -116,8 +115,8 @@ export class QuorumFlows {
   }
 
   /**
-   * Takes a message only from the node that it names as its sender. The consensus decides whether that node votes: a change that
-   * this node has not seen may have made it a voter (RAFT-26).
+   * Accepts a Raft message only if its `from` matches the authenticated peer. Whether the sender is a voter is left to Raft,
+   * since this node may not have seen the change that promoted it (RAFT-26).
    */
   raftMessage({ body, connection }: Call<typeof raftMessage>): null {
     const { nodeId, driver, peers, log } = this.#options
@@ -154,7 +153,7 @@ export class QuorumFlows {
     return { body }
   }
 
-  /** Voters come first. A voter that answers from another disk than the one with the vote counts as silent. */
+  /** Lists voters first. A voter that responds with a different directory id is shown as never heard from. */
   #members(): readonly Member[] {
     const { controller, driver, peers, nodeId, directoryId, url, clock } = this.#options
     const nowMs = clock.monotonicMs()
@@ -198,7 +197,7 @@ function decodeMessage(wire: unknown): Message {
     const message = raftMessageSchema.decode(wire, 'message')
     if (message.type === 'snapshot') return { ...message, part: new Uint8Array(message.part) }
     if (message.type !== 'append' || message.entries.length === 0) return message
-    // The log keeps the entries, and a view would keep the whole frame in memory.
+    // Copy the data: the log retains the entries, and a view would pin the whole frame in memory.
     const entries = message.entries.map((entry) =>
       entry.data === null ? entry : { ...entry, data: new Uint8Array(entry.data) },
     )

@@ -1,6 +1,6 @@
-// The shell of the consensus core (RaftNode). It feeds the core with messages, time and completed writes, and carries out each
-// Ready that the core returns. Writes run one at a time, in order, while the core goes on. A message that promises something
-// durable, such as a vote, waits for its write (RAFT-01).
+// Runs RaftNode against real I/O: feeds it messages, time and write completions, and processes each Ready. Writes run
+// asynchronously, one at a time and in order. Messages that depend on durable state, such as votes, wait for their write
+// (RAFT-01).
 import { Sleeper } from '../base/async/sleeper.ts'
 import { WakeTimer } from '../base/async/wake-timer.ts'
 import type { Clock, Timer } from '../base/clock.ts'
@@ -24,10 +24,10 @@ import { isPassingFailure } from '../storage/files/storage-failure.ts'
 import { PendingReads } from './pending-reads.ts'
 import type { RaftPeers } from './raft-peers.ts'
 
-/** The pause before a failed write is tried again. It failed for lack of disk space or of free descriptors. */
+/** Backoff before retrying a write that failed for lack of disk space or file descriptors. */
 const WRITE_RETRY_MS = 500
 
-/** The content of one write. */
+/** The Raft state to persist in one write. */
 export interface PersistedState {
   readonly hardState: HardState | null
   /** Replaces the whole log. */
@@ -35,24 +35,24 @@ export interface PersistedState {
   readonly entries: readonly Entry[]
 }
 
-/** Makes term, vote, snapshots and entries durable. The driver makes one call at a time. */
+/** Durable storage for the hard state, snapshots and entries. The driver makes one call at a time. */
 export interface RaftStore {
   /**
-   * Resolves when the state is durable; the hard state becomes durable no later than the rest. A snapshot replaces the log,
-   * which then begins behind it. Entries replace the stored ones from their first index on.
+   * Resolves once the state is durable; the hard state must become durable no later than the rest. A snapshot replaces the whole
+   * log. Entries overwrite the stored ones from their first index on.
    */
   persist(state: PersistedState): Promise<void>
   /** Drops the entries that the snapshots on disk cover. */
   compact(): Promise<void>
 }
 
-/** The receiver of the committed log; in the product the controller. */
+/** The consumer of the committed log, implemented by Controller. */
 export interface StateMachine {
-  /** Replaces the state by a snapshot of the leader, which is durable here. */
+  /** Replaces the state with a snapshot from the leader, which is already durable locally. */
   restore(snapshot: Snapshot): void
-  /** Applies entries that are committed and durable here. Each entry comes once per run, in order. */
+  /** Applies committed, locally durable entries. Each is delivered in order, once per process lifetime. */
   apply(entries: readonly Entry[]): void
-  /** Role, term or leader may have changed. All committed entries were applied before this call. */
+  /** Called when the role, term or leader may have changed, after all committed entries were applied. */
   updateRole(): void
 }
 
@@ -68,7 +68,7 @@ export interface RaftDriverOptions {
   readonly diskStallMs: number
 }
 
-/** A change of the voters with the field names of the metadata; `VoterChange` is the same for the consensus. */
+/** A `VoterChange` with the field names used in metadata records. */
 export interface NamedVoterChange {
   readonly kind: VoterChange['kind']
   readonly nodeId: number
@@ -78,25 +78,25 @@ export interface NamedVoterChange {
 export class RaftDriver {
   readonly #options: RaftDriverOptions
   readonly #node: RaftNode
-  /** Readys with state to persist, or with messages that wait for the writes before them. */
+  /** Readys with state to persist, or with messages that must wait for earlier writes. */
   #unwritten: Ready[] = []
-  /** Whether the stored log must be compacted after the next write, because a new snapshot exists. */
+  /** Set when a new snapshot allows compacting the stored log after the next write. */
   #mustCompact = false
   /** The write loop; null while it is idle. */
   #writing: Promise<void> | null = null
-  /** The start of the write in flight. */
+  /** When the in-flight write started. */
   #writingSinceMs = 0
-  /** Whether the last write failed. The write loop tries it again. */
+  /** Whether the last write failed and is being retried. */
   #isStuck = false
   readonly #sleeper: Sleeper
   readonly #reads: PendingReads
   #flushing = false
   #stopped = false
-  /** The voters that the links follow. */
+  /** The voter set last passed to RaftPeers. */
   #followedVoters: VoterSet | null = null
-  /** Fires when the core has something due. */
+  /** Fires when the Raft node's next tick is due. */
   readonly #wakeTimer: WakeTimer
-  /** The tick that follows once the waiting messages are read; null when none is due. */
+  /** The tick scheduled to run after pending socket input; null if none. */
   #nextTick: Timer | null = null
 
   constructor(options: RaftDriverOptions) {
@@ -104,7 +104,7 @@ export class RaftDriver {
     this.#node = options.node
     this.#sleeper = new Sleeper(options.clock)
     this.#reads = new PendingReads(options.clock)
-    // After a stall of this process the heartbeats of the leader wait in the socket. They count before the election timeout.
+    // After a local stall, the leader's heartbeats are queued in the socket. Process them before checking the election timeout.
     this.#wakeTimer = new WakeTimer(options.clock, () => {
       this.#nextTick = options.clock.afterPendingIo(() => this.#tick())
     })
@@ -114,7 +114,7 @@ export class RaftDriver {
     return this.#node.term
   }
 
-  /** The leader of the current term as far as known. */
+  /** The leader of the current term, or null if unknown. */
   get leader(): number | null {
     return this.#node.leader
   }
@@ -123,7 +123,7 @@ export class RaftDriver {
     return this.#node.role === 'leader'
   }
 
-  /** The last index known to be committed; 0 after a start until a leader tells it. */
+  /** The last index known to be committed. */
   get commitIndex(): number {
     return this.#node.commitIndex
   }
@@ -132,12 +132,12 @@ export class RaftDriver {
     return this.#node.lastIndex
   }
 
-  /** Whether this node leads and has applied everything that was committed before its term. */
+  /** Whether this node is the leader and has applied everything committed before its term. */
   get isLeaderReady(): boolean {
     return this.#node.leaderReady
   }
 
-  /** The voters by the log of this node. */
+  /** The latest voter set in the local log, committed or not. */
   get voterSet(): VoterSet {
     return this.#node.voterSet
   }
@@ -146,12 +146,12 @@ export class RaftDriver {
     return this.#node.isVoter
   }
 
-  /** The voter that takes over leadership; null when no transfer is in progress. */
+  /** The target of the leadership transfer in progress, or null. */
   get transferringTo(): number | null {
     return this.#node.transferringTo
   }
 
-  /** The nodes that get the log from this leader; empty on other nodes. */
+  /** Empty unless this node is the leader. */
   get followers(): readonly FollowerView[] {
     return this.#node.followers
   }
@@ -173,9 +173,9 @@ export class RaftDriver {
   }
 
   /**
-   * Appends an entry when this node leads. Nothing is sent, written or applied before `flush`, so that the caller can record
-   * an accepted entry first.
-   * @param voterChange present when the entry changes the voters
+   * Appends an entry if this node is the leader. Nothing is sent, written or applied until `flush`, so the caller can register
+   * the accepted entry first.
+   * @param voterChange present if the entry changes the voters
    */
   propose(data: Uint8Array, voterChange?: NamedVoterChange): ChangeResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }
@@ -185,7 +185,7 @@ export class RaftDriver {
     return this.#node.changeVoters({ change, data }, this.#nowMs())
   }
 
-  /** Begins to move leadership to another voter. `leader` shows the success; after an election timeout the move is given up. */
+  /** Starts a leadership transfer; poll `leader` for the result. It is aborted after an election timeout. */
   transferLeadership(to: number): TransferResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }
     const result = this.#node.transferLeadership(to, this.#nowMs())
@@ -194,7 +194,7 @@ export class RaftDriver {
   }
 
   /**
-   * Resolves when the state machine has applied everything that was committed anywhere before this call.
+   * Linearizable read barrier: resolves once the state machine has applied everything committed before this call.
    * @throws VltavaError NOT_CONTROLLER, REQUEST_TIMED_OUT, SERVER_BUSY
    */
   async confirmNewest(timeoutMs: number): Promise<void> {
@@ -208,8 +208,8 @@ export class RaftDriver {
   }
 
   /**
-   * Drops entries that a snapshot covers, in memory now and on disk with the next write. The snapshot must be durable.
-   * @returns the last index dropped from memory; null when this node has a newer snapshot, or stopped
+   * Drops the entries covered by a durable snapshot: from memory now, and from disk with the next write.
+   * @returns the last index dropped from memory; null if a newer snapshot exists or the driver has stopped
    */
   compact(snapshot: Snapshot): number | null {
     if (this.#stopped || snapshot.index <= this.#node.snapshotIndex) return null
@@ -219,7 +219,7 @@ export class RaftDriver {
     return index
   }
 
-  /** Carries out everything that the core has ready. A nested call leaves the work to the outer one. */
+  /** Processes all pending Readys. A reentrant call returns immediately and leaves the work to the outer call. */
   flush(): void {
     if (this.#flushing || this.#stopped) return
     this.#flushing = true
@@ -237,7 +237,7 @@ export class RaftDriver {
     this.#followVoters()
   }
 
-  /** Gives up leadership to the voter with the longest log, and applies nothing more. Resolves after the write in flight. */
+  /** Hands leadership to the most up-to-date voter and stops applying entries. Resolves after the in-flight write. */
   async stop(): Promise<void> {
     this.#act(() => this.#node.resign(this.#nowMs()))
     this.#stopped = true
@@ -259,7 +259,7 @@ export class RaftDriver {
     try {
       change()
     } catch (error) {
-      // The core contradicts itself or the committed log. To go on would destroy data.
+      // A Raft invariant is violated. Continuing could destroy data.
       this.#fail('the metadata quorum contradicts itself', error)
       return
     }
@@ -281,7 +281,7 @@ export class RaftDriver {
     this.#nextTick?.cancel()
   }
 
-  /** Heartbeats need no disk, so the other voters would not notice that this leader can commit nothing (RAFT-36). */
+  /** Resigns on a stalled disk. Heartbeats need no disk, so followers would not notice that nothing commits (RAFT-36). */
   #resignForDisk(): void {
     if (this.#node.role !== 'leader') return
     const stalledMs = Math.round(this.#nowMs() - this.#writingSinceMs)
@@ -301,7 +301,7 @@ export class RaftDriver {
     this.#reads.resolve(ready.reads)
   }
 
-  /** Writes until nothing is left. All Readys that arrive during a write make up the next one. */
+  /** The write loop. Readys that arrive during a write are batched into the next one. */
   async #write(): Promise<void> {
     // Lets the caller assign `#writing` first.
     await Promise.resolve()
@@ -334,8 +334,8 @@ export class RaftDriver {
   }
 
   /**
-   * Shortens the stored log. When the disk is full, the next snapshot brings the next attempt.
-   * @returns false when the node has failed.
+   * Compacts the stored log. A transient failure, such as a full disk, is retried after the next snapshot.
+   * @returns false after a fatal error
    */
   async #compactStore(): Promise<boolean> {
     if (this.#stopped) return true
@@ -352,8 +352,8 @@ export class RaftDriver {
   }
 
   /**
-   * Messages that wait for the disk are not sent, so this node neither votes nor acknowledges entries. A leader steps down at
-   * once for a voter whose disk has room. The process goes on: a restart would not help.
+   * Handles a transient write failure. Until a write succeeds, this node neither votes nor acknowledges entries, and a leader
+   * resigns immediately. The process keeps running, since a restart would not help.
    */
   #becomeStuck(error: unknown): void {
     if (this.#node.role === 'leader') this.#act(() => this.#node.resign(this.#nowMs()))
@@ -366,13 +366,13 @@ export class RaftDriver {
     })
   }
 
-  /** Sends the messages that waited for these writes, and tells the core. */
+  /** Sends the messages that waited for these writes, and reports the completion to the Raft node. */
   #confirmWritten(readys: readonly Ready[]): void {
     const token = lastTokenOf(readys)
     for (const { messagesAfterPersist } of readys) {
       for (const message of messagesAfterPersist) this.#options.peers.send(message)
     }
-    // The last token covers the earlier ones: it names the end of the whole log.
+    // The last token covers the earlier ones, since it refers to the end of the whole log.
     if (token !== null) this.#act(() => this.#node.persisted(token, this.#nowMs()))
   }
 
@@ -393,8 +393,8 @@ function lastTokenOf(readys: readonly Ready[]): Ready['persistToken'] {
 }
 
 /**
- * The rest of a failed write. Its messages are dropped, as a network may do as well: kept, they would pile up for as long as the
- * disk is full.
+ * Merges the Readys of a failed write for the retry. Their messages are dropped, which Raft tolerates; otherwise they would pile
+ * up while the disk is full.
  */
 function withoutMessages(readys: readonly Ready[]): Ready {
   const state = mergedState(readys)
@@ -411,7 +411,7 @@ function withoutMessages(readys: readonly Ready[]): Ready {
   }
 }
 
-/** Several Readys as one write: the newest hard state, the newest snapshot, and the entries that later ones did not replace. */
+/** Merges Readys into one write: the latest hard state, the latest snapshot, and the entries not overwritten by later ones. */
 function mergedState(readys: readonly Ready[]): PersistedState | null {
   let hardState: HardState | null = null
   let snapshot: Snapshot | null = null

@@ -1,8 +1,7 @@
-// The durable Raft log. It is a partition log and shares recovery and checksums with the others. Entry i is the only record of the
-// batch at offset i - 1: the leader epoch is the term, the value is the data of the entry (null for the first entry of a new
-// leader), and the key lists the voters when the entry changes them. Each entry has its own batch, because a log can be truncated
-// only between batches: otherwise a truncation of conflicting entries would also remove acknowledged ones. Segments are dropped
-// once two snapshots cover them.
+// The durable Raft log, stored as a partition log to reuse its recovery and checksums. Entry i is the only record of the batch at
+// offset i - 1: the leader epoch is the term, the value is the entry's data (null for a no-op), and the key holds the voters of a
+// membership change. One batch per entry is required because a log truncates only at batch boundaries. Segments are deleted once
+// two snapshots cover them.
 import { assert } from '../base/assert.ts'
 import { concatBytes } from '../base/bytes.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -24,7 +23,7 @@ import type { PersistedState, RaftStore } from './raft-driver.ts'
 import type { LoadedSnapshot, SnapshotFiles } from './snapshot-files.ts'
 
 const SEGMENT_BYTES_DEFAULT = 64 * 1024 * 1024
-/** Nothing is deleted by age or size: the log is the state of the cluster, and only a snapshot replaces it. */
+/** Retention is disabled: only a snapshot may replace entries of the metadata log. */
 const METADATA_LOG_SETTINGS: LogSettings = {
   ...LOG_SETTINGS_DEFAULT,
   cleanupDeletes: false,
@@ -41,9 +40,9 @@ const voterKeysSchema = list(voterKeySchema, VOTERS_ABSOLUTE_MAX)
 
 export interface StoredLog {
   readonly hardState: HardState
-  /** The newest intact snapshot; null while the log still begins with the first entry. */
+  /** The latest intact snapshot, or null if there is none. */
   readonly loaded: LoadedSnapshot | null
-  /** The entries behind the snapshot. */
+  /** The entries after the snapshot. */
   readonly entries: readonly Entry[]
 }
 
@@ -65,9 +64,9 @@ export class RaftLogStore implements RaftStore {
   }
 
   /**
-   * Recovers the log, and reads the newest snapshot and the entries behind it. The result is durable.
-   * @throws VltavaError STORAGE_ERROR when term and vote cannot be read, or when entries are missing between snapshot and log;
-   *   CORRUPT_MESSAGE or CorruptLogError when entries are damaged that may have been acknowledged
+   * Recovers the log, and returns the latest snapshot and the entries after it, all durable.
+   * @throws VltavaError STORAGE_ERROR if the hard state is unreadable or there is a gap between snapshot and log; CORRUPT_MESSAGE
+   * or CorruptLogError if possibly acknowledged entries are corrupt
    */
   async open(): Promise<StoredLog> {
     const { directory, segmentBytes = SEGMENT_BYTES_DEFAULT } = this.#options
@@ -77,19 +76,19 @@ export class RaftLogStore implements RaftStore {
     this.#log = log
     const baseIndex = loaded?.snapshot.index ?? 0
     if (log.logStartOffset > baseIndex) throw this.#gap(log.logStartOffset, baseIndex)
-    // A crash came after a snapshot of the leader was stored, and before the old log was dropped.
+    // The node crashed after storing the leader's snapshot but before deleting the old log.
     if (loaded !== null && !holds(log, loaded.snapshot)) await log.truncateFullyAndStartAt(baseIndex)
     return { hardState, loaded, entries: await this.#readEntries(log, baseIndex) }
   }
 
   /**
-   * Resolves when everything is durable. The order is: hard state, snapshot of the leader, drop of the log that it replaces,
-   * truncation of the entries that conflict, new entries.
+   * Resolves once everything is durable. The order is: write the hard state, write the leader's snapshot, delete the log that it
+   * replaces, truncate conflicting entries, append the new entries.
    */
   async persist({ hardState, snapshot, entries }: PersistedState): Promise<void> {
     if (hardState !== null) await this.#options.hardState.write(hardState)
     if (snapshot !== null) {
-      // Throws on a damaged snapshot while the old log still exists. After a restart the node asks for the snapshot again.
+      // Validate the snapshot while the old log still exists. If it is corrupt, the node fails and refetches it after a restart.
       decodeSnapshot(snapshot, this.#options.environment.cpu)
       await this.#options.snapshots.write(snapshot, [snapshot.data])
       await this.#opened().truncateFullyAndStartAt(snapshot.index)
@@ -104,7 +103,7 @@ export class RaftLogStore implements RaftStore {
     await log.flush()
   }
 
-  /** Drops older snapshots, and segments that neither of the newest two snapshots needs. Must not overlap with `persist`. */
+  /** Deletes all but the two latest snapshots, and the segments that neither needs. Must not run concurrently with `persist`. */
   async compact(): Promise<void> {
     const index = await this.#options.snapshots.removeOld()
     await this.#opened().trimSegmentsTo(index)
@@ -169,12 +168,12 @@ export class RaftLogStore implements RaftStore {
   }
 }
 
-/** About four segments lie between two snapshots, because only whole segments can be dropped. At most 64 MiB. */
+/** Aims for four segments between snapshots, since only whole segments can be deleted. At most 64 MiB. */
 export function segmentBytesFor(bytesBetweenSnapshots: number): number {
   return Math.max(SEGMENT_BYTES_MIN, Math.min(SEGMENT_BYTES_DEFAULT, Math.floor(bytesBetweenSnapshots / 4)))
 }
 
-/** Whether the log continues the snapshot: it holds the last entry of the snapshot, or begins right behind it. */
+/** Whether the log contains the snapshot's last entry or starts right after it. */
 function holds(log: PartitionLog, { index, term }: Snapshot): boolean {
   if (log.logStartOffset === index) return true
   return index <= log.logEndOffset && log.epochs.epochAt(index - 1) === term

@@ -1,5 +1,5 @@
-// The outgoing links of one controller: to the other voters, and to nodes without a vote that ask for the metadata log. Raft
-// tolerates loss, so a message that cannot be sent soon is dropped.
+// A controller's outgoing Raft connections, to the other voters and to learners. Raft tolerates message loss, so messages that
+// cannot be sent soon are dropped.
 import type { Timer } from '../base/clock.ts'
 import { toVltavaError } from '../model/errors.ts'
 import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
@@ -9,30 +9,30 @@ import { raftMessage } from '../protocol/quorum.ts'
 import { type Message, raftMessageSchema } from '../raft/messages.ts'
 import type { ConnectPeer, ControllerEnvironment } from './controller-environment.ts'
 
-/** Messages kept for a node while no link to it is open: enough for a round of questions at start. */
+/** Maximum messages queued per disconnected peer; enough for the first election at startup. */
 const QUEUED_MAX = 32
-/** With more bytes in the buffer of a link its messages are dropped. The leader notices the gap and sends again. */
+/** Messages are dropped while a connection's send buffer exceeds this. The leader detects the gap and resends. */
 const BUFFERED_MAX_BYTES = 16 * 1024 * 1024
-/** The most links at once, and the most addresses that nodes told. Far fewer nodes take part in a quorum. */
+/** Maximum number of peer connections and of advertised URLs; far above any real quorum size. */
 const LINKS_MAX = 64
-/** These messages carry the address of the sender, because the receiver may not know it yet. */
+/** These messages carry the sender's URL, because the receiver may not know it yet. */
 const INTRODUCTIONS: ReadonlySet<Message['type']> = new Set(['join', 'pre-vote', 'vote'])
-/** These messages let a node read the metadata: they bring the log or its commit index. */
+/** Messages that deliver metadata or its commit index, and so require a compatible metadata version. */
 const LOG_MESSAGES: ReadonlySet<Message['type']> = new Set(['append', 'heartbeat', 'snapshot'])
 
 interface Link {
   readonly nodeId: NodeId
-  /** The open connection; null while the link is being made or waits for its next attempt. */
+  /** Null while connecting or backing off. */
   connection: Connection | null
-  /** Failures since a connection last opened. The end of a connection counts as one. */
+  /** Failures since the last successful connect. A closed connection counts as one. */
   failedAttempts: number
-  /** Starts the next attempt. */
+  /** The reconnect timer. */
   timer: Timer | null
-  /** Messages that wait for the connection, oldest first. */
+  /** Messages waiting for the connection, oldest first. */
   readonly queued: Message[]
-  /** The newest metadata version that the node reads, told with each connection; null before the first. */
+  /** The highest metadata version that the peer supports, negotiated per connection; null before the first. */
   metadataVersion: number | null
-  /** Whether the node was reported as too old over this connection. */
+  /** Whether the node-too-old warning was already logged for this connection. */
   isReportedTooOld: boolean
 }
 
@@ -40,16 +40,16 @@ export interface RaftPeersOptions {
   readonly environment: Pick<ControllerEnvironment, 'clock' | 'random' | 'log'>
   readonly nodeId: NodeId
   readonly directoryId: DirectoryId
-  /** The address of this node for the others; null when their settings name it. */
+  /** This node's advertised URL; null if the other nodes have it in their configuration. */
   readonly url: string | null
-  /** The voters at the start; `follow` changes them. */
+  /** The initial voters; `setVoters` updates them. */
   readonly voterIds: readonly NodeId[]
-  /** Nodes that always have a link, because they may know the voters. May include this node. */
+  /** Nodes to always stay connected to, because they may know the current voters. May include this node. */
   readonly contacts: readonly NodeId[]
   readonly connectPeer: ConnectPeer
-  /** The address of a node in the metadata; null when the metadata have none. */
+  /** Looks up a node's URL in the metadata image. */
   readonly urlInMetadata: (nodeId: NodeId) => string | null
-  /** The metadata version that a node must read to get the log. */
+  /** The metadata version that a peer must support to receive the log. */
   readonly metadataVersion: () => number
   readonly onLinkOpened: (nodeId: NodeId) => void
   readonly onLinkClosed: (nodeId: NodeId) => void
@@ -58,9 +58,9 @@ export interface RaftPeersOptions {
 export class RaftPeers {
   readonly #options: RaftPeersOptions
   readonly #links = new Map<NodeId, Link>()
-  /** Voters and contacts: their links are made again whenever they end. */
+  /** The voters and contacts, which are reconnected whenever their connection closes. */
   #permanent: ReadonlySet<NodeId> = new Set()
-  /** The addresses that nodes told of themselves. */
+  /** The URLs that peers advertised in their Raft messages. */
   readonly #toldUrls = new Map<NodeId, string>()
   #stopped = false
 
@@ -72,7 +72,7 @@ export class RaftPeers {
     this.follow(this.#options.voterIds)
   }
 
-  /** Keeps links to these voters and to the contacts. Other links are not made again once they close. */
+  /** Maintains connections to these voters and to the contacts. Other connections are not reopened once they close. */
   follow(voterIds: readonly NodeId[]): void {
     const { contacts, nodeId: own } = this.#options
     this.#permanent = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
@@ -80,23 +80,22 @@ export class RaftPeers {
     for (const nodeId of this.#permanent) if (!this.#links.has(nodeId)) this.#open(nodeId)
   }
 
-  /** Remembers the address that a node told of itself. */
   noteUrl(nodeId: NodeId, url: string): void {
     if (!this.#toldUrls.has(nodeId) && this.#toldUrls.size >= LINKS_MAX) return
     this.#toldUrls.set(nodeId, url)
   }
 
-  /** The address that a node told last, else the one in the metadata; null when only the settings may have one. */
+  /** The URL that the node last advertised, else the one in the metadata; null means to use the configured address. */
   urlOf(nodeId: NodeId): string | null {
     return this.#toldUrls.get(nodeId) ?? this.#options.urlInMetadata(nodeId)
   }
 
-  /** The newest metadata version that a node reads; null before the first connection to it. */
+  /** The highest metadata version that the node supports; null before the first connection to it. */
   metadataVersionOf(nodeId: NodeId): number | null {
     return this.#links.get(nodeId)?.metadataVersion ?? null
   }
 
-  /** Ends the attempts to connect. Open connections stay: `connectPeer` shares them with other parts of the node. */
+  /** Stops reconnecting. Open connections stay open, since `connectPeer` shares them with other components. */
   stop(): void {
     this.#stopped = true
     for (const link of this.#links.values()) {
@@ -117,7 +116,7 @@ export class RaftPeers {
     link.queued.push(message)
   }
 
-  /** Whether the link to this run of the node closed or was refused; false without a link. */
+  /** Whether the connection to this incarnation closed or was refused; false if none was attempted. */
   isDown(nodeId: NodeId, incarnationId: IncarnationId): boolean {
     const link = this.#links.get(nodeId)
     if (link === undefined) return false
@@ -188,7 +187,7 @@ export class RaftPeers {
 
   #transmit(link: Link, connection: Connection, message: Message): void {
     if (connection.bufferedBytes > BUFFERED_MAX_BYTES) return
-    // A node ends when it meets metadata that it cannot read, so it gets none before it runs a newer release.
+    // Unknown metadata records would crash the peer, so withhold the log until it is upgraded.
     const neededVersion = this.#options.metadataVersion()
     const readVersion = link.metadataVersion ?? neededVersion
     if (LOG_MESSAGES.has(message.type) && readVersion < neededVersion) {

@@ -1,10 +1,9 @@
-// The errors for clients when the consensus refuses a proposal or a transfer of leadership.
+// Maps Raft's rejections of proposals and leadership transfers to client errors.
 import { VltavaError } from '../model/errors.ts'
 import type { ChangeRefusal, ChangeResult, TransferResult } from '../raft/types.ts'
 
 type Refused = Exclude<ChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
 
-/** The error for a proposal that the leader refused. Nothing was changed. */
 export function refusalOf(result: Refused): VltavaError {
   switch (result.kind) {
     case 'overloaded':

@@ -1,6 +1,6 @@
-// The snapshot files of one controller: metadata/<offset>-<term>.checkpoint, as in Kafka. A snapshot is written under another name,
-// synced, and then renamed, so a file with the final name is complete (RAFT-28). The newest two are kept: when the newest is
-// damaged, the node starts from the one before it and the log behind that.
+// Snapshot files, named metadata/<offset>-<term>.checkpoint as in Kafka. Each is written to a temporary file, fsynced and
+// renamed, so a file with the final name is complete (RAFT-28). The latest two are kept: if the latest is corrupt, the node
+// starts from the previous one and replays the log.
 
 import { concatBytes } from '../base/bytes.ts'
 import type { Cpu } from '../base/cpu.ts'
@@ -24,7 +24,7 @@ export interface SnapshotId {
 }
 
 export interface LoadedSnapshot {
-  /** With the voters of the image, which the consensus needs. */
+  /** Includes the image's voter set, which Raft needs. */
   readonly snapshot: Snapshot
   readonly image: ClusterImage
 }
@@ -33,7 +33,7 @@ export interface SnapshotFilesOptions {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly log: Log
-  /** The directory `metadata`. It must exist. */
+  /** The `metadata` directory, which must exist. */
   readonly path: string
 }
 
@@ -44,7 +44,7 @@ export class SnapshotFiles {
     this.#options = options
   }
 
-  /** The snapshots on disk, newest first. Damaged ones that were not read yet are included. */
+  /** Lists the snapshots on disk, newest first, without validating them. */
   async list(): Promise<readonly SnapshotId[]> {
     const { fileSystem, path } = this.#options
     const ids: SnapshotId[] = []
@@ -56,9 +56,8 @@ export class SnapshotFiles {
   }
 
   /**
-   * Reads the newest intact snapshot, and removes unfinished files of a crash. Must run before the first `write`. A damaged
-   * snapshot is renamed to <name>.damaged for people to look at. It is never loaded, so nothing is deleted because a damaged
-   * snapshot lacks it (JEP-19).
+   * Loads the latest intact snapshot and removes temporary files left by a crash. Must run before the first `write`. A corrupt
+   * snapshot is renamed to <name>.damaged and never loaded, so that no data is deleted because it is missing there (JEP-19).
    */
   async loadNewest(): Promise<LoadedSnapshot | null> {
     const { cpu, log, fileSystem, path } = this.#options
@@ -82,11 +81,10 @@ export class SnapshotFiles {
   }
 
   /**
-   * Writes a snapshot. It is durable under its name when this resolves. Calls for different snapshots may overlap.
-   * @param parts read one at a time, so that a generator can make them during the writes
-   * @returns the whole snapshot
-   * @throws VltavaError INVALID_REQUEST when it would exceed SNAPSHOT_MAX_BYTES; errors of the file system. At most an
-   *   unfinished file remains.
+   * Writes a snapshot and resolves once it is durable. Calls for different snapshots may run concurrently.
+   * @param parts consumed lazily, so that a generator can encode between writes
+   * @returns the snapshot's bytes
+   * @throws VltavaError INVALID_REQUEST above SNAPSHOT_MAX_BYTES, or a file system error; only a temporary file remains
    */
   async write(id: SnapshotId, parts: Iterable<Uint8Array>): Promise<Uint8Array> {
     const { fileSystem, path } = this.#options
@@ -106,7 +104,7 @@ export class SnapshotFiles {
         sizeBytes += part.length
         written.push(part)
       }
-      // An unfinished file of an earlier crash may be longer.
+      // A temporary file left by an earlier crash may be longer.
       await handle.truncate(sizeBytes)
       await handle.sync()
     } finally {
@@ -118,8 +116,8 @@ export class SnapshotFiles {
   }
 
   /**
-   * Removes all snapshots but the newest two.
-   * @returns the index up to which neither of the two needs the log; 0 when only one exists
+   * Removes all but the latest two snapshots.
+   * @returns the index up to which neither needs the log; 0 if there is only one
    */
   async removeOld(): Promise<number> {
     const { fileSystem, path } = this.#options

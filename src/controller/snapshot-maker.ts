@@ -1,5 +1,5 @@
-// Decides when a snapshot of the committed metadata is due, and writes it. Commits go on meanwhile, because the image is immutable.
-// One snapshot is written at a time.
+// Writes a snapshot of the committed metadata when one is due, one at a time. Commits continue meanwhile, since the image is
+// immutable.
 import type { Clock } from '../base/clock.ts'
 import type { Cpu } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
@@ -9,7 +9,7 @@ import { isPassing } from '../storage/files/file-system.ts'
 import { encodeSnapshot, type SnapshotState } from './metadata-snapshot.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
-/** Added to the data of each entry, so that empty entries count too. */
+/** Added to each entry's size, so that empty entries count too. */
 const ENTRY_OVERHEAD_BYTES = 24
 
 export interface SnapshotMakerOptions {
@@ -18,9 +18,9 @@ export interface SnapshotMakerOptions {
   readonly log: Log
   readonly process: Process
   readonly files: SnapshotFiles
-  /** A snapshot is due after entries of this size. */
+  /** A snapshot is due after this many bytes of entries. */
   readonly bytesBetweenSnapshots: number
-  /** A snapshot is due with the first commit after this time, in milliseconds; 0: only the size counts. */
+  /** A snapshot is due at the first commit after this interval; 0 disables the time trigger. */
   readonly snapshotIntervalMs: number
   /** Called once a snapshot is durable. */
   readonly onMade: (snapshot: Snapshot) => void
@@ -28,7 +28,7 @@ export interface SnapshotMakerOptions {
 
 export class SnapshotMaker {
   readonly #options: SnapshotMakerOptions
-  /** Bytes committed since the last snapshot began. */
+  /** Bytes committed since the last snapshot started. */
   #bytes = 0
   #lastAtMs: number
   #making: Promise<void> | null = null
@@ -40,8 +40,8 @@ export class SnapshotMaker {
   }
 
   /**
-   * Counts committed entries, and starts a snapshot when one is due.
-   * @param state the result of these entries
+   * Counts committed entries and starts a snapshot if one is due.
+   * @param state the state after applying `entries`
    */
   makeIfDue(entries: readonly Entry[], state: SnapshotState): void {
     for (const { data } of entries) this.#bytes += ENTRY_OVERHEAD_BYTES + (data?.length ?? 0)
@@ -57,7 +57,7 @@ export class SnapshotMaker {
     })
   }
 
-  /** Counts bytes and time from now on, because a snapshot begins here or came from the leader. */
+  /** Resets the byte and time counters, when a snapshot starts locally or arrives from the leader. */
   restartInterval(): void {
     this.#bytes = 0
     this.#lastAtMs = this.#options.clock.monotonicMs()
@@ -79,7 +79,7 @@ export class SnapshotMaker {
       onMade({ ...id, data })
     } catch (error) {
       if (this.#stopped) return
-      // The log is complete without it. The next attempt follows after the same number of bytes.
+      // Not fatal, since the log is still complete. The next snapshot is attempted after the usual interval.
       if (isPassing(error)) log.error('metadata-snapshot-not-made', { ...id, error })
       else process.fail('a snapshot of the metadata could not be made', error)
     }

@@ -1,5 +1,5 @@
-// One member of the controller quorum at work, with a vote or without. It connects the consensus, its log on disk, the links to
-// the other members, the controller, and the handlers of requests.
+// Wires up one running member (voter or learner) of the controller quorum: Raft node, log store, peer connections, controller and
+// request handlers.
 import { awaitedBrokers } from '../metadata/placement/awaited-brokers.ts'
 import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
@@ -16,10 +16,10 @@ import type { StoredLog } from './raft-log-store.ts'
 import { RaftPeers } from './raft-peers.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
-/** A leader steps down when its disk has not finished a write for this many election timeouts. */
+/** The leader steps down if a disk write takes longer than this many election timeouts. */
 const DISK_STALL_ELECTIONS = 5
 
-/** The typical size of an entry: a record or two with their causes. */
+/** Typical size of a metadata log entry (one or two records). */
 const TYPICAL_ENTRY_BYTES = 1_024
 
 export interface VoterOptions {
@@ -28,9 +28,9 @@ export interface VoterOptions {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
   readonly directoryId: DirectoryId
-  /** The address of this node for the others; null when their settings name it. */
+  /** This node's advertised URL; null if the other nodes have it in their configuration. */
   readonly url: string | null
-  /** The controllers in the settings of this node, itself included. */
+  /** The controllers in controller.quorum.voters, including this node. */
   readonly listed: readonly NodeId[]
   readonly formation: Formation
   readonly connectPeer: ConnectPeer
@@ -94,7 +94,7 @@ export class Voter {
     this.driver.start()
   }
 
-  /** Gives up leadership. Resolves when no write is in flight. */
+  /** Resigns leadership. Resolves when no write is in flight. */
   async stop(): Promise<void> {
     this.quorum.stop()
     const stopped = this.driver.stop()
@@ -127,10 +127,10 @@ function raftConfigOf(settings: ControllerSettings): RaftConfig {
     ...RAFT_DEFAULTS,
     electionTimeoutMs,
     heartbeatIntervalMs: quorumHeartbeatIntervalMs,
-    // The largest batches fence a broker with many replicas. They must fit.
+    // Fencing a broker with many replicas produces the largest batches, which must fit into one entry.
     entryMaxBytes: ENTRY_ABSOLUTE_MAX_BYTES,
     appendMaxBytes: APPEND_ABSOLUTE_MAX_BYTES,
-    // About as many entries as lie between two snapshots; with more, a small bytesBetweenSnapshots would have no effect.
+    // Retain at most about one snapshot interval of entries, or a small bytesBetweenSnapshots would not shrink the log.
     trailingEntries: Math.min(
       RAFT_DEFAULTS.trailingEntries,
       Math.floor(bytesBetweenSnapshots / TYPICAL_ENTRY_BYTES),
