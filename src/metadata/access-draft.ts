@@ -1,4 +1,4 @@
-// The users, rules and quotas of an image under change. The log and the snapshot have the same records for them.
+// Pending changes to an image's users, ACLs and quotas. The log and snapshots use the same records for these.
 import { unreachable } from '../base/assert.ts'
 import { changedMap } from '../base/shared-map.ts'
 import { type Acl, aclKey } from '../model/acls.ts'
@@ -48,7 +48,7 @@ export class AccessDraft {
   }
 }
 
-/** The records that build these users, rules and quotas from nothing. */
+/** Yields the records that recreate the image's users, ACLs and quotas. */
 export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generator<StateRecord> {
   for (const user of users.values()) yield { type: 'user-changed', ...user }
   for (const acl of acls.values()) yield { type: 'acl-added', acl }
@@ -56,7 +56,7 @@ export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generato
     yield { type: 'quota-changed', entity, values: listedQuotaValues(values) }
 }
 
-/** Decoded bytes are views, which would keep a whole message or snapshot in memory. */
+/** Copies the byte fields: decoded bytes are views, which would pin a whole message or snapshot in memory. */
 function copied({ salt, storedKey, serverKey, ...rest }: ScramCredential): ScramCredential {
   return {
     ...rest,

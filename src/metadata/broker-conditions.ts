@@ -1,29 +1,28 @@
-// Conditions that brokers report in heartbeats and the metadata does not hold: lost links to other brokers, and full disks. They
-// last while a controller is active; the next one learns them from the first heartbeats.
+// Broker health reported in heartbeats: unreachable peers and full disks. It is kept only in the active controller's memory; a
+// new controller rebuilds it from the first heartbeats.
 import type { NodeId } from '../model/ids.ts'
 
 export interface BrokerCondition {
-  /** Brokers that do not answer this one. */
+  /** The brokers that this broker cannot reach. */
   readonly unreachable: readonly NodeId[]
-  /** Its disk takes no records. */
   readonly diskFull: boolean
-  /** The replicas that fit into its memory. */
+  /** The maximum number of replicas that fit into the broker's memory. */
   readonly replicasMax?: number | undefined
 }
 
 export class BrokerConditions {
   readonly #conditions = new Map<NodeId, BrokerCondition>()
   readonly #impaired = new Set<NodeId>()
-  /** Kept while a broker is fenced, because it can get replicas then too. */
+  /** Kept for fenced brokers too, since they can still be assigned replicas. */
   readonly #replicasMax = new Map<NodeId, number>()
   #revision = 0
 
-  /** Whether no broker reports a lost link or a full disk. */
+  /** Whether no broker reports an unreachable peer or a full disk. */
   get areAllWell(): boolean {
     return this.#impaired.size === 0
   }
 
-  /** Grows with each change of the conditions. */
+  /** Incremented whenever a broker's reported health changes. */
   get revision(): number {
     return this.#revision
   }
@@ -32,7 +31,6 @@ export class BrokerConditions {
     return this.#replicasMax
   }
 
-  /** Takes over what a broker reports. */
   report(brokerId: NodeId, { unreachable, diskFull, replicasMax }: BrokerCondition): void {
     if (replicasMax !== undefined) this.#replicasMax.set(brokerId, replicasMax)
     const before = this.#conditions.get(brokerId)
@@ -43,7 +41,7 @@ export class BrokerConditions {
     else this.#impaired.delete(brokerId)
   }
 
-  /** To be called when a broker is fenced or registers a new run. */
+  /** Call when a broker is fenced or re-registers. */
   forget(brokerId: NodeId): void {
     if (this.#conditions.delete(brokerId)) this.#revision++
     this.#impaired.delete(brokerId)
@@ -57,12 +55,12 @@ export class BrokerConditions {
     return this.#conditions.get(brokerId)?.diskFull ?? false
   }
 
-  /** Whether both ends report the link as lost. If only one does, that broker itself may have stalled. */
+  /** Whether both brokers report each other as unreachable. A one-sided report may just mean that the reporter stalled. */
   isLinkLost(a: NodeId, b: NodeId): boolean {
     return this.#misses(a, b) && this.#misses(b, a)
   }
 
-  /** Whether at least one end reports the link as lost. */
+  /** Whether at least one of the two brokers reports the other as unreachable. */
   isLinkDoubtful(a: NodeId, b: NodeId): boolean {
     return this.#misses(a, b) || this.#misses(b, a)
   }

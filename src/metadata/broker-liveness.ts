@@ -1,13 +1,13 @@
-// Finds the brokers to fence. Each broker has a session, which heartbeats renew, and a short grace, which starts when its link
-// to the active controller closes. Because of the grace a killed leader is replaced in well under a second. Epochs make a wrong
-// guess safe.
+// The failure detector for brokers. A broker is fenced when its heartbeat session expires, or a short grace period after its
+// connection to the active controller closes. The grace period replaces a killed leader in well under a second; epochs make a
+// false positive safe.
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../model/ids.ts'
 
 export interface LivenessSettings {
-  /** broker.session.timeout.ms: a broker without a heartbeat for this long is fenced. 1 or more. */
+  /** broker.session.timeout.ms: a broker without a heartbeat for this long is fenced. */
   readonly sessionTimeoutMs: number
-  /** broker.disconnect.grace.ms: time for the same incarnation to come back after its link closed. 0 or more. */
+  /** broker.disconnect.grace.ms: how long the same incarnation has to reconnect before it is fenced. */
   readonly disconnectGraceMs: number
 }
 
@@ -35,7 +35,7 @@ export class BrokerLiveness {
     this.#settings = settings
   }
 
-  /** Starts a full session for a run of a broker: at its registration, and for every broker when a controller starts. */
+  /** Starts a new session, when a broker registers or the controller becomes active. */
   track(run: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
     this.#sessions.set(run.brokerId, {
       brokerEpoch: run.brokerEpoch,
@@ -45,7 +45,7 @@ export class BrokerLiveness {
     })
   }
 
-  /** Stops watching a broker, once it is fenced. */
+  /** Stops tracking a broker once it is fenced. */
   forget(brokerId: NodeId): void {
     this.#sessions.delete(brokerId)
   }
@@ -54,7 +54,7 @@ export class BrokerLiveness {
     return this.#sessions.has(brokerId)
   }
 
-  /** Renews the session. A heartbeat of another run of the broker is ignored. */
+  /** Renews the session. Ignores a heartbeat with a different broker epoch. */
   heartbeat(run: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
     const session = this.#sessions.get(run.brokerId)
     if (session?.brokerEpoch !== run.brokerEpoch) return
@@ -62,31 +62,31 @@ export class BrokerLiveness {
     session.linkClosedAtMs = null
   }
 
-  /** To be called when the link of the broker to this controller closes. The grace starts, unless it runs already. */
+  /** Starts the disconnect grace period, unless it is already running. */
   linkClosed(brokerId: NodeId, nowMs: number): void {
     const session = this.#sessions.get(brokerId)
     if (session !== undefined) session.linkClosedAtMs ??= nowMs
   }
 
-  /** To be called when the same incarnation has a link again. */
+  /** Cancels the grace period when the same incarnation reconnects. */
   linkRestored(brokerId: NodeId): void {
     const session = this.#sessions.get(brokerId)
     if (session !== undefined) session.linkClosedAtMs = null
   }
 
-  /** Notes how far the broker has applied the metadata log. */
+  /** Records the metadata offset that the broker has applied. */
   applied(brokerId: NodeId, metadataOffset: MetadataOffset): void {
     const session = this.#sessions.get(brokerId)
     if (session !== undefined && metadataOffset > session.appliedOffset)
       session.appliedOffset = metadataOffset
   }
 
-  /** How far the broker has applied the metadata log; 0 before it tells. */
+  /** The metadata offset that the broker has applied; 0 until it reports one. */
   appliedOffset(brokerId: NodeId): MetadataOffset {
     return this.#sessions.get(brokerId)?.appliedOffset ?? 0
   }
 
-  /** The brokers whose session or grace has run out. They stay due until they are heard or forgotten. */
+  /** The brokers whose session or grace period has expired. They are returned until they heartbeat or are forgotten. */
   due(nowMs: number): readonly DueBroker[] {
     const due: DueBroker[] = []
     for (const [brokerId, session] of this.#sessions) {
@@ -105,7 +105,7 @@ export class BrokerLiveness {
     return due
   }
 
-  /** When the next broker may become due, on the same clock; null when none is watched. */
+  /** The earliest time at which a session or grace period expires; null if no broker is tracked. */
   nextDueAtMs(): number | null {
     let next: number | null = null
     for (const session of this.#sessions.values()) {

@@ -1,4 +1,5 @@
-// An immutable image of the cluster's metadata. The controller decides on a speculative image; brokers act on committed ones.
+// The immutable cluster metadata, like Kafka's MetadataImage. The controller decides on a speculative image; brokers act on
+// committed ones.
 
 import type { Acl } from '../model/acls.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -23,7 +24,7 @@ import type { DroppedTail } from './dropped-tails.ts'
 export interface VoterImage {
   readonly nodeId: NodeId
   readonly directoryId: DirectoryId
-  /** The address that the voter gave; null for the first voters, whose addresses are in the configuration of every node. */
+  /** The voter's advertised URL; null for the initial voters, whose addresses are in every node's configuration. */
   readonly url: string | null
 }
 
@@ -35,30 +36,30 @@ export interface BrokerImage {
   readonly url: string
   /** A fenced broker leads nothing, is in no ISR, and serves no client. */
   readonly fenced: boolean
-  /** The broker asked to stop. Until its next registration it is not elected and joins no ISR. */
+  /** In controlled shutdown: the broker cannot be elected or join an ISR until it registers again. */
   readonly shuttingDown: boolean
   /**
-   * The last broker epoch in which the broker was unfenced; -1: never. In later epochs no record counted because of it, as a
-   * fenced broker is in no ISR that has a leader.
+   * The last broker epoch in which the broker was unfenced, or -1. In later epochs it was in no live ISR, so no commit relied on
+   * it.
    */
   readonly unfencedEpoch: BrokerEpoch
-  /** The batch that last changed `fenced` or `shuttingDown`. A broker that has applied it knows which leaderships moved. */
+  /** The metadata offset of the last change to `fenced` or `shuttingDown`, and of the leader changes that it caused. */
   readonly stateOffset: MetadataOffset
-  /** broker.rack: brokers of one rack fail together; null: not set. */
+  /** broker.rack, or null if not set. */
   readonly rack: string | null
-  /** An operator wants no new replicas here. This outlasts new registrations. */
+  /** A cordoned broker is assigned no new replicas. Persists across registrations. */
   readonly cordoned: boolean
-  /** The newest metadata version that the last run reads (model/metadata-forms.ts). */
+  /** The highest metadata version that the broker supports (model/metadata-forms.ts). */
   readonly metadataVersion: number
-  /** host:port of its Kafka listener; null: none, or a node of the cluster is too old to read it. */
+  /** host:port of the broker's Kafka listener; null if it has none, or if some node is too old to read this field. */
   readonly kafkaAddress: string | null
 }
 
-/** A move of replicas under way. Until it ends, the partition has the replicas of both lists. */
+/** A reassignment in progress. Until it completes, the partition has the replicas of both lists. */
 export interface Reassignment {
-  /** The replicas before the move, in order. Cancelling restores them. */
+  /** The replicas before the reassignment, in order. Cancelling restores them. */
   readonly original: readonly NodeId[]
-  /** The replicas after the move. The first is then the preferred leader. */
+  /** The replicas after the reassignment, preferred leader first. */
   readonly target: readonly NodeId[]
 }
 
@@ -70,45 +71,43 @@ export interface PartitionImage {
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
   /**
-   * Eligible leader replicas (KIP-966): they left the ISR while it was, or fell, below min.insync.replicas. Since then nothing
-   * was committed, so they still hold every committed record. Empty while the ISR is large enough. One of them is elected
-   * when no member of the ISR is left.
+   * Eligible leader replicas (KIP-966): replicas that left the ISR while it was, or fell, below min.insync.replicas. Nothing was
+   * committed since, so they have every committed record and can be elected once the ISR is empty.
    */
   readonly elr: readonly NodeId[]
-  /** Replicas that lost their place in ISR or ELR since the ISR fell below min.insync.replicas. Only operators see them. */
+  /** Replicas that left both the ISR and the ELR since the ISR fell below min.insync.replicas. Informational only. */
   readonly lastKnownElr: readonly NodeId[]
   /**
-   * Whether each replica fsynced every record before it counted toward the high watermark. Then a crash loses no committed
-   * record, and a replica stays eligible after an unclean stop.
+   * Whether every committed record was fsynced before it counted toward the high watermark. If so, a replica remains eligible for
+   * election after an unclean shutdown.
    */
   readonly synced: boolean
-  /** ELR members whose logs lost their tail at an unclean start. They lead only when no other member can. */
+  /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
   readonly droppedTails: readonly DroppedTail[]
   /**
-   * Replicas that replicate asynchronously: they are in no ISR or ELR and do not count for min.insync.replicas. The other
-   * replicas are voters; a partition has at least one.
+   * Asynchronous replicas, which are never in the ISR or ELR and do not count toward min.insync.replicas. The other replicas are
+   * called voters; a partition has at least one.
    */
   readonly observers: readonly NodeId[]
-  /** null: no move is under way. */
   readonly reassignment: Reassignment | null
 }
 
 export interface TopicImage {
   readonly topicId: TopicId
   readonly name: TopicName
-  /** The settings of this topic; absent names have their defaults (settings/topic-configs.ts). */
+  /** The topic's config overrides; see settings/topic-configs.ts for the defaults. */
   readonly configs: ReadonlyMap<string, string>
-  /** By partition index, without gaps. */
+  /** Indexed by partition number. */
   readonly partitions: readonly PartitionImage[]
 }
 
-/** Each map stays the same object until a record changes it, so an index of it can be cached by its identity. */
+/** Each map keeps its identity until a record changes it, so derived indexes can be cached by identity. */
 export interface AccessImage {
-  /** By name. */
+  /** Keyed by user name. */
   readonly users: ReadonlyMap<string, User>
-  /** By `aclKey`. */
+  /** Keyed by `aclKey`. */
   readonly acls: ReadonlyMap<string, Acl>
-  /** By `quotaKey`. */
+  /** Keyed by `quotaKey`. */
   readonly quotas: ReadonlyMap<string, Quota>
 }
 
@@ -121,16 +120,13 @@ export interface ClusterImage extends AccessImage {
   readonly topics: ReadonlyMap<TopicId, TopicImage>
   readonly topicIds: ReadonlyMap<TopicName, TopicId>
   /**
-   * Deleted topics with the offset of the deleting batch, oldest first, at most DELETED_TOPICS_MAX. A broker deletes data only
-   * because of a committed deletion. Once a snapshot has replaced the record, a returning broker finds the deletion here.
+   * The metadata offset at which each topic was deleted, oldest first, at most DELETED_TOPICS_MAX. Brokers delete data only on a
+   * committed deletion; this map tells a returning broker about deletions whose records were compacted into a snapshot.
    */
   readonly deletedTopics: ReadonlyMap<TopicId, MetadataOffset>
-  /**
-   * Live settings of nodes (settings/node-settings.ts), by node; null: for all nodes without a value of their own.
-   * Nodes for which nothing is set are absent.
-   */
+  /** Dynamic broker configs by node id; the key null holds the cluster-wide defaults. Nodes without overrides are absent. */
   readonly brokerConfigs: ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
-  /** The newest version that any record of the log needed. A node that cannot read it is refused. */
+  /** The highest metadata version required by any record so far. Nodes that do not support it are rejected. */
   readonly metadataVersion: number
 }
 
@@ -154,17 +150,17 @@ export function isActive(broker: BrokerImage | undefined): boolean {
   return broker !== undefined && !broker.fenced && !broker.shuttingDown
 }
 
-/** Whether a broker is registered and not fenced. It may be about to stop. */
+/** Whether a broker is registered and unfenced, even if it is shutting down. */
 export function isServing(broker: BrokerImage | undefined): boolean {
   return broker?.fenced === false
 }
 
-/** Whether new replicas may be placed on a broker. A broker that is away gets some only where too few are alive. */
+/** Whether new replicas may be placed on a broker. Fenced brokers qualify, but are used only if too few others are active. */
 export function mayTakeReplicas(broker: BrokerImage): boolean {
   return !broker.cordoned
 }
 
-/** The replicas that may join the ISR, in the order of the assignment. */
+/** The non-observer replicas, in assignment order. */
 export function votersOf({
   replicas,
   observers,
@@ -172,12 +168,11 @@ export function votersOf({
   return observers.length === 0 ? replicas : replicas.filter((brokerId) => !observers.includes(brokerId))
 }
 
-/** Whether a replica may be elected without losing a committed record: a member of the ISR or the ELR. */
+/** Whether a replica is in the ISR or ELR, and can thus be elected without losing committed records. */
 export function isEligible({ isr, elr }: PartitionImage, brokerId: NodeId): boolean {
   return isr.includes(brokerId) || elr.includes(brokerId)
 }
 
-/** The partition, or null when the topic or the partition does not exist. */
 export function partitionOf(
   image: ClusterImage,
   { topicId, partition }: TopicPartition,
@@ -192,7 +187,7 @@ export function topicNamed(image: ClusterImage, name: string): TopicImage {
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${JSON.stringify(name)}.`)
 }
 
-/** The message for a partition index that a topic does not have. */
+/** The error message for an unknown partition index. */
 export function noSuchPartition(topic: TopicImage, index: PartitionIndex): string {
   return `Topic ${topic.name} has ${topic.partitions.length} partitions, none with index ${index}.`
 }

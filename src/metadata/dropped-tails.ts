@@ -1,23 +1,23 @@
-// Elections among replicas whose logs lost their tail at an unclean start. A flipped bit in the last batch looks like a torn
-// write, so recovery cuts off a batch that may have been acknowledged. Such a replica leads only when none with a whole log can,
-// and then the longest log wins (KIP-966, unclean recovery).
+// Leader election among replicas whose log tail was truncated by crash recovery. A flipped bit in the last batch looks like a
+// torn write, so recovery may truncate an acknowledged batch. Such a replica is elected only if no intact one is eligible, and
+// then the longest log wins (KIP-966, unclean recovery).
 import type { LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
 
-/** The end of a log that lost its tail. It matters while the replica is in the ELR. */
+/** The log end of an ELR member after crash recovery truncated its tail. */
 export interface DroppedTail {
   readonly brokerId: NodeId
-  /** Leader epoch of the last batch that is left; -1: the log is empty. */
+  /** The leader epoch of the last remaining batch; -1 if the log is empty. */
   readonly leaderEpoch: LeaderEpoch
-  /** Exclusive end of the log. */
+  /** The log end offset after the truncation. */
   readonly endOffset: Offset
 }
 
-/** Adds a tail, which replaces an earlier report of the same broker. */
+/** Adds a dropped tail, replacing an earlier report from the same broker. */
 export function withTail(tails: readonly DroppedTail[], tail: DroppedTail): readonly DroppedTail[] {
   return [...tails.filter(({ brokerId }) => brokerId !== tail.brokerId), tail]
 }
 
-/** The tails that matter: a replica that joins the ISR has every record again, and one outside of ISR and ELR is not elected. */
+/** Keeps only the entries of ELR members: ISR members have caught up again, and other replicas cannot be elected. */
 export function tailsWithin(tails: readonly DroppedTail[], elr: readonly NodeId[]): readonly DroppedTail[] {
   return tails.filter(({ brokerId }) => elr.includes(brokerId))
 }
@@ -37,24 +37,24 @@ export function sameTails(a: readonly DroppedTail[], b: readonly DroppedTail[]):
 }
 
 export interface ElrElection {
-  /** In the order of preference. */
+  /** In order of preference. */
   readonly replicas: readonly NodeId[]
   readonly elr: readonly NodeId[]
   readonly tails: readonly DroppedTail[]
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
-/** The elected ELR member; `longest` is its log where every log of the ELR lost its tail. */
+/** The elected ELR member. `longest` is set if it won as the longest of only truncated logs. */
 export interface ElrLeader {
   readonly leader: NodeId
   readonly longest: DroppedTail | null
 }
 
 /**
- * Elects the first replica with a whole log. A replica whose log lost its tail leads only after every ELR member has reported
- * the same, and only with the longest log of the highest leader epoch. So if one tail was damaged and the others were torn
- * writes, one of the others is elected, which lacks no committed record.
- * @returns null where the partition must wait for another replica
+ * Elects the first ELR member with an intact log. A truncated log can win only if all ELR members' logs are truncated, and then
+ * only the longest in the highest leader epoch. So if one tail was corrupt and the others were torn writes, the winner still has
+ * every committed record.
+ * @returns null if the partition must wait for another replica
  */
 export function electFromElr(election: ElrElection): ElrLeader | null {
   const { replicas, elr, tails, mayLead } = election
@@ -68,14 +68,14 @@ export function electFromElr(election: ElrElection): ElrLeader | null {
   return found === undefined ? null : { leader: found.brokerId, longest: found }
 }
 
-/** The replicas that a partition without a leader waits for: those with whole logs, else those with the longest log. */
+/** The ELR members that a leaderless partition is waiting for: those with intact logs, otherwise those with the longest log. */
 export function awaitedOf({ elr, tails }: Pick<ElrElection, 'elr' | 'tails'>): readonly NodeId[] {
   const dropped = tailsWithin(tails, elr)
   const whole = elr.filter((brokerId) => !dropped.some((tail) => tail.brokerId === brokerId))
   return whole.length > 0 ? whole : longestOf(dropped).map(({ brokerId }) => brokerId)
 }
 
-/** The replica with the longest log among those that lost their tail and may lead; undefined: none. */
+/** The electable replica with the longest truncated log, if any. */
 export function longestAlive(election: ElrElection): NodeId | undefined {
   const alive = tailsWithin(election.tails, election.elr).filter(({ brokerId }) => election.mayLead(brokerId))
   return inOrder(longestOf(alive), election.replicas)?.brokerId
@@ -91,7 +91,7 @@ function longestOf(tails: readonly DroppedTail[]): readonly DroppedTail[] {
   return longest
 }
 
-/** Compares logs like Raft: a log of a later leader epoch holds all earlier commits, whatever its length. */
+/** Compares logs as Raft does: by last leader epoch, then by length. */
 function compare(a: DroppedTail, b: DroppedTail): number {
   return a.leaderEpoch - b.leaderEpoch || a.endOffset - b.endOffset
 }

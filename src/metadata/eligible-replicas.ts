@@ -1,5 +1,5 @@
-// Replicas that left the ISR but still hold every committed record (KIP-966). While the ISR is smaller than min.insync.replicas,
-// the high watermark stands still, so a replica that leaves then lacks no committed record.
+// Eligible leader replicas (ELR, KIP-966). The high watermark does not advance while the ISR is below min.insync.replicas, so a
+// replica that leaves the ISR then still has every committed record.
 import type { NodeId } from '../model/ids.ts'
 import { type PartitionImage, type TopicImage, votersOf } from './cluster-image.ts'
 import { effectiveMinInsyncReplicas, type TopicConfig, topicConfigOf } from './settings/topic-configs.ts'
@@ -10,14 +10,14 @@ export interface Eligible {
 }
 
 /**
- * The number of ISR members that a commit needs. During a reassignment only the original voters count: a partition of one
- * replica that gets two more must not wait for them.
+ * The effective min.insync.replicas. During a reassignment it is capped by the original voters only, so that a partition growing
+ * from one replica to three does not wait for the new ones.
  */
 export function minIsrOf(topic: TopicImage, partition: PartitionImage): number {
   return minIsrsOf(topic)(partition)
 }
 
-/** `minIsrOf` for many partitions of a topic. It reads the settings of the topic once, at the first call. */
+/** Like `minIsrOf`, but parses the topic's configs only once for all its partitions. */
 export function minIsrsOf(topic: TopicImage): (partition: PartitionImage) => number {
   let config: TopicConfig | null = null
   return ({ reassignment, replicas, observers }) => {
@@ -28,10 +28,9 @@ export function minIsrsOf(topic: TopicImage): (partition: PartitionImage) => num
 }
 
 /**
- * ELR and last known ELR after a change of the ISR. Both are empty while the ISR is large enough, as only its members surely
- * hold new commits. Below that size, a member that leaves stays eligible unless its log is distrusted.
- * @param change.isr the ISR after the change
- * @param change.distrusted replicas whose logs may lack committed records
+ * Computes the ELR and last known ELR after an ISR change. Both are empty at or above min.insync.replicas, since only ISR members
+ * get new commits. Below it, a replica that leaves the ISR stays eligible.
+ * @param change.distrusted replicas whose logs may lack committed records; they lose their eligibility
  */
 export function eligibleAfter(
   partition: PartitionImage,

@@ -1,6 +1,5 @@
-// Applies committed records to an image. Every node applies the same batches and must reach the same image, so nothing here uses
-// a clock or random numbers (RAFT-33). Assertions check what a correct controller never proposes. The controller applies each
-// batch to its speculative image first, so a broken rule stops it before it proposes the batch.
+// Applies metadata records to an image. Must be deterministic, since every node has to reach the same image (RAFT-33). The
+// controller applies each batch to its speculative image first, so the assertions catch an invalid batch before it is proposed.
 import { assert, unreachable } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import { type ClusterImage, isActive, type PartitionImage, type TopicImage } from './cluster-image.ts'
@@ -10,10 +9,10 @@ import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { versionNeeded } from './readable-records.ts'
 
 /**
- * The image after one batch. The batch applies as a whole; the given image stays as it is.
- * @param records empty for the entry with which a Raft leader starts its term: only the offset moves.
- * @param metadataOffset the Raft index of the batch; the one behind the image's.
- * @throws AssertionError when a record contradicts the image
+ * Applies one batch atomically and returns the new image.
+ * @param records empty for a Raft leader's no-op entry, which only advances the offset
+ * @param metadataOffset the batch's Raft index, which must follow the image's offset
+ * @throws AssertionError if a record is inconsistent with the image
  */
 export function applyBatch(
   image: ClusterImage,
@@ -36,7 +35,7 @@ export function applyBatch(
   return draft.finish(metadataOffset)
 }
 
-/** Applies one record of a batch. `applyBatch` checks the conditions that hold only at the end of a batch. */
+/** Applies one record. Invariants that span a batch are checked by `applyBatch`. */
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   draft.needsVersion(versionNeeded(record))
   switch (record.type) {
@@ -174,7 +173,7 @@ function applyUnregistration(draft: ImageDraft, record: MetadataRecordOf<'broker
     assert(hosted === undefined, `broker ${brokerId} is taken away and hosts ${name}/${hosted?.partition}`)
   }
   draft.removeBroker(brokerId)
-  // A node that still votes keeps its settings, as its controller uses them.
+  // A node that is still a controller voter keeps its dynamic configs.
   if (!draft.voters.some(({ nodeId }) => nodeId === brokerId)) draft.setBrokerConfigs(brokerId, new Map())
 }
 
@@ -247,7 +246,7 @@ function assertIsrIsSound({ partition, replicas, isr, leader }: PartitionImage):
   )
 }
 
-/** The ELR holds further replicas that may be elected. With a large enough ISR there are none. */
+/** Checks the invariants of the observers, the ELR, the last known ELR and the dropped tails. */
 function assertElrIsSound(
   topic: TopicImage,
   { partition, replicas, isr, elr, lastKnownElr, droppedTails, observers }: PartitionImage,
@@ -278,8 +277,8 @@ function assertElrIsSound(
 }
 
 /**
- * A fenced broker leads nothing and is in no ISR; one that is stopping is in an ISR only as the last member. Logs from before
- * there was an ELR have a fenced last member in the ISR of a partition without a leader.
+ * A fenced broker must not be a leader or ISR member; a broker in controlled shutdown may only be the last ISR member. Exception:
+ * metadata logs that predate the ELR keep a fenced last member in the ISR of a leaderless partition.
  */
 function assertMembersMayServe(draft: ImageDraft, { partition, isr, elr, leader }: PartitionImage): void {
   assert(

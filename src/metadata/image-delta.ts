@@ -1,12 +1,11 @@
-// The changes between two images, as one broker sees them. Images share unchanged parts, so whole topics are skipped by
-// identity. A broker may compare any two images: the difference over several batches leads to the same state as each batch in
-// turn (REP-42).
+// The difference between two images from one broker's perspective. Unchanged topics are shared between images and skipped by
+// identity. A delta across several batches yields the same state as applying each in turn (REP-42).
 import type { NodeId, TopicId } from '../model/ids.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from './cluster-image.ts'
 
 export interface PartitionDelta {
   readonly topic: TopicImage
-  /** null: the partition is new. */
+  /** Null if the partition is new. */
   readonly before: PartitionImage | null
   readonly after: PartitionImage
 }
@@ -17,19 +16,19 @@ interface RemovedPartition {
 }
 
 export interface ImageDelta {
-  /** Changed partitions that this broker leads now; the leader epoch tells whether it did before. */
+  /** Changed partitions that this broker now leads. Compare leader epochs to detect a new leadership. */
   readonly lead: readonly PartitionDelta[]
   /** Changed partitions that this broker follows. */
   readonly follow: readonly PartitionDelta[]
-  /** Partitions of remaining topics that no longer have a replica on this broker. */
+  /** Partitions that were reassigned away from this broker; excludes deleted topics. */
   readonly stop: readonly RemovedPartition[]
-  /** Deleted topics, on whichever broker. */
+  /** All deleted topics in the cluster. */
   readonly deletedTopics: readonly TopicImage[]
-  /** Every new or changed partition, on whichever broker. */
+  /** All new or changed partitions in the cluster. */
   readonly changed: readonly PartitionDelta[]
-  /** Unchanged partitions on this broker whose topic has other settings. */
+  /** Otherwise unchanged partitions on this broker whose topic configs changed. */
   readonly configured: readonly PartitionDelta[]
-  /** Topics with other settings, on whichever broker. */
+  /** All topics in the cluster whose configs changed. */
   readonly configuredTopics: readonly TopicImage[]
   /** Brokers whose registration, URL or fencing changed. */
   readonly brokers: readonly NodeId[]
@@ -82,7 +81,6 @@ function changedConfigs(before: ClusterImage, after: ClusterImage): readonly Top
   })
 }
 
-/** Unchanged partitions of a topic with other settings. */
 function configuredPartitions(
   brokerId: NodeId,
   before: ClusterImage,

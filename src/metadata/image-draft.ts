@@ -1,5 +1,5 @@
-// An image under change. Untouched parts are shared with the base image. A map or list is copied at its first change, so a batch
-// of 10,000 partition changes copies each list once.
+// A copy-on-write builder for the next image. Each map or list is copied once, at its first change; the rest is shared with the
+// base image.
 import { assert } from '../base/assert.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../model/ids.ts'
 import { DELETED_TOPICS_MAX } from '../model/limits.ts'
@@ -17,7 +17,7 @@ export class ImageDraft {
   #topicIds: Map<TopicName, TopicId> | null = null
   #deletedTopics: Map<TopicId, MetadataOffset> | null = null
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
-  /** The partition lists that this draft has copied already. */
+  /** The partition lists that this draft has already copied. */
   readonly #ownPartitions = new Map<TopicId, PartitionImage[]>()
   readonly #touched = new Map<TopicId, Set<number>>()
 
@@ -40,7 +40,7 @@ export class ImageDraft {
     this.#header.voters = header.voters
   }
 
-  /** Notes the metadata version that a record needs. */
+  /** Raises the image's metadata version to the one that a record requires. */
   needsVersion(metadataVersion: number): void {
     this.#header.metadataVersion = Math.max(this.#header.metadataVersion, metadataVersion)
   }
@@ -79,7 +79,7 @@ export class ImageDraft {
     this.#writableTopicIds().set(topic.name, topic.topicId)
   }
 
-  /** Replaces the settings of a topic. All its partitions count as touched, as the settings say which states are sound. */
+  /** Replaces a topic's configs. Marks all its partitions as touched, because their invariants depend on the configs. */
   setConfigs(topicId: TopicId, configs: TopicImage['configs']): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `settings of unknown topic ${topicId}`)
@@ -88,7 +88,7 @@ export class ImageDraft {
     for (const { partition } of partitions) this.#touched.get(topicId)!.add(partition)
   }
 
-  /** Replaces the live settings of a node, or with null those of all nodes. */
+  /** Replaces a node's dynamic configs, or the cluster-wide defaults if `brokerId` is null. */
   setBrokerConfigs(brokerId: NodeId | null, configs: ReadonlyMap<string, string>): void {
     this.#brokerConfigs ??= new Map(this.#base.brokerConfigs)
     if (configs.size === 0) this.#brokerConfigs.delete(brokerId)
@@ -122,12 +122,11 @@ export class ImageDraft {
     this.#touched.get(topicId)!.add(partition.partition)
   }
 
-  /** All topics, as they are now. */
   topics(): Iterable<TopicImage> {
     return (this.#topics ?? this.#base.topics).values()
   }
 
-  /** The topics that this draft added or changed, with the partitions it set in each. */
+  /** The topics that this draft added or changed, each with its changed partitions. */
   *touched(): Iterable<{ readonly topic: TopicImage; readonly partitions: readonly PartitionImage[] }> {
     for (const [topicId, indexes] of this.#touched) {
       const topic = this.topic(topicId)!
@@ -135,7 +134,7 @@ export class ImageDraft {
     }
   }
 
-  /** The image after the changes. The draft must not be used any more. */
+  /** Returns the new image. The draft must not be used afterwards. */
   finish(metadataOffset: MetadataOffset): ClusterImage {
     return {
       metadataOffset,

@@ -1,5 +1,5 @@
-// Turns an image into snapshot records and back. Both ways keep the order of maps: decisions that iterate over them must not
-// depend on whether a node read the whole log or began with a snapshot (RAFT-33).
+// Converts an image to snapshot records and back. Map order is preserved, so that decisions do not depend on whether a node
+// replayed the log or loaded a snapshot (RAFT-33).
 import { unreachable } from '../base/assert.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName } from '../model/ids.ts'
@@ -49,10 +49,7 @@ function* statesOf(image: ClusterImage): Generator<SnapshotRecord> {
   yield* accessRecordsOf(image)
 }
 
-/**
- * The image of these records.
- * @throws VltavaError CORRUPT_MESSAGE when they are not a whole snapshot
- */
+/** @throws VltavaError CORRUPT_MESSAGE if the records are not a complete snapshot */
 export function imageOfRecords(records: Iterable<SnapshotRecord>): ClusterImage {
   const assembly = new ImageAssembly()
   for (const record of records) assembly.add(record)
@@ -67,7 +64,7 @@ class ImageAssembly {
   readonly #deletedTopics = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
   readonly #access = new AccessDraft()
-  /** The partitions of the last topic. */
+  /** The partitions of the most recent topic record. */
   #partitions: PartitionImage[] = []
   #recordsCount = 0
   #hasEnded = false

@@ -1,5 +1,4 @@
-// The records of the metadata log. One Raft entry holds a batch of records that apply together (RAFT-34). Decisions return
-// records, Raft commits them, and image-apply.ts applies them to the image.
+// The record schemas of the metadata log. Each Raft entry holds one batch of records that is applied atomically (RAFT-34).
 
 import { aclSchema } from '../model/acls.ts'
 import {
@@ -34,7 +33,7 @@ import {
   withUnwrittenFallback,
 } from '../schema/schema.ts'
 
-/** The cause of a change: an observation, its observer and its time. `vltava explain` shows it. */
+/** The reason for a change, with the node that observed it and when. Shown by `vltava explain`. */
 const causeSchema = struct({
   kind: oneOf([
     'topic-created',
@@ -57,9 +56,9 @@ const causeSchema = struct({
     'longest-log',
     'leader-handed-over',
   ]),
-  /** The node that observed it. */
+  /** The node that observed the cause. */
   observerId: nodeIdSchema,
-  /** Wall clock of the observer, in milliseconds since the epoch. */
+  /** The observer's wall clock, in milliseconds since the Unix epoch. */
   observedAtMs: integer(0, Number.MAX_SAFE_INTEGER),
   /** The evidence, such as "no heartbeat of broker 2 for 3,012 ms". */
   detail: text(300),
@@ -72,9 +71,9 @@ const replicas = list(nodeIdSchema, REPLICAS_MAX)
 export const droppedTailsSchema = list(
   struct({
     brokerId: nodeIdSchema,
-    /** The leader epoch of the last batch that is left; -1 if none is. */
+    /** The leader epoch of the last remaining batch; -1 if the log is empty. */
     leaderEpoch: leaderEpochOrNoneSchema,
-    /** The exclusive end of the log now. */
+    /** The log end offset after crash recovery. */
     endOffset: offsetSchema,
   }),
   REPLICAS_MAX,
@@ -91,28 +90,28 @@ const voters = list(
   struct({
     nodeId: nodeIdSchema,
     directoryId: directoryIdSchema,
-    /** The URL that the voter announced; null for the first voters of the cluster. */
+    /** The voter's advertised URL; null for the cluster's initial voters. */
     url: nullable(text(500)),
   }),
   VOTERS_MAX,
 )
 
 export const userRecordSchema = struct({
-  /** The user, without `User:`. */
+  /** The user name, without the `User:` prefix. */
   name: userNameSchema,
-  /** At most one for each mechanism. */
+  /** At most one credential per SCRAM mechanism. */
   credentials: credentialsSchema,
 })
 
 export const aclRecordSchema = struct({
-  /** The rule. */
+  /** The ACL binding. */
   acl: aclSchema,
 })
 
 export const quotaRecordSchema = struct({
-  /** The clients that the quotas bind. */
+  /** The clients that the quotas apply to. */
   entity: quotaEntitySchema,
-  /** Each holds for each broker alone. */
+  /** The limits, each enforced per broker. */
   values: quotaValuesSchema,
 })
 
@@ -122,7 +121,7 @@ export const metadataRecordSchema = union({
     clusterId: clusterIdSchema,
     voters,
   }),
-  /** A new run of a broker. Its broker epoch is the metadata offset of this batch. It starts fenced. */
+  /** Registers a new broker incarnation, initially fenced. Its broker epoch is the metadata offset of this batch. */
   'broker-registered': struct({
     brokerId: nodeIdSchema,
     brokerEpoch: brokerEpochSchema,
@@ -130,9 +129,9 @@ export const metadataRecordSchema = union({
     directoryId: directoryIdSchema,
     url: text(500),
     cause: causeSchema,
-    /** Its broker.rack; null: none. */
+    /** The broker's broker.rack; null if not set. */
     rack: rackSchema,
-    /** The newest metadata version that it reads (model/metadata-forms.ts). */
+    /** The highest metadata version that the broker supports (model/metadata-forms.ts). */
     metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
   }),
   'broker-fencing-changed': struct({
@@ -141,7 +140,7 @@ export const metadataRecordSchema = union({
     fenced: boolean(),
     shuttingDown: boolean(),
     cause: causeSchema,
-    /** As in broker-registered, if the controller of the registration was too old to store it; else null. */
+    /** The broker's metadata version, if it registered with a controller too old to store it; otherwise null. */
     metadataVersion: withUnwrittenFallback(nullable(metadataVersionSchema), null),
   }),
   'topic-created': struct({
@@ -161,86 +160,86 @@ export const metadataRecordSchema = union({
     cause: causeSchema,
     /** Whether records count toward the high watermark only once they are fsynced, as with flush.messages 1. */
     synced: boolean(),
-    /** The observers among the replicas: they copy asynchronously and join no ISR. */
+    /** The replicas that are observers: they replicate asynchronously and never join the ISR. */
     observers: replicas,
   }),
-  /** The whole new state of a partition. partitionEpoch must be the previous one + 1. */
+  /** The complete new state of a partition. partitionEpoch must be the previous one + 1. */
   'partition-changed': struct({
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
     isr: replicas,
     leader: nullable(nodeIdSchema),
-    /** Grows with each new leader, and with each new broker epoch of the leader. */
+    /** Incremented for each new leader, and for each new broker epoch of the leader. */
     leaderEpoch: leaderEpochSchema,
     partitionEpoch: partitionEpochSchema,
     cause: causeSchema,
-    /** Eligible leader replicas: outside of the ISR, with every committed record. */
+    /** Eligible leader replicas: outside the ISR, but with every committed record. */
     elr: replicas,
     /** Replicas that left both the ISR and the ELR since the ISR fell below min.insync.replicas. */
     lastKnownElr: replicas,
     /** As in partition-created. Raising flush.messages clears it; the leader sets it again once all records are fsynced. */
     synced: boolean(),
-    /**
-     * Members of the ELR that lost the end of their logs at an unclean start. They are elected only if no other replica can be.
-     */
+    /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
     droppedTails: droppedTailsSchema,
     /** As in partition-created. */
     observers: replicas,
-    /** The new replicas, with which the leader epoch grows; null if they do not change. */
+    /** The new replica list, which also bumps the leader epoch; null if unchanged. */
     replicas: nullable(replicas),
-    /** The present reassignment; null if the partition has none. */
+    /** The reassignment in progress; null if there is none. */
     reassignment: nullable(reassignment),
   }),
-  /** All settings of a topic from now on. The same batch has the resulting changes of its partitions. */
+  /** Replaces all config overrides of a topic. The resulting partition changes are in the same batch. */
   'topic-configs-changed': struct({
     topicId: topicIdSchema,
     configs: list(struct({ name: text(200), value: text(1_000) }), 100),
     cause: causeSchema,
   }),
-  /** A voter of the controller quorum was added or removed. The Raft entry of this record has the same voters. */
+  /** A voter was added to or removed from the controller quorum. The record's Raft entry lists the same voters. */
   'voters-changed': struct({
-    /** The voters from now on. */
+    /** The new voter set. */
     voters,
     cause: causeSchema,
   }),
-  /** All dynamic settings of one node, or of all nodes, from now on. */
+  /** Replaces all dynamic configs of one node, or the cluster-wide defaults. */
   'broker-configs-changed': struct({
-    /** The node; null: the settings for all nodes, which a value of the node itself overrides. */
+    /** The node id; null for the cluster-wide defaults, which per-node values override. */
     brokerId: nullable(nodeIdSchema),
     configs: list(struct({ name: text(200), value: text(1_000) }), 100),
     cause: causeSchema,
   }),
-  /** Cordons a broker, so that it gets no new replicas, or ends that. Its present replicas stay. */
+  /** Cordons or uncordons a broker. A cordoned broker keeps its replicas but is assigned no new ones. */
   'broker-cordon-changed': struct({
     brokerId: nodeIdSchema,
-    /** false: the broker may get new replicas again. */
+    /** False uncordons the broker. */
     cordoned: boolean(),
     cause: causeSchema,
   }),
-  /** Removes a broker and its settings from the metadata. It must be fenced and without replicas. */
+  /** Removes a broker and its dynamic configs. The broker must be fenced and host no replicas. */
   'broker-unregistered': struct({
     brokerId: nodeIdSchema,
-    /** The broker epoch of its last run. */
+    /** The epoch of the broker's last registration. */
     brokerEpoch: brokerEpochSchema,
     cause: causeSchema,
   }),
-  /** Grants a broker the block of producer ids whose number is the metadata offset of this batch. */
+  /** Allocates a block of producer ids to a broker. The block number is the metadata offset of this batch. */
   'producer-ids-allocated': struct({ brokerId: nodeIdSchema }),
-  /** Comes with `__consumer_offsets`. It keeps out older nodes, which would lead its partitions and coordinate nothing. */
+  /**
+   * Written together with `__consumer_offsets`. Locks out older nodes, which could lead its partitions but not coordinate groups.
+   */
   'groups-enabled': struct({}),
-  /** Where Kafka's clients reach a broker, until its next registration. */
+  /** The broker's advertised Kafka listener, valid until its next registration. */
   'kafka-address-changed': struct({
     brokerId: nodeIdSchema,
-    /** host:port; null: nowhere. */
+    /** host:port; null if the broker has no Kafka listener. */
     kafkaAddress: kafkaAddressSchema,
   }),
-  /** All credentials of a user from now on. Without any, the user is deleted. */
+  /** Replaces all credentials of a user. An empty list deletes the user. */
   'user-changed': userRecordSchema,
-  /** A new rule. */
+  /** Adds an ACL. */
   'acl-added': aclRecordSchema,
-  /** The end of a rule. */
+  /** Removes an ACL. */
   'acl-removed': aclRecordSchema,
-  /** All quotas of an entity from now on. */
+  /** Replaces all quotas of an entity. */
   'quota-changed': quotaRecordSchema,
 })
 

@@ -1,4 +1,4 @@
-// Builds the record of every partition change: elects the leader and raises the epochs. All decisions use it.
+// Builds partition-changed records: elects the leader and bumps the epochs, like Kafka's PartitionChangeBuilder.
 import type { NodeId } from '../model/ids.ts'
 import {
   type ClusterImage,
@@ -28,28 +28,27 @@ export interface PartitionTarget {
   readonly partition: PartitionImage
 }
 
-/** The brokers as they are once the whole batch is applied. */
+/** The broker states as they will be after the whole batch is applied. */
 export interface BrokerView {
-  /** Whether a broker serves; only such brokers stay in an ISR and go on to lead. */
+  /** Whether the broker may remain in the ISR and remain leader. */
   readonly serves: (brokerId: NodeId) => boolean
-  /** Whether a broker may be elected: it serves and is not about to stop. */
+  /** Whether the broker may be elected: unfenced and not shutting down. */
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
 export interface PartitionChange extends PartitionTarget {
   readonly brokers: BrokerView
-  /** Brokers whose log may lack committed records: they leave the ISR and the ELR. */
+  /** Brokers whose logs may lack committed records; they are removed from the ISR and ELR. */
   readonly distrusted?: readonly NodeId[]
-  /** Logs that are known to have lost their tail, with newly reported ones. Default: those of the partition. */
+  /** Overrides the partition's dropped tails, to include newly reported ones. */
   readonly droppedTails?: readonly DroppedTail[]
-  /** Whether `unclean.leader.election.enable` of the topic counts; default true. */
+  /** Whether to honor the topic's `unclean.leader.election.enable`. Default true. */
   readonly mayBeUnclean?: boolean
-  /** Whether to elect another leader although the present one stays in the ISR; default false. */
+  /** Elect a new leader even though the current one stays in the ISR. Default false. */
   readonly handsOver?: boolean
   readonly cause: Cause
 }
 
-/** The brokers as the image has them. */
 export function brokersOf(image: ClusterImage): BrokerView {
   return {
     serves: (brokerId) => isServing(image.brokers.get(brokerId)),
@@ -57,7 +56,7 @@ export function brokersOf(image: ClusterImage): BrokerView {
   }
 }
 
-/** The brokers of the image, with one of them changed. */
+/** The image's broker states, with one broker overridden. */
 export function brokersWith(
   image: ClusterImage,
   changed: { readonly brokerId: NodeId; readonly serves: boolean; readonly mayLead: boolean },
@@ -70,16 +69,15 @@ export function brokersWith(
 }
 
 /**
- * The record for a partition after a broker came, went or lost its log; null when nothing changes.
+ * Recomputes a partition's leader, ISR and ELR after a broker changed state or lost its log. Returns null if nothing changes.
  *
- * A broker that does not serve leaves the ISR, even as its last member; below min.insync.replicas it stays eligible. The leader
- * stays while it is in the ISR, unless it hands over. Otherwise the election takes, in the order of the replica list:
- * - an ISR member that may lead;
- * - else an ELR member (see `electFromElr`), which then is the only member of the ISR;
- * - else, where the topic allows unclean elections, any replica that may lead.
+ * A broker that no longer serves leaves the ISR, even as its last member; below min.insync.replicas it moves to the ELR. The
+ * leader is kept while it is in the ISR, unless `handsOver` is set. Otherwise the election picks, in replica order:
+ * - an electable ISR member;
+ * - else an ELR member (see `electFromElr`), which becomes the only ISR member;
+ * - else, if the topic allows unclean elections, any electable replica.
  *
- * Every change raises the partition epoch; a change of leader or replicas also raises the leader epoch. A reassignment that
- * lacked only a leader completes here.
+ * A reassignment that was only waiting for a leader completes here.
  */
 export function changePartition(change: PartitionChange): PartitionChanged | null {
   const { topic, partition, brokers, distrusted = [], handsOver = false } = change
@@ -116,7 +114,7 @@ function mayElectAny({ topic, mayBeUnclean = true }: PartitionChange): boolean {
   return mayBeUnclean && topicConfigOf(topic.configs).uncleanLeaderElection
 }
 
-/** Whether the lost tails held acknowledged records is unknown until a whole log comes back. */
+/** Flags possible data loss: whether the truncated tails held acknowledged records is unknown. */
 function longestLogCause(cause: Cause, longest: DroppedTail, elr: readonly NodeId[]): Cause {
   const { brokerId, leaderEpoch, endOffset } = longest
   const detail =
@@ -130,7 +128,7 @@ function settledRecord(change: PartitionChange, state: PartitionState): Partitio
   return recordOf(change, completed(change, state))
 }
 
-/** Elects a member of the ISR or the ELR, with the leader as the only member of the ISR. */
+/** Elects an ISR or ELR member as the leader and only member of the ISR. */
 function soleLeader(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
@@ -142,8 +140,8 @@ function soleLeader(change: PartitionChange, leader: NodeId): PartitionChanged |
 }
 
 /**
- * Elects a replica that may lack committed records. The log goes on where the new leader's ends, so replicas with those records
- * are no longer eligible; `lastKnownElr` names them while the ISR is too small. An elected observer becomes a voter.
+ * Elects a replica that may lack committed records. Its log becomes authoritative, so the other replicas lose their eligibility
+ * and move to `lastKnownElr`. An elected observer becomes a voter.
  */
 export function uncleanLeader(
   change: PartitionTarget & { readonly cause: Cause },
@@ -175,9 +173,8 @@ export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'la
   Partial<Pick<PartitionImage, 'synced' | 'observers' | 'replicas' | 'reassignment'>>
 
 /**
- * Completes the reassignment if a leader exists and all target voters are in the ISR; else returns the state as it is. The
- * leader stays if it is a target voter; else the first target voter that may lead replaces it. Completion does not wait for
- * observers.
+ * Completes the reassignment if there is a leader and all target voters are in the ISR; otherwise returns `state`. A leader
+ * outside the target is replaced by the first electable target voter. Observers are not waited for.
  */
 export function completed(
   { partition, brokers }: { readonly partition: PartitionImage; readonly brokers: BrokerView },
@@ -196,10 +193,7 @@ export function completed(
   return { ...state, ...ended, leader, isr, elr: [], lastKnownElr: [] }
 }
 
-/**
- * The record that brings a partition into a state; null when it is in that state already. Only ELR members keep their dropped
- * tails.
- */
+/** Returns the record that moves a partition to `state`, or null if nothing changes. */
 export function recordOf(
   change: PartitionTarget & Pick<PartitionChange, 'cause' | 'droppedTails'>,
   state: PartitionState,
@@ -222,8 +216,8 @@ export function recordOf(
 }
 
 /**
- * The record that gives a partition a state, even its present one. The partition epoch always grows, so proposals that the
- * leader made before it knew of the batch no longer count.
+ * Returns the record that moves a partition to `state`, even if nothing changes. It always bumps the partition epoch, which
+ * invalidates the leader's in-flight ISR proposals.
  */
 export function changedTo(
   change: PartitionTarget & Pick<PartitionChange, 'cause' | 'droppedTails'>,
@@ -242,8 +236,8 @@ export function changedTo(
     partition: partition.partition,
     isr,
     leader,
-    // Other replicas, or a higher number that must be in sync, begin a new leader epoch. Otherwise the leader could combine the
-    // ISR from an answer with the old number, and commit records that the controller takes for uncommitted.
+    // A replica change also bumps the leader epoch. Otherwise the leader could combine the ISR from an AlterPartition response
+    // with the old effective min ISR, and commit records that the controller assumes cannot be committed.
     leaderEpoch: partition.leaderEpoch + (endsLeadership ? 1 : 0),
     partitionEpoch: partition.partitionEpoch + 1,
     cause,
@@ -268,7 +262,7 @@ export function* partitionsOf(image: ClusterImage): Iterable<PartitionTarget> {
   }
 }
 
-/** Whether two lists without duplicates hold the same brokers, in any order. */
+/** Whether two duplicate-free lists contain the same brokers, in any order. */
 export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a === b || (a.length === b.length && a.every((brokerId) => b.includes(brokerId)))
 }

@@ -1,5 +1,4 @@
-// Explains the history of one partition: each metadata record that concerns it, as a plain sentence with its cause. The story
-// begins with the first record of the log, so the state before it must be given.
+// Renders the history of one partition for `vltava explain`: each relevant metadata record as a sentence with its cause.
 import type { LeaderEpoch, MetadataOffset, NodeId, TopicPartition } from '../model/ids.ts'
 import type { Reassignment } from './cluster-image.ts'
 import type { Cause, MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
@@ -7,15 +6,15 @@ import { sameMembers } from './partition-change.ts'
 
 export interface StoryEvent {
   readonly metadataOffset: MetadataOffset
-  /** Wall clock of the node that saw the cause, in milliseconds since 1970; null for a record without a cause. */
+  /** The observer's wall clock in Unix milliseconds; null if the record has no cause. */
   readonly observedAtMs: number | null
-  /** The node that saw the cause; null for a record without one. */
+  /** The node that observed the cause; null if the record has no cause. */
   readonly observerId: NodeId | null
-  /** The kind of the cause; null for a record without one. */
+  /** Null if the record has no cause. */
   readonly cause: Cause['kind'] | null
-  /** The change, in plain sentences. */
+  /** A human-readable description of the change. */
   readonly what: string
-  /** The evidence, in words; empty where there is none. */
+  /** The cause's detail text; empty if there is none. */
   readonly why: string
   readonly record: MetadataRecord
 }
@@ -30,7 +29,7 @@ interface PartitionState {
   readonly reassignment: Reassignment | null
 }
 
-/** The state of a partition before the first record. */
+/** What is known of the partition before the first available record. */
 export interface PartitionBefore {
   readonly topicName: string
   readonly replicas: readonly NodeId[]
@@ -41,10 +40,10 @@ export class PartitionStory {
   readonly #events: StoryEvent[] = []
   #topicName: string
   #replicas: readonly NodeId[]
-  /** null until a record tells the state. */
+  /** Null until the first record for this partition. */
   #state: PartitionState | null = null
 
-  /** @param before null where the partition does not exist yet. */
+  /** @param before null if the partition does not exist yet */
   constructor(target: TopicPartition, before: PartitionBefore | null) {
     this.#target = target
     this.#topicName = before?.topicName ?? target.topicId
@@ -55,7 +54,7 @@ export class PartitionStory {
     return this.#events
   }
 
-  /** To be called for every batch of the log, in order. */
+  /** Call for every batch of the metadata log, in order. */
   addBatch(metadataOffset: MetadataOffset, records: readonly MetadataRecord[]): void {
     for (const record of records) {
       const what = this.#sentences(record)
@@ -140,7 +139,7 @@ export class PartitionStory {
   }
 }
 
-/** Used when the log does not tell the state before. */
+/** Describes a change whose previous state is no longer in the log. */
 function firstSentences({
   leader,
   leaderEpoch,

@@ -1,5 +1,5 @@
-// Writes metadata that every node of the cluster can read. Decisions use the newest form. Only here a record gets the form that
-// the oldest node knows, or is refused with the names of the nodes to upgrade.
+// Metadata version gating for rolling upgrades. Decisions always produce the newest record format; this module downgrades records
+// to what the oldest node can read, or rejects the change and names the nodes to upgrade.
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
 import { METADATA_FORMS } from '../model/metadata-forms.ts'
@@ -9,13 +9,13 @@ import type { Cause, MetadataRecord } from './metadata-records.ts'
 type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
-/** A line of the table, with names that the compiler has compared with the records. */
+/** A row of METADATA_FORMS, with its names type-checked against the record schemas. */
 export type FormOfRecords =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }
   | { readonly record: RecordType }
 
-/** The ids of nodes that cannot read metadata of this version; empty when it may be written. */
+/** Returns the ids of the nodes that do not support a metadata version; empty if it may be written. */
 export type NodesBelow = (version: number) => readonly NodeId[]
 
 interface NewCause {
@@ -29,7 +29,7 @@ interface NewField {
   readonly without: unknown
 }
 
-/** The table, indexed for lookups. */
+/** METADATA_FORMS indexed by cause kind and record type. */
 export interface RecordForms {
   readonly causes: ReadonlyMap<Cause['kind'], NewCause>
   readonly records: ReadonlyMap<RecordType, number>
@@ -49,16 +49,15 @@ export function recordFormsOf(table: readonly FormOfRecords[]): RecordForms {
   return { causes, records, fields }
 }
 
-/** The forms of this release. */
 const RECORD_FORMS: RecordForms = recordFormsOf(METADATA_FORMS satisfies readonly FormOfRecords[])
 
-/** The oldest version whose nodes can read this record; 0 for all. */
+/** The lowest metadata version that can read this record. */
 export function versionNeeded(record: MetadataRecord, forms = RECORD_FORMS): number {
   const ofCause = 'cause' in record ? (forms.causes.get(record.cause.kind)?.version ?? 0) : 0
   return Math.max(ofCause, shapeVersion(record, forms))
 }
 
-/** The version that the record needs whatever its cause. */
+/** The metadata version required by the record's type and fields, ignoring its cause. */
 function shapeVersion(record: MetadataRecord, { records, fields }: RecordForms): number {
   let version = records.get(record.type) ?? 0
   for (const { field, without, version: since } of fields.get(record.type) ?? []) {
@@ -68,8 +67,8 @@ function shapeVersion(record: MetadataRecord, { records, fields }: RecordForms):
 }
 
 /**
- * The records as every node can read them.
- * @throws VltavaError UNSUPPORTED_VERSION when a record has no older form
+ * Downgrades records so that every node can read them.
+ * @throws VltavaError UNSUPPORTED_VERSION if a record has no older format
  */
 export function readableRecords(
   records: readonly MetadataRecord[],
@@ -85,7 +84,7 @@ export function readableRecords(
   })
 }
 
-/** The records as a node of this version would read them: kinds that it does not know are left out. */
+/** Downgrades records for a reader of the given version, omitting record types that it does not know. */
 export function recordsAt(
   version: number,
   records: readonly MetadataRecord[],
@@ -107,16 +106,16 @@ function withKnownCause(record: RecordWithCause, below: NodesBelow, { causes }: 
   return { ...record, cause: { ...record.cause, kind } }
 }
 
-/** A node of the quorum as the controller knows it. */
+/** A quorum member and the metadata version that it supports. */
 export interface QuorumMember {
   readonly nodeId: NodeId
-  /** As of the last connection to it; null when this controller has had none. */
+  /** From the last connection to the node; null if there has been none. */
   readonly metadataVersion: number | null
 }
 
 /**
- * The registered brokers and members of the quorum that cannot read metadata of a version. Empty once the log holds that
- * version, as older nodes are refused then.
+ * The brokers and quorum members that do not support a metadata version. Empty once the log contains that version, since older
+ * nodes are rejected from then on.
  */
 export function nodesBelow(
   image: ClusterImage,
@@ -135,7 +134,7 @@ export function nodesBelow(
     .toSorted((a, b) => a - b)
 }
 
-/** @throws VltavaError UNSUPPORTED_VERSION when a node cannot read metadata that the log holds already */
+/** @throws VltavaError UNSUPPORTED_VERSION if the node does not support the log's metadata version */
 export function checkReads(
   image: Pick<ClusterImage, 'metadataVersion'>,
   node: { readonly nodeId: NodeId; readonly metadataVersion: number },

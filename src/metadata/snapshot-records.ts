@@ -1,5 +1,5 @@
-// The records of a metadata snapshot. Each holds a part of the image, not a change. The compiler checks that they have all fields
-// of the image. Append a new field of the image here, with a fallback.
+// The record schemas of a metadata snapshot. They hold state rather than changes, and the compiler checks that they cover every
+// image field. Append new image fields here, with a fallback.
 import {
   brokerEpochSchema,
   clusterIdSchema,
@@ -55,13 +55,13 @@ const brokerFields: FieldsOf<BrokerImage> = {
   url: text(500),
   fenced: boolean(),
   shuttingDown: boolean(),
-  /** -1: never unfenced. */
+  /** -1 if the broker was never unfenced. */
   unfencedEpoch: integer<BrokerEpoch>(-1, Number.MAX_SAFE_INTEGER),
   stateOffset: metadataOffsetSchema,
   rack: rackSchema,
   cordoned: withUnwrittenFallback(boolean(), false),
   metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
-  /** host:port of its Kafka listener; null: none. */
+  /** host:port of the broker's Kafka listener, or null. */
   kafkaAddress: kafkaAddressSchema,
 }
 
@@ -81,7 +81,7 @@ const partitionFields: FieldsOf<PartitionImage> = {
 }
 
 export const snapshotRecordSchema = union({
-  /** The first record: the last applied offset and the data of the cluster itself. */
+  /** The header record: the last applied offset and the cluster-level state. */
   snapshot: struct({
     metadataOffset: metadataOffsetSchema,
     clusterId: nullable(clusterIdSchema),
@@ -89,7 +89,7 @@ export const snapshotRecordSchema = union({
     metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
   }),
   broker: struct(brokerFields),
-  /** The records of its partitions follow in order. */
+  /** Followed by the topic's partition records, in order. */
   topic: struct({
     topicId: topicIdSchema,
     name: text(TOPIC_NAME_MAX_CHARACTERS),
@@ -102,16 +102,13 @@ export const snapshotRecordSchema = union({
     /** The number of records before this one. */
     recordsCount: integer(1, Number.MAX_SAFE_INTEGER),
   }),
-  /** The dynamic settings of a node; null: those for all nodes. */
+  /** The dynamic configs of a node, or the cluster-wide defaults if brokerId is null. */
   'broker-configs': struct({
     brokerId: nullable(nodeIdSchema),
     configs: list(struct({ name: text(200), value: text(1_000) }), 100),
   }),
-  /** A user. */
   'user-changed': userRecordSchema,
-  /** A rule. */
   'acl-added': aclRecordSchema,
-  /** The quotas of an entity. */
   'quota-changed': quotaRecordSchema,
 })
 

@@ -1,6 +1,5 @@
-// The image that the active controller decides on: the committed one with every batch proposed in this term. The committed image
-// alone would, for example, elect a replica that a pending ISR shrink removes. The controller drops it when it steps down, as
-// proposed batches may then be lost.
+// The committed image plus every batch proposed in this term, on which the active controller decides. With the committed image
+// alone it could, for example, elect a replica that a pending ISR shrink removes. Discarded when the controller steps down.
 import type { MetadataOffset } from '../model/ids.ts'
 import type { ClusterImage } from './cluster-image.ts'
 import { applyBatch } from './image-apply.ts'
@@ -9,7 +8,7 @@ import type { MetadataRecord } from './metadata-records.ts'
 export class SpeculativeImage {
   #image: ClusterImage
 
-  /** @param committed the image of everything up to the last entry of the Raft log. */
+  /** @param committed must include the last entry of the Raft log */
   constructor(committed: ClusterImage) {
     this.#image = committed
   }
@@ -24,8 +23,8 @@ export class SpeculativeImage {
   }
 
   /**
-   * The image with this batch. Only `accept` makes it current, so a batch that the log refuses leaves no trace.
-   * @throws AssertionError when the batch breaks an invariant; then it must not be proposed.
+   * Returns the image with this batch applied, without making it current, since Raft may still reject the batch.
+   * @throws AssertionError if the batch violates an invariant and must not be proposed
    */
   preview(records: readonly MetadataRecord[]): ClusterImage {
     return applyBatch(this.#image, records, this.nextOffset)

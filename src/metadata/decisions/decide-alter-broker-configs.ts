@@ -1,4 +1,4 @@
-// Changes settings of nodes while they run. Each node follows the settings in the metadata that it applies.
+// Alters dynamic broker configs. Each node picks up the new values when it applies the metadata.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
@@ -7,14 +7,13 @@ import { type ConfigChange, type ConfigsAltered, differenceOf, namedOnce } from 
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface AlterBrokerConfigs {
-  /** The id of a node, or empty for all nodes. */
+  /** A node id, or the empty string for the cluster-wide default. */
   readonly name: string
   readonly changes: readonly ConfigChange[]
-  /** Only checks the change. */
   readonly validateOnly: boolean
 }
 
-/** @throws VltavaError INVALID_CONFIG; INVALID_REQUEST for a broker that is not known */
+/** @throws VltavaError INVALID_CONFIG; INVALID_REQUEST for an unknown broker */
 export function decideAlterBrokerConfigs(
   context: DecisionContext,
   request: AlterBrokerConfigs,
@@ -37,8 +36,8 @@ export function decideAlterBrokerConfigs(
 }
 
 /**
- * The node that a name means; null: all nodes. A node that is only a controller has settings as well.
- * @throws VltavaError INVALID_REQUEST where the node is not known
+ * Parses a config resource name as the id of a broker or controller; null means cluster-wide.
+ * @throws VltavaError INVALID_REQUEST for an unknown node
  */
 function nodeNamed(image: ClusterImage, name: string): NodeId | null {
   if (name === '') return null
@@ -60,7 +59,7 @@ function changedConfigs(
   changes: readonly ConfigChange[],
 ): ReadonlyMap<string, string> {
   const after = new Map(before)
-  // Settings of an older or newer version can be removed, whatever they are.
+  // A stored config can always be deleted, even if this release does not know its name.
   const known = (name: string): string => (before.has(name) ? name : checkedLiveName(name))
   namedOnce(changes.map(({ name }) => known(name)))
   for (const { name, value } of changes) {

@@ -1,9 +1,8 @@
-// Changes settings of a topic while it is in use. The changes of its partitions stand in the same batch.
+// Alters topic configs. The resulting partition changes are in the same batch.
 //
-// Where the number that min.insync.replicas asks for changes, the partition epoch grows even if nothing else does, because the
-// answer to an ISR proposal may overtake the metadata. A leader that combines that answer with the old number could commit with
-// too few members, while the controller already keeps the replicas that left as eligible. The same holds for flush.messages and
-// `synced`.
+// A change of the effective min.insync.replicas always bumps the partition epoch, because an AlterPartition response may overtake
+// the metadata. A leader that combined that response with the old minimum could commit with too few replicas, while the
+// controller already keeps the removed ones in the ELR. The same applies to flush.messages and `synced`.
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
@@ -22,14 +21,13 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface ConfigChange {
   readonly name: string
-  /** null: back to the default. */
+  /** Null resets the config to its default. */
   readonly value: string | null
 }
 
 export interface AlterTopicConfigs {
   readonly topic: string
   readonly changes: readonly ConfigChange[]
-  /** Only checks the change. */
   readonly validateOnly: boolean
 }
 
@@ -68,7 +66,10 @@ export function decideAlterTopicConfigs(
   return { records, response: { metadataOffset: context.nextOffset } }
 }
 
-/** Other values would delete positions, refuse the coordinator's batches, or remove tombstones while it loads. */
+/**
+ * Changing these on the offsets topic could delete committed offsets, reject the coordinator's batches, or remove tombstones
+ * during a load.
+ */
 function checkKeepsGroups(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): void {
   for (const name of ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']) {
     if (before.get(name) !== after.get(name))
@@ -97,7 +98,7 @@ function changedConfigs(
   return after
 }
 
-/** @throws VltavaError INVALID_CONFIG where no setting is named, or one is named twice */
+/** @throws VltavaError INVALID_CONFIG if the list is empty or has duplicates */
 export function namedOnce(names: readonly string[]): void {
   if (names.length === 0) throw new VltavaError('INVALID_CONFIG', 'Name at least one setting to change.')
   const twice = names.find((name, i) => names.indexOf(name) !== i)
@@ -106,8 +107,8 @@ export function namedOnce(names: readonly string[]): void {
 }
 
 /**
- * The changed settings in words; empty where nothing changed.
- * @param unset words for a setting without a value
+ * Describes the changed configs for the metadata log; empty if nothing changed.
+ * @param unset the text to show for a config without a value
  */
 export function differenceOf(
   before: ReadonlyMap<string, string>,
@@ -148,8 +149,8 @@ function partitionUnder(
 }
 
 /**
- * With another min.insync.replicas a leader may commit records that ELR members lack, so they leave the ELR. Without a leader
- * nothing can be committed before one of them is elected: they stay, or a setting would make acknowledged records unreachable.
+ * A new min.insync.replicas may let the leader commit records that ELR members lack, so the ELR is cleared. A leaderless
+ * partition keeps its ELR: it commits nothing, and would otherwise have no electable replica left.
  */
 function eligibleUnder(
   partition: PartitionImage,

@@ -1,5 +1,5 @@
-// Decides changes of the in-sync replica set (ISR), which the leader of a partition proposes. The order of the checks is Kafka's
-// and matters: each error tells the leader something else, and only after INELIGIBLE_REPLICA may it roll back and try again.
+// Handles AlterPartition, a leader's proposal to change the ISR. The checks run in Kafka's order, which matters: the leader
+// reacts differently to each error, and may roll back and retry after INELIGIBLE_REPLICA.
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, TopicPartition } from '../../model/ids.ts'
@@ -14,7 +14,7 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 interface IsrMember {
   readonly brokerId: NodeId
-  /** The broker epoch under which the leader saw the member fetch. */
+  /** The broker epoch in the member's last fetch from the leader. */
   readonly brokerEpoch: BrokerEpoch
 }
 
@@ -29,7 +29,7 @@ export interface IsrProposal extends TopicPartition {
 }
 
 export interface AlterPartition {
-  /** The id that the connection proved. */
+  /** Taken from the authenticated connection. */
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
   readonly partitions: readonly IsrProposal[]
@@ -45,8 +45,8 @@ export type AlterPartitionAnswer =
   | { readonly error: null; readonly partition: PartitionImage }
 
 /**
- * Decides the proposals in order, each on the result of the ones before.
- * @throws VltavaError STALE_BROKER_EPOCH when the sender is not the registered run of the broker
+ * Processes the proposals in order; each sees the effects of the previous ones.
+ * @throws VltavaError STALE_BROKER_EPOCH if the sender's epoch is not the registered one
  */
 export function decideAlterPartition(
   context: DecisionContext,
@@ -79,7 +79,7 @@ export function decideAlterPartition(
   return { records, response }
 }
 
-/** The error for a leader whose epoch ended because its own change completed a reassignment; null: it leads on. */
+/** Returns NEW_LEADER_ELECTED if the ISR change completed a reassignment and so bumped the leader epoch; otherwise null. */
 function endedLeadership(
   topic: TopicImage,
   { partition, leader, leaderEpoch }: PartitionImage,
@@ -178,8 +178,8 @@ function ineligibleMember(
 }
 
 /**
- * Why the partition cannot be marked as synced; null when it can, or when the leader did not ask. The leader has applied the
- * settings of this partition epoch, so a correct one does not ask in vain.
+ * Validates a request to mark the partition as synced; null if it is valid or was not made. A correct leader never fails this
+ * check, since it has applied the configs of this partition epoch.
  */
 function syncProblem(
   what: string,
@@ -201,7 +201,7 @@ function ineligibility(member: BrokerImage | undefined, seenEpoch: BrokerEpoch):
   if (member === undefined) return 'is not registered'
   if (member.fenced) return 'is fenced'
   if (member.shuttingDown) return 'is stopping'
-  // A request that was delayed across a restart of the member may describe a log that was lost with the disk (KIP-903).
+  // A request delayed across a restart of the member may describe a log that was lost with its disk (KIP-903).
   if (member.brokerEpoch !== seenEpoch) {
     return `has restarted: it was seen under broker epoch ${seenEpoch}, the registered one is ${member.brokerEpoch}`
   }
@@ -225,7 +225,7 @@ function isrChange(
   const kind =
     synced === partition.synced ? (grows ? 'replica-caught-up' : 'replica-lagging') : 'synced-again'
   const cause = causeOf(context, kind, proposal.reason)
-  // A member removed for its lag holds all committed records, as long as the ISR is too small to commit more.
+  // A replica removed for lag stays eligible while the ISR is too small to commit more records.
   const eligible = eligibleAfter(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted: [] })
   const target = { topic, partition, brokers: brokersOf(context.image) }
   return recordOf(

@@ -1,5 +1,5 @@
-// Removes a broker in two steps. Cordoning keeps new replicas away from it. Once it hosts nothing and has stopped, unregistering
-// makes the cluster forget it.
+// Decommissions a broker in two steps: cordon it so that it gets no new replicas, then unregister it once it is empty and
+// stopped.
 import { VltavaError } from '../../model/errors.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { BrokerImage, ClusterImage } from '../cluster-image.ts'
@@ -12,11 +12,13 @@ export interface BrokerChanged {
 
 export interface CordonBroker {
   readonly brokerId: NodeId
-  /** false: uncordon. */
+  /** False uncordons the broker. */
   readonly cordoned: boolean
 }
 
-/** Whether the controller hears a run of a broker. `unknown`: the controller has just become active and may hear it soon. */
+/**
+ * Whether the controller is in contact with a broker incarnation. `unknown`: the controller became active too recently to tell.
+ */
 export type RunContact = 'heard' | 'silent' | 'unknown'
 
 export interface UnregisterBroker {
@@ -45,8 +47,8 @@ export function decideCordonBroker(
 }
 
 /**
- * Forgets a broker that has stopped and hosts nothing, with its settings. If it comes back, it registers as a new broker.
- * @throws VltavaError BROKER_ID_NOT_REGISTERED; INVALID_REQUEST while it is not fenced, may still run, or hosts replicas
+ * Removes a stopped, empty broker and its dynamic configs. If it returns, it registers as a new broker.
+ * @throws VltavaError BROKER_ID_NOT_REGISTERED; INVALID_REQUEST if it is unfenced, may still be running, or hosts replicas
  */
 export function decideUnregisterBroker(
   context: DecisionContext,
@@ -73,7 +75,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
   )
 }
 
-/** A process ends itself when it learns that its broker is unregistered. */
+/** The broker must be stopped, because a running process exits when it learns that it was unregistered. */
 function runningProblem({ fenced, url }: BrokerImage, contact: RunContact): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (contact === 'silent') return null
@@ -83,7 +85,7 @@ function runningProblem({ fenced, url }: BrokerImage, contact: RunContact): stri
         'Ask again once broker.session.timeout.ms has passed.'
 }
 
-/** A partition with a replica on an unknown broker could never be fully replicated again. */
+/** The broker must be empty, because a replica on an unregistered broker could never catch up. */
 function hostingProblem(image: ClusterImage, brokerId: NodeId): string | null {
   let replicas = 0
   let first: string | null = null

@@ -1,4 +1,4 @@
-// Adds Kafka's rules to the decisions about topics: a trial run, deletion by id, and no growth by nothing.
+// Topic operations with Kafka's semantics: validateOnly, deletion by topic id, and an error if the partition count does not grow.
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, TopicId } from '../../model/ids.ts'
 import { type CreatePartitions, decideCreatePartitions } from './decide-create-partitions.ts'
@@ -16,7 +16,7 @@ export type TopicChange =
   | ({ readonly type: 'grow' } & CreatePartitions)
   | { readonly type: 'delete'; readonly topicId: TopicId }
 
-/** @throws VltavaError of the decision for that change; UNKNOWN_TOPIC_ID */
+/** @throws VltavaError the errors of the underlying operation; UNKNOWN_TOPIC_ID */
 export function decideChangeTopic(
   context: PlacingContext,
   { change, validateOnly }: { readonly change: TopicChange; readonly validateOnly: boolean },

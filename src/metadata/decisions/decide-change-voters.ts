@@ -10,7 +10,7 @@ export interface VotersChanged {
 }
 
 export type VoterChangeRequest = VoterChange & {
-  /** The address of the added voter. */
+  /** The URL of the voter being added. */
   readonly url: string | null
 }
 

@@ -1,4 +1,4 @@
-// Adds partitions to a topic. A topic never gets fewer, as the records of removed partitions would be lost.
+// Adds partitions to a topic. The count never shrinks, since that would lose records.
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
@@ -17,9 +17,9 @@ import { causeOf, type Decision } from './decision.ts'
 
 export interface CreatePartitions {
   readonly topic: string
-  /** Partitions of the topic after the change. */
+  /** The new total number of partitions. */
   readonly partitions: number
-  /** Default: the controller places the replicas. */
+  /** Manual replica assignment; by default the controller places the replicas. */
   readonly assignments?: Assignments | null
 }
 
@@ -29,10 +29,9 @@ export interface PartitionsCreated {
 }
 
 /**
- * Adds partitions up to the wanted number. The new ones have as many replicas and observers as the first partition, and continue
- * its placement.
+ * New partitions get as many replicas and observers as partition 0, and continue its placement pattern.
  * @throws VltavaError INVALID_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR,
- * INVALID_REPLICA_ASSIGNMENT; BROKER_FENCED while the brokers that it needs may still be starting
+ * INVALID_REPLICA_ASSIGNMENT; BROKER_FENCED while the required brokers may still be starting
  */
 export function decideCreatePartitions(
   context: PlacingContext,
@@ -91,7 +90,7 @@ function checkCount({ name, partitions: { length: existing } }: TopicImage, want
   }
 }
 
-/** The replicas of the first partition, or the target of their move. */
+/** The replicas of partition 0, or its target replicas during a reassignment. */
 function replicasOfFirst({ partitions }: TopicImage): readonly NodeId[] {
   const { replicas, reassignment } = partitions[0]!
   return reassignment?.target ?? replicas

@@ -1,5 +1,4 @@
-// Creates a topic. Its random id and placement are drawn here and stand in the records, so every node applies the same topic
-// (RAFT-33).
+// Creates a topic. The random topic id and placement are stored in the records, so applying them is deterministic (RAFT-33).
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -22,14 +21,14 @@ export interface CreateTopic {
   readonly name: string
   readonly partitions: number
   /**
-   * Without the observers. null: 3, or fewer where too few brokers may take replicas beside the observers. Brokers that are away
-   * count, and in a new cluster also those that have yet to register.
+   * Excludes observers. Null means 3, capped by the number of uncordoned brokers left after the observers. Fenced brokers count,
+   * and in a new cluster so do those expected to register.
    */
   readonly replicationFactor: number | null
   readonly configs: readonly { readonly name: string; readonly value: string }[]
   /** Asynchronous replicas of each partition, in addition to the replication factor. Default 0. */
   readonly observers?: number
-  /** They also set the replication factor. Default: the controller places the replicas. */
+  /** Manual replica assignment, which also sets the replication factor. By default the controller places the replicas. */
   readonly assignments?: Assignments | null
 }
 
@@ -40,7 +39,7 @@ export interface TopicCreated {
   readonly metadataOffset: MetadataOffset
 }
 
-/** The facts that decide the placement of replicas. */
+/** A decision context with the extra inputs for replica placement. */
 export interface PlacingContext extends DecisionContext {
   readonly random: Random
   /** Brokers that may register soon. Default: none. */
@@ -56,7 +55,7 @@ export function decideCreateTopic(context: PlacingContext, request: CreateTopic)
   return decideNamedTopic(context, request)
 }
 
-/** Like `decideCreateTopic`, for any name. */
+/** Like `decideCreateTopic`, without validating the name; used for internal topics. */
 export function decideNamedTopic(context: PlacingContext, request: CreateTopic): Decision<TopicCreated> {
   const { image, random } = context
   const { name } = request
@@ -102,8 +101,8 @@ export function decideNamedTopic(context: PlacingContext, request: CreateTopic):
 }
 
 /**
- * The record of a new partition. Replicas beyond the replication factor are observers. A broker that is away or stopping starts
- * outside of the ISR.
+ * Builds a partition-created record. Replicas beyond the replication factor are observers, and inactive brokers start outside the
+ * ISR.
  */
 export function partitionCreated(
   created: Pick<MetadataRecordOf<'partition-created'>, 'topicId' | 'partition' | 'cause' | 'synced'>,
@@ -117,7 +116,7 @@ export function partitionCreated(
   const isAlive = (brokerId: NodeId): boolean => isActive(image.brokers.get(brokerId))
   const alive = placed.replicas.filter(isAlive)
   const away = placed.replicas.filter((brokerId) => !isAlive(brokerId))
-  // While enough live brokers can vote, the brokers that are away become observers.
+  // If enough brokers are active to fill the replication factor, the inactive ones become the observers.
   const replicas = alive.length >= replicationFactor ? [...alive, ...away] : placed.replicas
   const isr = replicas.slice(0, replicationFactor).filter(isAlive)
   return {
@@ -130,7 +129,7 @@ export function partitionCreated(
   }
 }
 
-/** @throws VltavaError INVALID_REPLICATION_FACTOR; BROKER_FENCED where it may succeed soon */
+/** @throws VltavaError INVALID_REPLICATION_FACTOR; BROKER_FENCED if a retry may succeed soon */
 export function checkedReplicationFactor(
   { image, awaited = NONE_AWAITED }: Pick<PlacingContext, 'image' | 'awaited'>,
   request: { readonly replicationFactor: number | null; readonly observersCount: number },
@@ -184,7 +183,7 @@ function stateOf({ fenced, shuttingDown, cordoned }: BrokerImage): string {
   return cordoned ? `${state}, cordoned` : state
 }
 
-/** @throws VltavaError INVALID_PARTITIONS when a broker would host too many replicas with those that are placed. */
+/** @throws VltavaError INVALID_PARTITIONS if the new replicas would put a broker over its replica limit */
 export function checkBrokerLoad(
   { image, replicasMax }: Pick<DecisionContext, 'image' | 'replicasMax'>,
   placed: readonly (readonly NodeId[])[],

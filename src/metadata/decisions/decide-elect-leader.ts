@@ -1,5 +1,5 @@
-// Elects leaders by order of an operator, and returns leaderships to preferred replicas. An election that could lose records
-// needs an explicit order, and the metadata log marks it as possible data loss.
+// Manual and preferred leader elections. An unclean election must be requested explicitly, and is marked as possible data loss in
+// the metadata log.
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
@@ -18,12 +18,12 @@ import type { MetadataRecord } from '../metadata-records.ts'
 import { type PartitionChanged, type PartitionTarget, recordOf, uncleanLeader } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
-/** `preferred`: the first replica. `replica`: the named one. `unclean`: one that may lack committed records. */
+/** `preferred`: the first replica. `replica`: a specific replica. `unclean`: a replica that may lack committed records. */
 type ElectionKind = 'preferred' | 'replica' | 'unclean'
 
 export interface ElectLeaders {
   readonly topic: string
-  /** null: all partitions of the topic. */
+  /** Null means all partitions of the topic. */
   readonly partitions: readonly PartitionIndex[] | null
   readonly election: ElectionKind
   /** The broker to elect; null with `preferred`. With `unclean`, null chooses the best live replica. */
@@ -37,12 +37,12 @@ interface ElectionError {
 
 interface ElectedLeader {
   readonly partition: PartitionIndex
-  /** Why nothing was changed; null when the wanted replica leads. */
+  /** Null if the requested replica is now the leader. */
   readonly error: ElectionError | null
-  /** The leader after the call. */
+  /** The leader after the election. */
   readonly leader: NodeId | null
   readonly leaderEpoch: LeaderEpoch
-  /** Whether it was elected uncleanly: acknowledged records may be lost. */
+  /** Whether the election was unclean, so that acknowledged records may be lost. */
   readonly unclean: boolean
 }
 
@@ -65,7 +65,7 @@ export function decideElectLeaders(
     )
   }
   const records: MetadataRecord[] = []
-  // Each partition once: a second change would have to build on the first.
+  // Deduplicate: a second record for the same partition would have to build on the first.
   const wanted = new Set(request.partitions ?? topic.partitions.map(({ partition }) => partition))
   const partitions = [...wanted].map((index) => {
     const partition = topic.partitions[index]
@@ -88,7 +88,7 @@ export function decideElectLeaders(
   return { records, response: { metadataOffset, partitions } }
 }
 
-/** Moves leaderships to preferred replicas that are in sync, alive and as able as the leader. */
+/** Elects each preferred replica that is active, in the ISR, and as healthy as the current leader. */
 export function decidePreferredLeaders(
   context: DecisionContext,
   conditions: BrokerConditions,
@@ -108,8 +108,8 @@ export function decidePreferredLeaders(
 }
 
 /**
- * Whether a hand-over could take the leadership away again, because of a full disk or a link that only the preferred replica
- * lost.
+ * Whether the preferred replica would lose leadership again, because its disk is full or it cannot reach a replica that the
+ * current leader can.
  */
 function wouldHandOver(
   preferred: NodeId,
@@ -120,7 +120,7 @@ function wouldHandOver(
   return conditions.isFull(preferred) || votersOf(partition).some(misses)
 }
 
-/** Whether a live broker does not lead a partition whose preferred replica it has. It may have to catch up first. */
+/** Whether some partition is led by another broker although its preferred replica is active (but possibly not in sync). */
 export function hasLeadershipsToReturn(image: ClusterImage): boolean {
   for (const { partitions } of image.topics.values()) {
     for (const partition of partitions) {
@@ -157,9 +157,8 @@ function elect(
 }
 
 /**
- * Unclean elections are only for partitions without a leader, as a leader serves every acknowledged record. A live eligible
- * replica would lead already, so every live replica may lack records. Among logs that lost their tails, the longest is the best
- * choice.
+ * Allowed only for leaderless partitions. An active eligible replica would already be leader, so every candidate may lack
+ * records. Prefers the longest of the logs that crash recovery truncated.
  */
 function electUncleanly(
   context: DecisionContext,
@@ -201,7 +200,7 @@ function mayLead(image: ClusterImage, target: PartitionTarget, brokerId: NodeId)
   return problemOf(image, target, brokerId) === null
 }
 
-/** Why a replica cannot be elected without losing records, and the remedy; null when it can. */
+/** Explains why a replica cannot be elected cleanly, with the remedy; null if it can. */
 function problemOf(image: ClusterImage, { partition }: PartitionTarget, brokerId: NodeId): string | null {
   if (!partition.replicas.includes(brokerId)) {
     return `is none of its replicas [${partition.replicas.join(', ')}].`

@@ -1,5 +1,5 @@
-// Fences a broker that seems to be gone. The same batch moves its leaderships and takes it out of every ISR. Where the remaining
-// ISR is too small, the broker stays eligible (KIP-966).
+// Fences a broker that appears to be down. The same batch moves its leaderships and removes it from every ISR; below
+// min.insync.replicas it moves to the ELR (KIP-966).
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { brokersWith, changePartition, partitionsOf } from '../partition-change.ts'
@@ -7,14 +7,14 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface FenceBroker {
   readonly brokerId: NodeId
-  /** The run to fence; a later run is not affected. */
+  /** Only this broker epoch is fenced; a later registration is not affected. */
   readonly brokerEpoch: BrokerEpoch
   readonly evidence: 'heartbeat-missed' | 'link-closed'
-  /** The evidence in words, such as "no heartbeat of broker 2 for 3012 ms". */
+  /** A human-readable reason, such as "no heartbeat of broker 2 for 3012 ms". */
   readonly detail: string
 }
 
-/** Returns no records when that run is fenced already or a later one has registered. */
+/** Returns no records if the broker is already fenced or has re-registered. */
 export function decideFenceBroker(
   context: DecisionContext,
   { brokerId, brokerEpoch, evidence, detail }: FenceBroker,

@@ -1,5 +1,5 @@
-// Replaces a live leader that cannot commit: its disk is full, or it lost the links to too many followers. An eligible replica
-// takes over where it can do better. A leadership moves again only when links or disks change, so it never goes back and forth.
+// Replaces a live leader that cannot commit, because its disk is full or it cannot reach enough followers. Leadership moves only
+// to an eligible replica that can commit, so it does not flap while conditions stay the same.
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerConditions } from '../broker-conditions.ts'
 import { type ClusterImage, isEligible, type PartitionImage, votersOf } from '../cluster-image.ts'
@@ -8,16 +8,16 @@ import type { MetadataRecord } from '../metadata-records.ts'
 import { brokersOf, changePartition, type PartitionTarget } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
-/** A batch of records has a limit; the next heartbeat brings the rest. */
+/** Keeps the metadata batch within its size limit; the next heartbeat continues with the rest. */
 const HAND_OVERS_AT_ONCE = 1_000
 
 /**
- * Each heartbeat asks for hand-overs, and a link or a disk can fail for days. So after a search without a result, the partitions
- * are searched again only when the image or the conditions have changed.
+ * Caches a negative result of `decideHandOvers` until the image or the broker health changes. It runs on every heartbeat, and a
+ * network or disk failure can last for days.
  */
 export class HandOvers {
   readonly #conditions: BrokerConditions
-  /** The image and conditions of the last search that found none. */
+  /** The inputs of the last scan that found nothing to do. */
   #settled: { readonly image: ClusterImage; readonly revision: number } | null = null
 
   constructor(conditions: BrokerConditions) {
@@ -36,7 +36,7 @@ export class HandOvers {
   }
 }
 
-/** Returns no records when every leader can commit or has no better successor. */
+/** Returns no records if every leader can commit or has no better successor. */
 export function decideHandOvers(context: DecisionContext, conditions: BrokerConditions): Decision<null> {
   const records: MetadataRecord[] = []
   if (conditions.areAllWell) return { records, response: null }
@@ -59,7 +59,7 @@ interface Situation {
 
 interface Candidate {
   readonly brokerId: NodeId
-  /** Replicas with a sound link to this one and room for records, itself included. */
+  /** The replicas that this candidate can reach and that have free disk space, including itself. */
   readonly partners: readonly NodeId[]
 }
 
@@ -80,7 +80,7 @@ function handOver(context: DecisionContext, situation: Situation): MetadataRecor
   const successor = bestOf(alive, situation)
   if (successor === null || successor.partners.length < minIsr) return null
   const { partners } = successor
-  // A replica that cannot follow would only delay commits. It stays only where the ISR would be too small without it.
+  // A replica that cannot follow the new leader would only delay commits. Keep it only if the ISR would otherwise be too small.
   const isEnough = isr.filter((brokerId) => partners.includes(brokerId)).length >= minIsr
   const stays = (brokerId: NodeId): boolean =>
     partners.includes(brokerId) || (!isEnough && brokerId !== leader)
@@ -98,11 +98,11 @@ function handOver(context: DecisionContext, situation: Situation): MetadataRecor
     handsOver: true,
     cause: causeOf(context, 'leader-handed-over', detail),
   })
-  // The election may refuse a successor whose log lost its tail. The present leader is then better than none.
+  // The election may reject a successor with a truncated log. Keeping the current leader is then better than having none.
   return changed?.leader === successor.brokerId ? changed : null
 }
 
-/** The possible successor with the most partners; null when there is none. */
+/** The eligible successor that can replicate to the most replicas, or null. */
 function bestOf(alive: readonly NodeId[], { target, conditions }: Situation): Candidate | null {
   const { partition } = target
   const leader = partition.leader!
@@ -110,7 +110,7 @@ function bestOf(alive: readonly NodeId[], { target, conditions }: Situation): Ca
   let best: Candidate | null = null
   for (const brokerId of known) {
     if (brokerId === leader || !isEligible(partition, brokerId)) continue
-    // If only one end reports the link as lost, this broker may be the one that has stalled.
+    // If only one side reports the other as unreachable, this candidate may be the one that stalled.
     if (conditions.isLinkDoubtful(brokerId, leader) && !conditions.isLinkLost(brokerId, leader)) continue
     const partners = known.filter((other) => !conditions.isLinkDoubtful(brokerId, other))
     if (partners.length > (best?.partners.length ?? 0)) best = { brokerId, partners }

@@ -1,4 +1,4 @@
-// Decides what a heartbeat changes. Most change nothing; others unfence the broker, report failed logs, or ask to stop.
+// Handles a broker heartbeat. Most produce no records; others unfence the broker, report failed logs, or request a shutdown.
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,
@@ -16,14 +16,14 @@ import { brokersWith, changePartition, type PartitionTarget, partitionsOf } from
 import { versionNeeded } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
-/** A log that lost its tail when it was opened, with its present end. */
+/** A partition whose log tail was truncated by crash recovery, with its new log end. */
 export interface ReportedTail extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
   readonly endOffset: Offset
 }
 
 export interface Heartbeat {
-  /** The id that the connection proved. */
+  /** Taken from the authenticated connection. */
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
   /** The metadata offset up to which the broker has applied the log. */
@@ -31,15 +31,15 @@ export interface Heartbeat {
   readonly wantUnfenced: boolean
   readonly wantShutdown: boolean
   readonly offlineLogs: readonly TopicPartition[]
-  /** Logs with a damaged part that still hold every offset. */
+  /** Logs that contain a corrupt range but whose log end is intact. */
   readonly damagedLogs: readonly TopicPartition[]
-  /** Logs that lost their tail at an unclean start. They count only in the heartbeat that unfences the broker. */
+  /** Logs truncated by crash recovery. Used only in the heartbeat that unfences the broker. */
   readonly droppedTails: readonly ReportedTail[]
-  /** The metadata offset that every other unfenced broker has applied; Infinity without other brokers. */
+  /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
   readonly appliedByOthers: MetadataOffset
-  /** The newest metadata version that the broker reads. */
+  /** The highest metadata version that the broker supports. */
   readonly metadataVersion: number
-  /** host:port of its Kafka listener. Default: none. */
+  /** host:port of the broker's Kafka listener, if any. */
   readonly kafkaAddress?: string | null
 }
 
@@ -63,7 +63,7 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
     changes.push(versionChanged(context, broker, heartbeat))
   }
   if (unfences) changes.push(fencingChanged(broker, { fenced: false, cause: caughtUp(context, broker) }))
-  // A fenced broker reports its logs again when it asks to serve; only that report is complete.
+  // Ignore a fenced broker's log reports: it sends the complete list when it asks to be unfenced.
   if (serves) changes.push(...partitionChanges(context, { broker, unfences, heartbeat }))
   return { records: changes, response: { fenced: !serves, mayShutDown: false } }
 }
@@ -102,7 +102,7 @@ function fencingChanged(
   }
 }
 
-/** The broker registered with an older controller, which did not record the version. */
+/** Records the metadata version of a broker that registered with an older controller, which did not store it. */
 function versionChanged(
   context: DecisionContext,
   broker: BrokerImage,
@@ -115,7 +115,9 @@ function versionChanged(
   })
 }
 
-/** The address waits for the oldest node. Every heartbeat repeats it, so an upgrade needs no second restart (ADR 32). */
+/**
+ * The address is recorded only once all nodes can read it. Every heartbeat repeats it, so no second restart is needed (ADR 32).
+ */
 function addressChanges(
   context: DecisionContext,
   broker: BrokerImage,
@@ -141,11 +143,10 @@ interface Serving {
 }
 
 /**
- * The changes of partitions that a heartbeat brings:
- * - A log that is missing, or whose end is unknown, leaves ISR and ELR: electing it would lose acknowledged records.
- * - A log with damaged parts leaves the ISR where another member can lead. It holds every offset, but some records cannot be
- *   read there.
- * - A broker that is unfenced is elected where it is eligible and no leader exists; with a lost tail only as a last resort
+ * The partition changes caused by a heartbeat:
+ * - A replica whose log is missing or has an unknown end leaves the ISR and ELR; electing it would lose acknowledged records.
+ * - A replica with a corrupt range leaves the ISR if another member can lead.
+ * - A newly unfenced broker is elected for leaderless partitions where it is eligible; with a truncated log only as a last resort
  *   (dropped-tails.ts).
  */
 function partitionChanges(
@@ -197,9 +198,9 @@ function partitionChanges(
 }
 
 /**
- * Finds the reported tail of a partition for which the broker is eligible. Reports count only when the broker is unfenced, as
- * logs lose their tails only at a start. When the same run is unfenced again, only tails that the partition still marks count:
- * elsewhere the replica has been in sync since.
+ * Returns a lookup of the reported dropped tail for each partition where the broker is eligible. Tails are dropped only at
+ * startup, so if the same broker epoch is unfenced a second time, only tails still recorded in the partition count: elsewhere the
+ * replica has been in sync since.
  */
 function tailReports({
   broker,
@@ -239,9 +240,9 @@ function indexOf(partitions: readonly TopicPartition[]): ReadonlyMap<string, Rea
 }
 
 /**
- * The first request moves every leadership that can move, and takes the broker out of the ISR of each partition that another
- * broker can lead. The broker may stop once all others have applied that, so the new leaders serve before the old one is gone
- * (REP-38). Partitions that only this broker can lead stay with it until it stops.
+ * Controlled shutdown. The first request moves the broker's leaderships and removes it from the ISRs, except for partitions that
+ * only it can lead. It may stop once all other brokers have applied that batch, so that the new leaders are already serving
+ * (REP-38).
  */
 function decideShutdown(
   context: DecisionContext,

@@ -1,13 +1,13 @@
-// Makes the internal topic of groups. No release let users have a topic of its name.
+// Creates `__consumer_offsets`. The name has been reserved in every release.
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import { type CreateTopic, decideNamedTopic, type PlacingContext } from './decide-create-topic.ts'
 import type { Decision } from './decision.ts'
 
-/** A new coordinator reads the active segment uncompacted. Kafka's 100 MiB would be a million commits. */
+/** Small, because a new coordinator must replay the uncompacted active segment. Kafka's 100 MiB would hold a million commits. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 
-/** @throws VltavaError as `decideCreateTopic`, except that the topic may exist. */
+/** Idempotent. @throws VltavaError the other errors of `decideCreateTopic` */
 export function decideOffsetsTopic(
   context: PlacingContext,
   { partitions, replicationFactor }: Pick<CreateTopic, 'partitions' | 'replicationFactor'>,
@@ -18,7 +18,7 @@ export function decideOffsetsTopic(
     { name: 'cleanup.policy', value: 'compact' },
     { name: 'segment.bytes', value: String(SEGMENT_BYTES) },
   ]
-  // No group works without this topic, so the memory of the brokers does not count against it.
+  // Consumer groups cannot work without this topic, so it is exempt from the memory-based replica limit.
   const unlimited = { ...context, replicasMax: undefined }
   const { records, response } = decideNamedTopic(unlimited, {
     name: OFFSETS_TOPIC,

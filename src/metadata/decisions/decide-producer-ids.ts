@@ -1,4 +1,4 @@
-// Grants a block of producer ids. A block is named by the metadata offset of its grant, so the image needs no counter.
+// Allocates a block of producer ids. The block number is the record's metadata offset, so the image needs no counter.
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { Decision, DecisionContext } from './decision.ts'
 

@@ -1,5 +1,4 @@
-// Starts or cancels moves of replicas by order of an operator. A move that could lose records or leave too few copies is
-// refused.
+// Starts or cancels partition reassignments. Rejects any that could lose records or leave too few replicas.
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
@@ -28,7 +27,7 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 export interface ReassignPartition {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** The wanted replicas, the preferred leader first; null cancels the move under way. */
+  /** The target replicas, preferred leader first; null cancels the reassignment in progress. */
   readonly replicas: readonly NodeId[] | null
 }
 
@@ -40,7 +39,7 @@ interface ReassignmentError {
 interface PartitionReassigned {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** Why nothing was changed; null where the move is under way, complete or cancelled. */
+  /** Null if the reassignment was started, completed or cancelled. */
   readonly error: ReassignmentError | null
 }
 
@@ -49,7 +48,7 @@ export interface Reassigned {
   readonly partitions: readonly PartitionReassigned[]
 }
 
-/** Decides the partitions in order, each on the result of the ones before. */
+/** Processes the partitions in order; each sees the effects of the previous ones. */
 export function decideReassign(
   context: DecisionContext,
   request: readonly ReassignPartition[],
@@ -76,7 +75,7 @@ export function decideReassign(
 
 interface Step {
   readonly draft: ImageDraft
-  /** Replicas on each broker. */
+  /** The number of replicas on each broker. */
   readonly load: ReadonlyMap<NodeId, number>
   readonly wanted: ReassignPartition
 }
@@ -131,7 +130,7 @@ function start(
   return recordOf({ ...target, cause }, completed({ partition, brokers: brokersOf(context.image) }, state))
 }
 
-/** Restores the original replicas. Added replicas go, even from the ISR, as long as enough others hold the records. */
+/** Restores the original replicas. Added replicas are removed even from the ISR, provided that enough others have the records. */
 function cancel(
   context: DecisionContext,
   target: PartitionTarget,
@@ -156,7 +155,7 @@ function cancel(
     )
   }
   if (isr.length + eligible.elr.length === 0) return refused('none of them surely has all records.')
-  // The replicas that go may be among the few that hold all committed records.
+  // The replicas being removed may be among the few that have all committed records.
   const holders = partition.isr.length + partition.elr.length
   if (isr.length + eligible.elr.length < Math.min(minIsr, holders)) {
     const kept = [...isr, ...eligible.elr]
@@ -173,7 +172,7 @@ function cancel(
   return recordOf({ ...target, cause }, { leader, isr, ...eligible, replicas: original, reassignment: null })
 }
 
-/** Why the wanted replicas are not possible, and the remedy; null when they are. */
+/** Explains why the target replicas are invalid, with the remedy; null if they are valid. */
 function problemOf(
   context: DecisionContext,
   wanted: PartitionTarget & { readonly replicas: readonly NodeId[]; readonly load: Step['load'] },
@@ -201,7 +200,7 @@ function problemOf(
   return null
 }
 
-/** An existing replica may be away: the move completes once it is back. */
+/** Validates a target broker. An existing replica may be down; the reassignment then completes when it returns. */
 function brokerProblem(
   { image, replicasMax }: DecisionContext,
   replica: { readonly brokerId: NodeId; readonly partition: PartitionImage; readonly load: Step['load'] },

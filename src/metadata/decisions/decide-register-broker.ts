@@ -1,5 +1,5 @@
-// Registers a new run of a broker. Its broker epoch is the metadata offset of the batch, so no two runs in the cluster share
-// one, and a quick restart is never taken for the old run (KIP-380).
+// Registers a broker incarnation. Its broker epoch is the batch's metadata offset, so epochs are unique and a quick restart is
+// never mistaken for the previous process (KIP-380).
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, IncarnationId, NodeId } from '../../model/ids.ts'
 import { checkRack } from '../../model/rack.ts'
@@ -10,27 +10,27 @@ import { checkReads } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface RegisterBroker {
-  /** The id that the connection proved. */
+  /** Taken from the authenticated connection. */
   readonly brokerId: NodeId
   readonly incarnationId: IncarnationId
   readonly directoryId: DirectoryId
-  /** Where clients and other brokers reach it: ws:// or wss://. */
+  /** The broker's advertised ws:// or wss:// URL. */
   readonly url: string
   readonly previousBrokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
-  /** broker.rack; null: not set. */
+  /** broker.rack, or null if not set. */
   readonly rack: string | null
-  /** The newest metadata version that it reads. */
+  /** The highest metadata version that the broker supports. */
   readonly metadataVersion: number
-  /** Whether this controller hears that run now. */
+  /** Whether the controller is currently in contact with that incarnation. */
   readonly isRunning: (incarnationId: IncarnationId) => boolean
 }
 
 /**
- * Registers the run as fenced. An earlier run must be fenced already, which ended its leaderships. When the same incarnation
- * asks again, it gets the same epoch without a record.
- * @throws VltavaError DUPLICATE_BROKER_REGISTRATION while another run under this id is not fenced or is heard, INVALID_REQUEST,
- * UNSUPPORTED_VERSION when the broker could not read the metadata
+ * Registers the broker as fenced. The previous incarnation must already be fenced. A retry by the same incarnation returns the
+ * same epoch.
+ * @throws VltavaError DUPLICATE_BROKER_REGISTRATION while another incarnation is unfenced or alive; INVALID_REQUEST;
+ * UNSUPPORTED_VERSION if the broker could not read the metadata
  */
 export function decideRegisterBroker(
   context: DecisionContext,
@@ -56,7 +56,7 @@ export function decideRegisterBroker(
         'stopped, it is fenced soon and a later attempt succeeds; if it runs, give this node another id.',
     )
   }
-  // A late request of a dead run may arrive after its successor has registered. It must not replace a run that is heard.
+  // A dead incarnation's delayed request may arrive after its successor has registered, and must not replace it.
   if (registered !== undefined && request.isRunning(registered.incarnationId)) {
     throw new VltavaError(
       'DUPLICATE_BROKER_REGISTRATION',
@@ -84,23 +84,22 @@ export function decideRegisterBroker(
   return { records, response: { brokerEpoch } }
 }
 
-/** The logs of a broker that surely hold every record it counted: all, only those of `synced` partitions, or none. */
+/** Which of the broker's logs are known to have every record it acknowledged: all, only those of `synced` partitions, or none. */
 type Trust = 'all' | 'synced' | 'none'
 
 function trustIn(registered: BrokerImage | undefined, request: RegisterBroker): Trust {
   if (registered === undefined || !holdsWhatItAcknowledged(registered, request)) return 'none'
-  // Only a clean stop flushes records that counted before their fsync.
+  // With flush.messages > 1, only a clean shutdown guarantees that acknowledged records were fsynced.
   return request.cleanShutdown ? 'all' : 'synced'
 }
 
 /**
- * Whether the directory holds every acknowledged record of partitions that fsync before they count. It does if it is the same
- * directory and knows the last run that was unfenced: a crash loses no fsynced record. A clean-shutdown marker of the very last
- * run proves the same.
+ * Whether the data directory still has every fsynced record that the broker acknowledged. True if it is the same directory and no
+ * older than the last unfenced broker epoch, or if it has a clean-shutdown marker from the latest epoch.
  */
 function holdsWhatItAcknowledged(registered: BrokerImage, request: RegisterBroker): boolean {
   const { previousBrokerEpoch } = request
-  // A run that ended before its directory knew the new epoch was never unfenced, so no record counted because of it.
+  // An incarnation that died before storing its new epoch was never unfenced, so no commit relied on it.
   const knowsLastRunThatCounted =
     previousBrokerEpoch !== null &&
     previousBrokerEpoch <= registered.brokerEpoch &&
@@ -121,8 +120,8 @@ function whyNotKept(registered: BrokerImage | undefined, request: RegisterBroker
 }
 
 /**
- * Takes the broker out of ISR and ELR where its log may lack acknowledged records. This stands in the batch of the registration,
- * so no election in between can choose the broker (RAFT-34, REP-29).
+ * Removes the broker from the ISR and ELR wherever its log may lack acknowledged records. This is part of the registration batch,
+ * so that no election can pick the broker in between (RAFT-34, REP-29).
  */
 function leavePartitions(
   context: DecisionContext,

@@ -1,5 +1,5 @@
-// Makes a replica a voter or an observer by order of an operator. Observers replicate asynchronously, so a voter may become one
-// only where enough other replicas hold the acknowledged records.
+// Promotes an observer to a voter, or demotes a voter. Observers replicate asynchronously, so a demotion requires enough other
+// in-sync replicas.
 
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
@@ -23,8 +23,8 @@ export interface ReplicaRoleChanged {
 }
 
 /**
- * @throws VltavaError INVALID_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, INVALID_REQUEST for a broker that is no replica or that leads,
- *   POLICY_VIOLATION where too few would be in sync, REASSIGNMENT_IN_PROGRESS while replicas move
+ * @throws VltavaError INVALID_TOPIC; UNKNOWN_TOPIC_OR_PARTITION; INVALID_REQUEST for a non-replica or for demoting the leader;
+ * POLICY_VIOLATION if the ISR would be too small; REASSIGNMENT_IN_PROGRESS
  */
 export function decideReplicaRole(
   context: DecisionContext,
@@ -62,8 +62,8 @@ function targetOf({ image }: DecisionContext, request: ChangeReplicaRole): Parti
 }
 
 /**
- * The new voter joins the ISR once it has caught up. One more voter can raise the number that min.insync.replicas asks for; then
- * the ELR is emptied, as when the setting changes.
+ * The new voter joins the ISR once it has caught up. If the extra voter raises the effective min.insync.replicas, the ELR is
+ * cleared, as for a config change.
  */
 function promoted(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
   const { topic, partition } = target
@@ -76,10 +76,7 @@ function promoted(context: DecisionContext, target: PartitionTarget, brokerId: N
   return changedTo({ ...target, cause }, { ...partition, ...eligible, observers })
 }
 
-/**
- * The new observer leaves the ISR at once. The other members must be enough, so the number that min.insync.replicas asks for
- * stays the same.
- */
+/** The new observer leaves the ISR immediately. The remaining ISR must still satisfy the current min.insync.replicas. */
 function demoted(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
   const { topic, partition } = target
   if (partition.leader === brokerId) {

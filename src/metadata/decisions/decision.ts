@@ -1,34 +1,34 @@
-// This room decides the changes of the metadata: one file for each command of the controller. A decision reads the image and
-// returns records and an answer. It changes nothing itself; the records take effect once they are committed.
+// Each file in this directory implements one controller command as a pure function, which reads the image and returns metadata
+// records and a response (like Kafka's ControllerResult). The records take effect once committed.
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import type { NodesBelow } from '../readable-records.ts'
 
 export interface DecisionContext {
-  /** The speculative image: committed and everything proposed in this term. */
+  /** The speculative image: the committed metadata plus everything proposed in this term. */
   readonly image: ClusterImage
   /** The metadata offset that the records will have. A registration uses it as the broker epoch. */
   readonly nextOffset: MetadataOffset
-  /** The node that decides: the active controller. */
+  /** The active controller's node id. */
   readonly observerId: NodeId
-  /** Wall clock in milliseconds, for causes only: no decision depends on it. */
+  /** Wall-clock time, used only to timestamp causes. */
   readonly wallMs: number
   /**
-   * Nodes that cannot read a metadata version, for decisions that have an older alternative. The others need not ask:
-   * readable-records.ts adapts their records.
+   * Lists the nodes that do not support a metadata version. Needed only by decisions with their own fallback; readable-records.ts
+   * downgrades the records of all others.
    */
   readonly nodesBelow: NodesBelow
-  /** The replicas that fit into the memory of each broker, as far as heartbeats have reported it to this controller. */
+  /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
   readonly replicasMax?: ReadonlyMap<NodeId, number> | undefined
 }
 
 export interface Decision<Response> {
   /** One atomic batch; empty when nothing has to change. */
   readonly records: readonly MetadataRecord[]
-  /** Holds once the records are committed. */
+  /** Valid only once the records are committed. */
   readonly response: Response
-  /** Set when the records change the voters. Raft must then agree that the change is safe now. */
+  /** Set if the records change the quorum's voters, so that Raft can check that the change is safe. */
   readonly voterChange?: VoterChange
 }
 
@@ -41,7 +41,7 @@ export interface VoterChange {
 
 const DETAIL_MAX_CHARACTERS = 300
 
-/** The cause of a record, as this controller saw it. */
+/** Builds a record's cause, with this controller as the observer. */
 export function causeOf(context: DecisionContext, kind: Cause['kind'], detail: string): Cause {
   return {
     kind,

@@ -1,24 +1,24 @@
-// While a cluster starts, its controllers are up before its brokers. A topic created then must not keep too few replicas, or
-// fail for good, because brokers register a moment later.
+// At cluster startup, controllers are up before brokers register. A topic created in that window must neither get too low a
+// replication factor nor fail permanently.
 import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 
-/** How long after its start a controller waits for brokers. A node that reads many logs takes some seconds. */
+/** How long after startup a controller expects more brokers to register. Loading many logs takes several seconds. */
 export const BROKERS_AWAITED_MS = 30_000
 
 export interface AwaitedBrokers {
   /** Nodes that may be about to register as brokers. */
   readonly ids: readonly NodeId[]
-  /** Whether the cluster is new, so that the default replication factor has to count them. */
+  /** Whether the cluster is new, in which case these nodes count toward the default replication factor. */
   readonly isNew: boolean
 }
 
 export const NONE_AWAITED: AwaitedBrokers = { ids: [], isNew: false }
 
 /**
- * Voters that have never registered as brokers. A node tells its roles only when it registers, so controllers without the role
- * broker are awaited as well. Where brokers are other nodes than the voters, this gives them the same time.
- * @param start.sinceMs how long the controller has run
+ * The quorum voters that have never registered as brokers. A node's roles are unknown until it registers, so controller-only
+ * nodes are included, which also gives dedicated brokers time to register.
+ * @param start.sinceMs the controller's uptime
  */
 export function awaitedBrokers(
   { voters, brokers }: ClusterImage,

@@ -1,4 +1,4 @@
-// Checks the replicas that an operator names for new partitions.
+// Validates a manual replica assignment for new partitions.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
@@ -8,7 +8,7 @@ export type Assignments = readonly (readonly NodeId[])[]
 
 interface Shape {
   readonly partitions: number
-  /** With the observers, which stand last. */
+  /** Includes the observers, which come last. */
   readonly replicasCount: number
   readonly replicationFactor: number
 }

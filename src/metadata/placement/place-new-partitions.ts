@@ -1,20 +1,20 @@
-// Places the replicas of new partitions on live brokers where enough are alive. Otherwise they go to all live brokers and, as in
-// Kafka, to some that are away: a topic created at a bad moment has all its copies once these are back.
+// Places new partitions on active brokers. If there are too few, fenced brokers are used too, as in Kafka, so that a topic
+// created during an outage still gets its full replication factor.
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
 import { type PlacementStart, placeReplicas, roundOf, startAfter } from './placement.ts'
 
 export interface NewPartitions {
-  /** Partitions of the topic in all. */
+  /** The topic's total number of partitions. */
   readonly partitions: number
-  /** Replicas of each partition, with its observers. At least this many brokers may take replicas, and at least one is alive. */
+  /** Replicas per partition, including observers. Requires this many uncordoned brokers, at least one of them active. */
   readonly replicasCount: number
-  /** The replicas of the first partition, whose placement the new ones continue; null for a new topic. */
+  /** The replicas of partition 0, whose placement pattern is continued; null for a new topic. */
   readonly first: readonly NodeId[] | null
 }
 
-/** The replica list of each partition; its first replica is the preferred leader, which may be away. */
+/** Returns each partition's replica list. The first replica is the preferred leader, which may be a fenced broker. */
 export function placeNewPartitions(
   image: ClusterImage,
   { partitions, replicasCount, first }: NewPartitions,
@@ -31,9 +31,8 @@ export function placeNewPartitions(
 }
 
 /**
- * Places every partition on all live brokers. Its other replicas go to the racks with the fewest replicas of the partition, and
- * there to the broker with the fewest new replicas. All brokers take turns as preferred leaders, even those that are away: each
- * leads its share once it is back.
+ * Places every partition on all active brokers. The remaining replicas go to inactive brokers, preferring the least used rack and
+ * then the least loaded broker. Preferred leadership is spread over all brokers, including inactive ones.
  */
 function placeOnAllAlive(
   plan: Omit<NewPartitions, 'first'> & {

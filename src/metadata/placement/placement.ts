@@ -1,46 +1,44 @@
-// This room chooses the brokers for new replicas.
+// Rack-aware striped replica placement, as in Kafka.
 //
-// The placement is Kafka's striping. Leaders go round the brokers from a random start. The followers of a partition lie at a
-// distance from the leader that grows after each full round, so the load of a failed broker spreads over all others. With racks,
-// brokers of one rack stand apart in the round, and a follower skips brokers whose racks hold more replicas of the partition
-// than others. So the failure of a rack takes as few replicas as possible. Where racks differ in size, the broker with the
-// fewest new replicas is chosen among those that are left.
+// Leaders are assigned round-robin on a ring of brokers, from a random start. Followers sit at a distance from the leader that
+// grows after each lap, so that a failed broker's load spreads over all others. With racks, the ring alternates between racks,
+// and followers go to the racks with the fewest replicas of the partition. If racks differ in size, the least loaded candidate is
+// chosen.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerImage } from '../cluster-image.ts'
 
-/** A broker that may take replicas. */
 export type PlacementBroker = Pick<BrokerImage, 'brokerId' | 'rack'>
 
 export interface Placement {
-  /** The brokers that may take replicas, each once and at least `replicationFactor`. Their racks count only if each has one. */
+  /** At least `replicationFactor` distinct brokers. Racks are ignored unless every broker has one. */
   readonly brokers: readonly PlacementBroker[]
   readonly partitions: number
   readonly replicationFactor: number
-  /** Absent or null: a random start. */
+  /** Random by default. */
   readonly start?: PlacementStart | null
 }
 
 export interface PlacementStart {
-  /** The place of the first leader in the round of the brokers. */
+  /** The ring position of the first partition's leader. */
   readonly first: number
-  /** The distance from there to its first follower, less one. */
+  /** The number of ring positions skipped between the leader and its first follower. */
   readonly distance: number
 }
 
-/** The brokers in the order in which leaders go round them. */
+/** The brokers in round-robin order. */
 export interface Round {
   readonly brokers: readonly NodeId[]
   /** The rack of each broker, numbered from 0; 0 for all if any broker has none. */
   readonly racks: readonly number[]
-  /** Brokers of each rack. */
+  /** The number of brokers in each rack. */
   readonly rackSizes: readonly number[]
 }
 
 /**
- * The start that gives the first partition these replicas, so that further partitions continue the placement; null where the
- * brokers have changed and no start does.
+ * Recovers the start from partition 0's replicas, so that added partitions continue the pattern; null if those brokers are no
+ * longer available.
  */
 export function startAfter(
   replicas: readonly NodeId[],
@@ -50,8 +48,8 @@ export function startAfter(
 }
 
 /**
- * The replica list of each partition; the first replica is the preferred leader. If every broker has a rack, the first n
- * replicas of a partition are in min(n, racks) racks, and no rack has two more than another one with a broker left.
+ * Returns each partition's replica list, preferred leader first. With racks, a partition's first n replicas are in min(n, racks)
+ * racks, and no rack gets two more than another rack that still has a free broker.
  */
 export function placeReplicas(placement: Placement, random: Random): readonly (readonly NodeId[])[] {
   const { partitions, replicationFactor } = placement
@@ -66,10 +64,9 @@ export function placeReplicas(placement: Placement, random: Random): readonly (r
     distance: placement.start?.distance ?? random.below(size),
   }
   const plan = { round, replicationFactor, loads: null }
-  // The replicas of a partition do not show a distance that its first follower skipped, so `startAfter` could not find it again.
+  // Normalize the distance to the one actually used, so that `startAfter` can recover it from the replica list.
   const { first, distance } = startIn(round, namesOf(round, placesFrom(drawn, plan)))!
-  // With racks of equal size every place is skipped equally often; otherwise places next to a gap would get more replicas than
-  // others.
+  // With equal-sized racks, striping is already balanced. Otherwise track the load, or some brokers would get more replicas.
   const isEven = round.rackSizes.every((brokers) => brokers === round.rackSizes[0])
   const loads = isEven ? null : round.brokers.map(() => 0)
   return Array.from({ length: partitions }, (_, partition) => {
@@ -85,7 +82,7 @@ function namesOf({ brokers }: Round, places: readonly number[]): readonly NodeId
   return places.map((at) => brokers[at]!)
 }
 
-/** Orders the brokers by id. With racks it takes one broker of each rack in turn, the rack with the lowest id first. */
+/** Orders the brokers by id, alternating between racks, starting with the rack of the lowest id. */
 export function roundOf(brokers: readonly PlacementBroker[]): Round {
   const sorted = [...brokers].sort((a, b) => a.brokerId - b.brokerId)
   const hasRacks = sorted.every(({ rack }) => rack !== null)
@@ -114,7 +111,7 @@ function startIn({ brokers }: Round, replicas: readonly NodeId[]): PlacementStar
   return { first, distance: Math.max(0, distance - 1) }
 }
 
-/** The places of the replicas of the partition whose leader stands at `first`. */
+/** The ring positions of the replicas of the partition whose leader is at `first`. */
 function placesFrom(
   { first, distance }: PlacementStart,
   plan: {
@@ -145,17 +142,17 @@ function placesFrom(
 }
 
 interface Search {
-  /** The distance from the leader, less one, at which the search begins. */
+  /** The number of ring positions after the leader to skip before the search starts. */
   readonly away: number
   readonly isTaken: Uint8Array
   readonly racks: readonly number[]
-  /** Replicas in each rack, and the number that a rack must have to get one more. */
+  /** The partition's replicas per rack. Only racks with exactly `fewest` are candidates. */
   readonly used: readonly number[]
   readonly fewest: number
   readonly loads: readonly number[] | null
 }
 
-/** The distance, less one, to the next free place behind the leader. With loads: to the free place with the least load. */
+/** Returns how many positions after the leader to skip to reach the next candidate, or with `loads` the least loaded one. */
 function nextBehind(first: number, { away: start, isTaken, racks, used, fewest, loads }: Search): number {
   const size = racks.length
   let best = -1

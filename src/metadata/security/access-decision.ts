@@ -1,10 +1,10 @@
-// This room decides the changes of users, rules and quotas.
+// Shared helpers for the controller commands that change users, ACLs and quotas.
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import type { Decision, DecisionContext } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 
-/** The settings `authorizer` and `super.users` of the deciding node. */
+/** The active controller's `authorizer` and `super.users` settings. */
 export interface Enforcement {
   readonly isOn: boolean
   readonly superUsers: Iterable<string>

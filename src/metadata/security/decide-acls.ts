@@ -8,7 +8,7 @@ import { type AccessChanged, type AccessContext, checkRoom, decisionOf } from '.
 import { checkRulesLeaveAdministrator } from './lock-out.ts'
 
 export interface AclsRemoved extends AccessChanged {
-  /** A list for each filter. A rule stands with the first filter that finds it. */
+  /** The removed ACLs per filter. Each ACL is listed under the first filter that matches it. */
   readonly removed: readonly (readonly Acl[])[]
 }
 
@@ -31,7 +31,7 @@ export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[])
   )
 }
 
-/** @throws VltavaError INVALID_REQUEST for too much at once; POLICY_VIOLATION */
+/** @throws VltavaError INVALID_REQUEST if the request has too many filters or matches; POLICY_VIOLATION */
 export function decideDeleteAcls(
   context: AccessContext,
   filters: readonly AclQuery[],
@@ -54,9 +54,9 @@ export function decideDeleteAcls(
   return { records, response: { ...response, removed: byFilter } }
 }
 
-/** Each rule that a filter finds, with the position of the first such filter. */
+/** Maps each matching ACL to the index of the first filter that matches it. */
 function foundBy(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[]): ReadonlyMap<Acl, number> {
-  // Each stored subject is parsed once, however many filters there are.
+  // Parse each stored certificate subject once, regardless of the number of filters.
   const namesSubject = filters.some(({ principal }) => principal?.includes('='))
   const principals = new PrincipalIndex(
     namesSubject ? [...acls.values()].map(({ principal }) => principal) : [],
@@ -72,7 +72,7 @@ function foundBy(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[]): 
     )
   }
   const found = new Map<Acl, number>()
-  // One pass serves all searches, because the rules lie scattered in memory.
+  // Evaluate all filters in one pass over the ACLs, for cache locality.
   for (const acl of searches.length === 0 ? [] : acls.values()) {
     const search = searches.find(({ finds }) => finds(acl))
     if (search !== undefined) found.set(acl, search.at)

@@ -34,7 +34,7 @@ export function decideAlterQuotas(
   return decisionOf(context, change.validateOnly ? [] : [{ type: 'quota-changed', entity, values }])
 }
 
-/** A change to a certificate's quota applies to the stored entity, however that spells the subject. Stored users keep their own. */
+/** Resolves a certificate subject to the stored entity with an equivalent spelling. SCRAM users are matched exactly. */
 function storedEntity({ quotas, users }: ClusterImage, wanted: QuotaEntity): QuotaEntity {
   if (!wanted.user?.includes('=') || users.has(wanted.user) || quotas.has(quotaKey(wanted))) return wanted
   const matches = quotaMatcher(wanted)

@@ -21,7 +21,7 @@ export interface UserChange {
 }
 
 /**
- * The rules and quotas of a deleted user stay, as in Kafka: a certificate or a JWT may have the same principal.
+ * As in Kafka, deleting a user keeps its ACLs and quotas, since a certificate or JWT may map to the same principal.
  * @throws VltavaError UNACCEPTABLE_CREDENTIAL, DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND, POLICY_VIOLATION
  */
 export function decideAlterUser(context: AccessContext, change: UserChange): Decision<AccessChanged> {
@@ -40,7 +40,7 @@ export function decideAlterUser(context: AccessContext, change: UserChange): Dec
   const absent = removed.find((wanted) => !before.some(({ mechanism }) => mechanism === wanted))
   if (absent !== undefined)
     throw new VltavaError('RESOURCE_NOT_FOUND', `User ${shown} has no credential for ${absent}.`)
-  // Salts are random, so the same credentials come from a repeated request whose answer was lost.
+  // Salts are random, so identical credentials mean that this is a retry.
   if (before.length === credentials.length && before.every((old, i) => isSame(old, credentials[i]!)))
     return decisionOf(context, [])
   if (mode === 'create' && before.length > 0) {

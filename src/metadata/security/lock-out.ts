@@ -1,5 +1,5 @@
-// Refuses a change after which no client could change users and rules again. A principal without a stored user counts, because
-// it may log in with a certificate or a JWT.
+// Rejects changes that would leave no principal able to administer users and ACLs. Principals without a SCRAM user count, since
+// they may authenticate with a certificate or JWT.
 import { ACL_WILDCARD, type Acl, ANY_PRINCIPAL, aclKey } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
@@ -17,7 +17,7 @@ export function checkRulesLeaveAdministrator(
   const before = [...image.acls.values()].filter(bindsAdministration)
   const gone = new Set(removed.map(aclKey))
   const after = [...before.filter((acl) => !gone.has(aclKey(acl))), ...added]
-  // Without an administrator before, the caller holds the cluster secret and may mend the rules in any order.
+  // If there was no administrator before, the caller has the cluster secret and may repair the ACLs in any order.
   if (administratorsBy(before).length === 0 || administratorsBy(after).length > 0) return
   throw new VltavaError(
     'POLICY_VIOLATION',

@@ -1,4 +1,4 @@
-// Cuts a map of the image into pages. A page continues behind a key, so a change between two pages hides no other entry.
+// Keyset pagination over a map of the image, so that changes between requests do not cause other entries to be skipped.
 import { ACCESS_PAGE_MAX } from '../../model/limits.ts'
 
 export interface Page<Value> {

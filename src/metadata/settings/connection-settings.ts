@@ -1,4 +1,4 @@
-// The limits of the connections of clients: rows of the table in node-settings.ts.
+// Client connection limits; part of the table in node-settings.ts.
 
 /** Kafka's default. */
 const NO_LIMIT = 2 ** 31 - 1

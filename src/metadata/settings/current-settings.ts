@@ -13,17 +13,17 @@ import {
   type TextSettingName,
 } from './node-settings.ts'
 
-/** The settings that a node was started with. */
+/** A node's static settings, as given at startup. */
 export interface StartSettings {
   readonly integers: Readonly<Record<IntegerSettingName, number>>
   readonly texts: Readonly<Record<TextSettingName, string | null>>
-  /** The settings that the command line, the environment or the file names; the others have their defaults. */
+  /** The settings given explicitly by flag, environment variable or file. */
   readonly named: ReadonlySet<NodeSettingName>
 }
 
 export interface CurrentSetting {
   readonly value: number | string | null
-  /** Set for this node or for all nodes while they ran, named at the start of this node, or the default. */
+  /** Dynamic for this node, dynamic cluster-wide, static, or the default. */
   readonly source: 'broker' | 'all-brokers' | 'node' | 'default'
 }
 
@@ -33,7 +33,7 @@ interface ChangedSetting {
   readonly to: number
 }
 
-/** A value in the metadata that this version of the software does not accept. */
+/** A dynamic config in the metadata that this release does not accept. */
 interface IgnoredSetting {
   readonly name: string
   readonly value: string
@@ -45,13 +45,13 @@ export interface SettingsFollowed {
   readonly ignored: readonly IgnoredSetting[]
 }
 
-/** Values of live settings in the metadata, by node; null: for all nodes. */
+/** Dynamic configs by node id; the key null holds the cluster-wide defaults. */
 type LiveConfigs = ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
 
 const NOTHING: SettingsFollowed = { changed: [], ignored: [] }
 const HIDDEN = '(hidden)'
 
-/** The settings of one node now: a value for this node wins over one for all nodes, that over the one of its start. */
+/** A node's effective settings. Precedence: per-node dynamic config, cluster-wide dynamic config, static setting. */
 export class CurrentSettings {
   readonly #start: StartSettings
   #configs: LiveConfigs = new Map()
@@ -61,7 +61,7 @@ export class CurrentSettings {
     this.#start = start
   }
 
-  /** A setting as users see it. Anyone who may connect may ask for settings, so the secret of the cluster is hidden. */
+  /** Returns a setting for DescribeConfigs. Any client may call that, so the cluster secret is masked. */
   get(name: NodeSettingName): CurrentSetting {
     const live = this.#live.get(name)
     if (live !== undefined) return live
@@ -74,12 +74,12 @@ export class CurrentSettings {
     }
   }
 
-  /** The number as users see it. */
+  /** The effective value, in the setting's configured unit. */
   value(name: IntegerSettingName): number {
     return this.#live.get(name)?.value ?? this.#start.integers[name]
   }
 
-  /** The settings that one part of the node uses. Each field is looked up at every use, so do not copy the object. */
+  /** Returns one component's settings as getters for the current values. Copying the object would freeze them. */
   of<Part extends string>(part: Part): SettingsOf<Part> {
     const settings = {}
     for (const [name, row] of Object.entries(NODE_SETTINGS) as [IntegerSettingName, NodeSetting][]) {
@@ -95,14 +95,14 @@ export class CurrentSettings {
     return settings as SettingsOf<Part>
   }
 
-  /** Takes over the values in the metadata. Unknown names and values, which a newer version may have allowed, count as not set. */
+  /** Applies the dynamic configs of an image. Unknown names and invalid values, e.g. from a newer release, are ignored. */
   follow({ brokerConfigs }: { readonly brokerConfigs: LiveConfigs }): SettingsFollowed {
     if (brokerConfigs === this.#configs) return NOTHING
     this.#configs = brokerConfigs
     const before = LIVE_SETTING_NAMES.map((name) => this.value(name))
     const live = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
     const ignored: IgnoredSetting[] = []
-    // The later one wins.
+    // In increasing order of precedence.
     const levels = [
       { nodeId: null, source: 'all-brokers' },
       { nodeId: this.#start.integers['node.id'], source: 'broker' },

@@ -1,4 +1,4 @@
-// The settings of a node for logins; rows of the table in node-settings.ts.
+// Authentication settings; part of the table in node-settings.ts.
 
 const TEXT = { type: 'text', fallback: null, clusterWide: false } as const
 

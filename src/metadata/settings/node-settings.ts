@@ -1,8 +1,6 @@
-// This room holds the settings: one table for nodes (here), one for topics (topic-configs.ts).
-//
-// A row says all about a setting of a node: its name (Kafka's where Kafka has the setting), default, bounds and meaning, whether it
-// changes while the node runs, and the part of the node that uses it. Files and --set take the names as they are; the environment
-// takes VLTAVA_ and the name in capitals with _ for . and -.
+// The table of node settings (topic configs are in topic-configs.ts). Each row has the name (Kafka's where one exists), default,
+// bounds, documentation, whether it is dynamic, and the component that uses it. Config files and --set use these names;
+// environment variables use VLTAVA_ plus the name in upper case, with _ for . and -.
 
 import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
@@ -25,20 +23,20 @@ export interface IntegerSetting extends SettingBase {
   /** Both inclusive. */
   readonly min: number
   readonly max: number
-  /** The number that means "no limit" to users. The node itself uses null. */
+  /** The configured value that means "no limit". Components see null instead. */
   readonly noLimit?: number
-  /** Whether `vltava config alter` changes it while the node runs. All others need a restart. */
+  /** Whether `vltava config alter` can change the setting without a restart. */
   readonly isLive: boolean
-  /** The part of the node that uses the setting, and its field there; null: src/server/node-server.ts reads it by name. */
+  /** `component.field` under which the setting is exposed; null if src/server/node-server.ts reads it by name. */
   readonly usedAs: `${string}.${string}` | null
 }
 
-/** src/server/node-server.ts reads texts by name, once at the start. */
+/** String settings are static: src/server/node-server.ts reads them by name at startup. */
 export interface TextSetting extends SettingBase {
   readonly type: 'text'
-  /** null: not set. */
+  /** The default value; null if there is none. */
   readonly fallback: string | null
-  /** The kind of value, so that src/server/setting-readers.ts accepts every usual spelling. Absent: the text counts as it is. */
+  /** Selects how src/server/setting-readers.ts normalizes the value. If absent, the string is used as is. */
   readonly form?:
     | 'name'
     | 'names'
@@ -49,11 +47,11 @@ export interface TextSetting extends SettingBase {
     | 'mechanisms'
     | 'principals'
     | 'claims'
-  /** Other words for a value. Tools with YAML 1.1, such as Helm and Ansible, turn on and off into true and false. */
+  /** Accepted aliases for values. YAML 1.1 tools such as Helm and Ansible turn on/off into true/false. */
   readonly synonyms?: Readonly<Record<string, string>>
   /** Whether a configuration file may give a list. */
   readonly isList?: true
-  /** Holds for the text after it was read. */
+  /** Validates the normalized value. */
   readonly pattern?: { readonly regex: RegExp; readonly meaning: string }
 }
 
@@ -71,7 +69,7 @@ const atStart = integer(false)
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 
-/** Bytes per second, without a limit by default. */
+/** A dynamic rate limit in bytes per second, unlimited by default. */
 const liveRate = <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, min: number, doc: string) => ({
   ...live(usedAs, { unit: 'bytes', fallback: NO_LIMIT, min, max: NO_LIMIT }, doc),
   noLimit: NO_LIMIT,
@@ -448,7 +446,7 @@ type FieldOf<Name extends NodeSettingName, Part extends string> = Table[Name] ex
   ? Field
   : never
 
-/** The settings that one part of a node uses, by their fields there. Times are in milliseconds; null: no limit. */
+/** One component's settings, keyed by their `usedAs` field names. Times are in milliseconds; null means no limit. */
 export type SettingsOf<Part extends string> = {
   readonly [Name in NodeSettingName as FieldOf<Name, Part>]: Table[Name] extends { readonly noLimit: number }
     ? number | null
@@ -472,26 +470,25 @@ interface Bounds {
   readonly max: number
 }
 
-/** The allowed numbers of a setting, in words. */
+/** Describes the allowed range, for error messages and docs. */
 export function allowedNumbers({ unit, min, max }: Bounds & { readonly unit: string }): string {
   return `a whole number ${unit === 'count' ? '' : `of ${unit} `}from ${min} to ${max}`
 }
 
-/** The allowed values of a setting, in words. */
+/** Describes the allowed values, for error messages and docs. */
 export function allowedNodeValues(setting: NodeSetting): string {
   return setting.type === 'integer' ? allowedNumbers(setting) : (setting.pattern?.meaning ?? 'text')
 }
 
-/** @returns null where the text is no whole number within the bounds */
+/** Parses an integer; null if it is malformed or out of bounds. */
 export function numberWithin({ min, max }: Bounds, text: string): number | null {
   const value = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   return value >= min && value <= max ? value : null
 }
 
 /**
- * Checks a value that an operator sets while nodes run.
- * @returns the value in its one normal form
- * @throws VltavaError INVALID_CONFIG that names the setting, the value and what is allowed
+ * Validates a dynamic config value and returns its canonical form.
+ * @throws VltavaError INVALID_CONFIG that names the setting, the value and the allowed range
  */
 export function checkedLiveValue(name: LiveSettingName, text: string): string {
   const value = numberWithin(NODE_SETTINGS[name], text.trim())
@@ -502,7 +499,7 @@ export function checkedLiveValue(name: LiveSettingName, text: string): string {
   )
 }
 
-/** @throws VltavaError INVALID_CONFIG for a name that is no setting of a node, or one that needs a restart */
+/** @throws VltavaError INVALID_CONFIG if the setting is unknown or not dynamic */
 export function checkedLiveName(name: string): LiveSettingName {
   if (isLiveSetting(name)) return name
   const known = `While nodes run, ${LIVE_SETTING_NAMES.join(', ')} can be changed.`

@@ -1,4 +1,4 @@
-// The settings of the authorizer. They are rows of the table in node-settings.ts.
+// Authorizer settings; part of the table in node-settings.ts.
 
 export const RULE_SETTINGS = {
   authorizer: {
@@ -16,7 +16,7 @@ export const RULE_SETTINGS = {
     form: 'principals',
     isList: true,
     pattern: {
-      // A comma or blank before "User:" is a slip: the two would count as one name.
+      // Reject a comma or space before "User:", which would silently merge two principals into one name.
       regex: /^(?!.*[,\s]User:)(User:[^;*\s][^;]*(;|$))*$/,
       meaning: 'principals with semicolons between them, such as User:admin;User:CN=ops,O=Shop',
     },

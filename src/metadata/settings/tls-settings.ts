@@ -1,4 +1,5 @@
-// The rows of node-settings.ts for TLS. The files have librdkafka's names, because the broker of Kafka knows only key stores.
+// TLS settings; part of the table in node-settings.ts. PEM files use librdkafka's names, since Kafka brokers only have key
+// stores.
 
 const file = (doc: string) => ({ type: 'text', fallback: null, doc, clusterWide: false }) as const
 
@@ -24,7 +25,7 @@ export const TLS_SETTINGS = {
     type: 'text',
     fallback: null,
     form: 'name',
-    // Nodes always prove the cluster secret, which takes the place of SASL.
+    // Nodes always authenticate each other with the cluster secret instead of SASL.
     synonyms: { sasl_ssl: 'ssl', sasl_plaintext: 'plaintext' },
     pattern: { regex: /^(ssl|plaintext)$/, meaning: 'SSL or PLAINTEXT' },
     doc: 'How this node dials others: SSL, the default with a certificate, or PLAINTEXT while some of them have none.',

@@ -1,5 +1,5 @@
-// The implemented settings of a topic: Kafka's names, and Kafka's defaults where they are safe. Checks and documentation come
-// from this table.
+// The supported topic configs, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are
+// generated from this table.
 import { unreachable } from '../../base/assert.ts'
 import { listEntries } from '../../base/text-list.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -34,7 +34,7 @@ interface ChoiceSetting extends SettingBase {
 export type TopicSetting = IntegerSetting | RatioSetting | ChoiceSetting
 
 const DAY_MS = 86_400_000
-/** Users see this number where there is no limit. */
+/** The config value that means "no limit". */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 
 export const TOPIC_SETTINGS = {
@@ -178,7 +178,7 @@ export const TOPIC_SETTINGS = {
 export type TopicSettingName = keyof typeof TOPIC_SETTINGS
 
 export interface TopicConfig {
-  /** As set; `effectiveMinInsyncReplicas` is what counts for a partition. */
+  /** The configured value; see `effectiveMinInsyncReplicas`. */
   readonly minInsyncReplicas: number
   readonly maxMessageBytes: number
   readonly cleanupDeletes: boolean
@@ -202,7 +202,7 @@ export interface TopicConfig {
   readonly deleteRetentionMs: number
 }
 
-/** The typed settings of a topic, with defaults for what was not set. The values were checked when they were set. */
+/** Parses a topic's already validated configs, filling in defaults. */
 export function topicConfigOf(configs: ReadonlyMap<string, string>): TopicConfig {
   const text = (name: TopicSettingName): string => configs.get(name) ?? String(TOPIC_SETTINGS[name].default)
   const value = (name: TopicSettingName): number => Number(text(name))
@@ -232,20 +232,20 @@ export function topicConfigOf(configs: ReadonlyMap<string, string>): TopicConfig
   }
 }
 
-/** `flush.messages` of a topic, without a look at its other settings. */
+/** Reads `flush.messages` without parsing the other configs. */
 export function flushMessagesOf(configs: ReadonlyMap<string, string>): number {
   const text = configs.get('flush.messages')
   return text === undefined ? TOPIC_SETTINGS['flush.messages'].default : Number(text)
 }
 
-/** A partition with fewer replicas than min.insync.replicas needs all of them, or it could never be written to. */
+/** Caps min.insync.replicas at the replication factor; otherwise the partition could never be written to. */
 export function effectiveMinInsyncReplicas(config: TopicConfig, replicationFactor: number): number {
   return Math.min(config.minInsyncReplicas, replicationFactor)
 }
 
 /**
- * Checks the settings a user gave for a topic.
- * @throws VltavaError INVALID_CONFIG that names the setting, the value and what is allowed
+ * Validates user-supplied topic configs and returns their canonical values.
+ * @throws VltavaError INVALID_CONFIG that names the config, the value and the allowed values
  */
 export function checkTopicConfigs(
   configs: readonly { readonly name: string; readonly value: string }[],
@@ -259,7 +259,7 @@ export function checkTopicConfigs(
   return checked
 }
 
-/** @throws VltavaError INVALID_CONFIG for a name that is no setting of a topic */
+/** @throws VltavaError INVALID_CONFIG for an unknown topic config */
 export function knownTopicSetting(name: string): TopicSettingName {
   if (Object.hasOwn(TOPIC_SETTINGS, name)) return name as TopicSettingName
   throw new VltavaError(
@@ -278,7 +278,7 @@ function checkedValue(name: TopicSettingName, value: string): string {
   )
 }
 
-/** The value in its one normal form; null when it is not allowed. */
+/** Returns the canonical form of the value, or null if it is invalid. */
 function parsedValue(setting: TopicSetting, given: string): string | null {
   const value = given.trim()
   switch (setting.type) {
@@ -291,7 +291,7 @@ function parsedValue(setting: TopicSetting, given: string): string | null {
       return number >= 0 && number <= 1 ? String(number) : null
     }
     case 'choice': {
-      // A list means the same in any order, and words in any case.
+      // Lists are order-insensitive and case-insensitive.
       const normal = listEntries(value.toLowerCase()).toSorted().join(',')
       return setting.values.includes(normal) ? normal : null
     }
@@ -300,7 +300,7 @@ function parsedValue(setting: TopicSetting, given: string): string | null {
   }
 }
 
-/** The allowed values of a setting, in words. */
+/** Describes the allowed values, for error messages and docs. */
 export function allowedValues(setting: TopicSetting): string {
   switch (setting.type) {
     case 'integer':
