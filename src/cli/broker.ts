@@ -10,10 +10,10 @@ import { ProgressLine } from './terminal/progress-line.ts'
 import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
-/** Shorter than the default of the client, because a person waits. */
+/** Request timeout; shorter than the client's default because the command is interactive. */
 const WAIT_MS = 15_000
 const MOVES_MAX = 10_000
-/** The interval between two looks at the progress. */
+/** Polling interval for the progress of a drain. */
 const LOOK_EVERY_MS = 500
 
 interface ListOptions extends BootstrapOptions {
@@ -58,7 +58,7 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   return EXIT.done
 }
 
-/** The header and a row for each broker. The racks are shown if any broker has one. */
+/** The RACK column is shown only if some broker has a rack. */
 export function brokerTable(brokers: readonly BrokerListing[]): readonly (readonly string[])[] {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']
@@ -113,7 +113,7 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
   })
 }
 
-/** Starts moves and watches them until no replica is left or no move can make progress. */
+/** Starts reassignments and polls until the broker is empty or no reassignment can make progress. */
 async function drainAll(
   client: Client,
   wanted: { readonly broker: number; readonly movesMax: number },
@@ -143,7 +143,7 @@ async function drainAll(
   return EXIT.interrupted
 }
 
-/** The outcome of a drain; null while moves are in progress. */
+/** The outcome of a drain; null while reassignments are in progress. */
 export function endOf({ moves, underWay, stuck, results }: Drained): 'drained' | 'stuck' | 'refused' | null {
   const isRefused = results.length > 0 && results.every(({ error }) => error !== null)
   if (underWay > 0) return null

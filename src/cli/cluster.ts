@@ -36,23 +36,23 @@ const STATUS_TIMEOUT_MS = 2_000
 const WATCH_INTERVAL_MS = 500
 const PORT_MAX = 65_535
 
-/** One line of `cluster status`. */
+/** One row of `cluster status`. */
 interface BrokerStatus {
   readonly id: number
   readonly url: string
-  /** host:port for Kafka's clients; null: none. */
+  /** host:port of the broker's Kafka listener, or null. */
   readonly kafka: string | null
   readonly pid: number | null
   readonly state: 'up' | 'fenced' | 'down'
 }
 
 export interface ClusterStatus {
-  /** Present only while brokers run, and none of them is in contact with an active controller. */
+  /** Set if brokers are running but none of them can reach an active controller. */
   readonly isStale?: true
   readonly clusterId: string | null
   readonly controller: number | null
   readonly brokers: readonly BrokerStatus[]
-  /** About TLS and logins; absent if there are none. */
+  /** The brokers' warnings about TLS and authentication, if any. */
   readonly warnings?: readonly string[]
 }
 
@@ -73,7 +73,7 @@ interface LogsCommandOptions {
   readonly json?: boolean
 }
 
-/** Expands ~, because shells do not do so in --data-dir=~/cluster. An empty path counts as not set. */
+/** Expands ~, which shells do not do in --data-dir=~/cluster. An empty path means the default. */
 const dataDirOf = (path: string): string =>
   path.trim() === '' ? DEFAULT_DATA_DIR : homePath(path, '--data-dir')
 
@@ -132,7 +132,7 @@ async function layOut(options: UpOptions, config: NodeConfig): Promise<LocalClus
       : parseInteger(options.basePort, { option: '--base-port', min: 1, max: PORT_MAX - 8 })
   if (!LocalCluster.exists(options.dataDir)) {
     const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
-    // Checked before any directory is made, so that the next attempt may have other options.
+    // Validate before creating any directory, so that the user can retry with other options.
     expectOwnAddresses(config, ports.length)
     expectNoForeignTls(options.dataDir)
     await expectFreePorts(ports)
@@ -218,7 +218,7 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   return watch(cluster, terminal)
 }
 
-/** Waits for an interrupt, and reports brokers that end by themselves. */
+/** Waits for an interrupt, and reports brokers that exit on their own. */
 async function watch(cluster: LocalCluster, terminal: Terminal): Promise<number> {
   const alive = new Set(cluster.nodes)
   while (!terminal.interrupted.aborted && alive.size > 0) {
@@ -239,7 +239,7 @@ async function watch(cluster: LocalCluster, terminal: Terminal): Promise<number>
   return EXIT.done
 }
 
-/** Asks the running brokers for the state of the cluster. Running brokers that give no answer count as fenced. */
+/** Queries the running brokers for the cluster state. A running broker that does not respond is shown as fenced. */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.nodes.filter((node) => cluster.isRunning(node))
   const described =
@@ -284,7 +284,7 @@ async function warningsOf(cluster: LocalCluster): Promise<readonly string[]> {
   )
 }
 
-/** Logs in only where it must, because nodes of release 0.1.0 take no login. */
+/** Authenticates only if required, because 0.1.0 nodes do not support authentication. */
 async function describe(
   cluster: LocalCluster,
   urls: readonly string[],
@@ -348,7 +348,7 @@ async function status(options: { dataDir: string; json?: boolean }, terminal: Te
     `cluster ${found.clusterId ?? '(not reachable)'}, controller ${found.controller ?? '(none)'}\n`,
   )
   terminal.stdout.write(`${columns([['BROKER', 'URL', 'PID', 'STATE'], ...rows])}\n`)
-  // No column of the table: scripts look for lines that end in the state.
+  // Printed outside the table, because scripts expect each row to end with the broker's state.
   const kafka = found.brokers.flatMap((broker) => broker.kafka ?? [])
   if (kafka.length > 0) terminal.stdout.write(`Kafka's clients connect to ${kafka.join(',')}\n`)
   for (const warning of found.warnings ?? []) terminal.stdout.write(`Warning: ${warning}\n`)

@@ -1,7 +1,7 @@
-// All commands of vltava. The module of a command loads only when it runs, which keeps the start fast.
+// The table of CLI commands. Each command's module is loaded on demand, to keep startup fast.
 import type { CommandEntry } from './terminal/command-entry.ts'
 
-/** In the order of `vltava --help`. */
+/** Listed in this order by `vltava --help`. */
 export const COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'serve',

@@ -1,23 +1,23 @@
-// vltava completion: prints completion scripts for shells, generated from the commands.
+// vltava completion: generates shell completion scripts from the command definitions.
 import { Command } from 'commander'
 import { type CommandEntry, type FillCommand, nameOf } from './terminal/command-entry.ts'
 import { EXIT, type Terminal, UsageError } from './terminal/terminal.ts'
 
-/** The words that may follow a command line. */
+/** The completion candidates for one subcommand path. */
 interface Completions {
-  /** The words so far, such as `topic create`; empty at the start. */
+  /** The subcommands typed so far, such as `topic create`; empty at the top level. */
   readonly path: string
   readonly words: readonly string[]
 }
 
 const SHELLS: Readonly<Record<string, (completions: readonly Completions[]) => string>> = {
   bash: bashScript,
-  // zsh can run completions of bash.
+  // zsh reuses the bash script through bashcompinit.
   zsh: (completions) => `autoload -U +X bashcompinit && bashcompinit\n${bashScript(completions)}`,
   fish: fishScript,
 }
 
-/** Makes the command that prints completions for these entries. */
+/** Builds the `completion` command for the given command table. */
 export function completionOf(entries: readonly CommandEntry[]): FillCommand {
   return (command, terminal, run) => {
     command
@@ -42,7 +42,6 @@ async function complete(
   return EXIT.done
 }
 
-/** Collects the completions of every command. */
 async function allCompletions(
   entries: readonly CommandEntry[],
   terminal: Terminal,
@@ -67,7 +66,7 @@ function completionsOf(command: Command, path: readonly string[]): readonly Comp
   ]
 }
 
-/** Names of commands and options contain no characters that are special in a shell. */
+/** No quoting is needed, since command and option names contain no shell metacharacters. */
 function bashScript(completions: readonly Completions[]): string {
   const cases = completions.map(({ path, words }) => `    '${path}') words='${words.join(' ')}' ;;`)
   return `_vltava() {

@@ -8,7 +8,7 @@ import { columns } from './terminal/output.ts'
 import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger, parsePair } from './terminal/text-options.ts'
 
-/** The owner of the settings. Exactly one option must be given. */
+/** Selects the config resource. Exactly one option must be given. */
 interface OwnerOptions {
   readonly topic?: string
   readonly broker?: string
@@ -53,10 +53,10 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
 
 export type ConfigOwner =
   | { readonly kind: 'topic'; readonly topic: string }
-  /** null means all brokers. */
+  /** A null broker means the cluster-wide default. */
   | { readonly kind: 'broker'; readonly broker: number | null }
 
-/** Whose settings the options mean. @throws UsageError unless it is exactly one. */
+/** @throws UsageError unless exactly one of --topic, --broker and --all-brokers is given */
 export function configOwnerOf({ topic, broker, allBrokers = false }: OwnerOptions): ConfigOwner {
   const given = [topic !== undefined, broker !== undefined, allBrokers].filter((is) => is)
   if (given.length !== 1) throw new UsageError('give one of --topic <topic>, --broker <id> or --all-brokers')
@@ -75,7 +75,7 @@ async function describe(options: DescribeOptions, terminal: Terminal): Promise<n
   return EXIT.done
 }
 
-/** The table of `describe`. For a broker it also shows which settings can change without a restart. */
+/** The table of `config describe`. For brokers it also shows which configs are dynamic. */
 export function configRows(owner: ConfigOwner, configs: readonly ConfigDescription[]): string[][] {
   const isOfBroker = owner.kind === 'broker'
   const rows = configs.map(({ name, value, source, dynamic }) => [
@@ -87,7 +87,7 @@ export function configRows(owner: ConfigOwner, configs: readonly ConfigDescripti
   return [['NAME', 'VALUE', 'SET-BY', ...(isOfBroker ? ['DYNAMIC'] : [])], ...rows]
 }
 
-/** The change that the options ask for. @throws UsageError when they name nothing, or a setting twice. */
+/** Parses --set and --delete. @throws UsageError if they name no config, or one twice */
 export function configChangeOf(options: Pick<AlterOptions, 'set' | 'delete'>): {
   readonly set: Readonly<Record<string, string>>
   readonly delete: readonly string[]

@@ -197,14 +197,14 @@ const NULL_TEXT = Buffer.from('NULL')
 const EMPTY = new Uint8Array(0)
 
 /**
- * How records are written. A terminal gets the control characters of records as escapes; a pipe or file gets their bytes.
+ * Builds the function that formats records for stdout. Control characters are escaped on a TTY; pipes and files get raw bytes.
  * @throws UsageError
  */
 export function rendererOf(
   options: Pick<ConsumeOptions, 'delimiter' | 'format' | 'json' | 'keySeparator' | 'null'>,
   { isTty = false }: { readonly isTty?: boolean } = {},
 ): Parsed['render'] {
-  // --json wins over --key-separator, as in 0.1.0.
+  // For compatibility with 0.1.0, --json overrides --key-separator instead of conflicting with it.
   if (options.format !== undefined && (options.json === true || options.keySeparator !== undefined)) {
     const other = options.json === true ? '--json' : '--key-separator'
     throw new UsageError(`--format and ${other} both say how a record is written; use one of them`)
@@ -221,7 +221,7 @@ export function rendererOf(
     Buffer.concat(records.map((record) => format(record, nullText, isTty ? printableBytes : undefined)))
 }
 
-/** The value and the delimiter, after the key if a separator is given. */
+/** The default format: the key and separator (with --key-separator), the value, then the delimiter. */
 function plainFormat(options: Pick<ConsumeOptions, 'delimiter' | 'keySeparator'>): RecordFormat {
   const delimiter = parseDelimiter(options.delimiter, '--delimiter')
   if (options.keySeparator === undefined)

@@ -6,12 +6,12 @@ import type { LocalCluster } from './local/local-cluster.ts'
 import { count, seconds } from './terminal/output.ts'
 
 const TOPIC = 'demo'
-/** Long enough to show the cluster at work before and after the kill. */
+/** How long the demo produces: long enough to show traffic before and after the kill. */
 const STREAM_MS = 6_000
 const KILL_AFTER_MS = STREAM_MS / 2
-/** Early enough that the other worker reads when the broker dies. */
+/** Early enough that the second worker has taken over by the time the broker is killed. */
 const KILL_WORKER_AFTER_MS = 1_000
-/** Far below the capacity of the cluster, so that the gap shows the failover and not a full queue. */
+/** Well below the cluster's capacity, so that the measured gap reflects the failover rather than queueing. */
 const RECORDS_PER_SECOND = 20_000
 const PACE_MS = 10
 const LEADER_TIMEOUT_MS = 15_000
@@ -24,7 +24,7 @@ export interface DemoResult {
   /** Acknowledged records that were not read back. */
   readonly lost: number
   readonly duplicates: number
-  /** Records whose first copy stands behind that of a later record. */
+  /** Records that first appear in the log after a record that was sent later. */
   readonly reordered: number
   readonly leaderBefore: number
   readonly leaderAfter: number
@@ -42,7 +42,7 @@ export interface DemoStory {
   readonly signal: AbortSignal
 }
 
-/** The acknowledged numbers, and the longest time between two acknowledgements. */
+/** Tracks the acknowledged record numbers and the longest gap between acknowledgements. */
 class Acknowledgements {
   readonly numbers = new Set<number>()
   bytes = 0
@@ -117,7 +117,7 @@ async function leaderOf(client: Client): Promise<number> {
   return leader
 }
 
-/** Waits until another broker leads. */
+/** Waits until a different broker is the leader, and returns its id. */
 async function newLeader({ client, tell, signal }: DemoStory, previous: number): Promise<number> {
   const startMs = performance.now()
   while (performance.now() - startMs < LEADER_TIMEOUT_MS) {
@@ -135,7 +135,7 @@ async function newLeader({ client, tell, signal }: DemoStory, previous: number):
   )
 }
 
-/** Sends numbered lines at a steady rate, and repeats the file when it ends. */
+/** Produces numbered lines at a constant rate, cycling through the input. */
 async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgements): Promise<void> {
   const producer = client.producer({ acks: 'all' })
   const startMs = performance.now()
@@ -160,7 +160,7 @@ async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgemen
   await producer.close()
 }
 
-/** Starts the killed broker again and waits until it is in the in-sync set. Returns how long that took. */
+/** Restarts the killed broker and returns how long it took to rejoin the ISR. */
 async function rejoin({ client, cluster, tell, signal }: DemoStory, id: number): Promise<number> {
   const startMs = performance.now()
   cluster.start(id)

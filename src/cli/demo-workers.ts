@@ -1,4 +1,4 @@
-// The consumer group of the demo: processes of `vltava consume --group` that print the offset of each record they process.
+// The demo's consumer group: `vltava consume --group` child processes that print the offset of each record.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { GroupDescription } from '../client/admin/group-description.ts'
@@ -14,14 +14,14 @@ const LOOK_MS = 50
 const LAST_WORDS_CHARACTERS = 500
 
 export interface DemoGroupResult {
-  /** Different records that the workers processed. */
+  /** The number of distinct records that the workers processed. */
   readonly processed: number
   /** Records of the log that no worker processed. */
   readonly lost: number
-  /** A group repeats the records since the last commit of a killed worker. */
+  /** Records delivered again because the killed worker had not committed them. */
   readonly repeated: number
   readonly killedWorker: number
-  /** From the kill to the next record of the other worker; null if none was left. */
+  /** Time from the kill to the other worker's first record; null if no records were left. */
   readonly takeoverMs: number | null
 }
 
@@ -39,7 +39,7 @@ export class DemoWorkers {
   readonly #closed: Promise<unknown>[] = []
   readonly #offsets = new Set<number>()
   #printed = 0
-  /** The worker that printed last; 0 before the first record. */
+  /** The id of the worker that last printed a record; 0 before the first. */
   #reading = 0
   #killed: { readonly id: number; readonly atMs: number } | null = null
   #takeoverMs: number | null = null
@@ -71,7 +71,7 @@ export class DemoWorkers {
     )
   }
 
-  /** Waits until the group claims to be done, and compares the output of the workers with the log. */
+  /** Waits until the group has committed the log end, then compares the workers' output with the log. */
   async result(): Promise<DemoGroupResult> {
     const { client, topic, tell } = this.#options
     const end = (await client.admin.listOffsets({ topic })).get(0)!.highWatermark
@@ -90,7 +90,7 @@ export class DemoWorkers {
     }
   }
 
-  /** Resolves when all output is read. */
+  /** Kills the workers and resolves once all their output has been read. */
   async stop(): Promise<void> {
     this.#failure ??= 'The workers were stopped.'
     this.#killAll()
@@ -114,7 +114,7 @@ export class DemoWorkers {
     worker.on('close', () => {
       if (!worker.killed) this.#failure ??= `Worker ${id} ended by itself. ${lastWords}`
     })
-    // A line that the kill cut short stays here, and does not count.
+    // A partial last line from a killed worker stays in this buffer and is not counted.
     let rest = ''
     worker.stdout.setEncoding('latin1').on('data', (text: string) => {
       const lines = `${rest}${text}`.split('\n')
@@ -134,7 +134,7 @@ export class DemoWorkers {
     )
   }
 
-  /** null before the first worker has joined. */
+  /** Describes the group; null until the first worker has joined. */
   #describe(): Promise<GroupDescription | null> {
     return this.#options.client.admin.groups.describe(GROUP).catch((error: unknown) => {
       if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error

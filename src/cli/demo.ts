@@ -1,4 +1,5 @@
-// vltava demo: a cluster of three processes loses its leader under load, but no acknowledged record. With a name it plays a story.
+// vltava demo: kills the leader of a three-process cluster under load and checks that no acknowledged record is lost. With an
+// argument it runs one of the failure scenarios in stories/ instead.
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -28,7 +29,7 @@ interface DemoOptions {
 }
 
 export function addDemoCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  // The choices serve help and completion. The parser replaces their check by one that names the nearest story.
+  // choices() feeds help and completion; argParser() replaces its validation with one that suggests the closest name.
   const story = new Argument('[story]', 'play this story instead')
     .choices(STORIES.map(({ name }) => name))
     .argParser(storyNamed)
@@ -53,16 +54,16 @@ async function choose(story: Story | undefined, options: DemoOptions, terminal: 
   const [option] = Object.keys(options)
   if (option !== undefined)
     throw new UsageError(`a story takes no options; leave out --${option} or ${story.name}`)
-  // Only a story needs the code of the brokers in this process.
+  // Imported lazily, because only stories run brokers inside this process.
   const { playStory } = await import('./stories/play-story.ts')
   return playStory(story, terminal)
 }
 
-/** The lines stay in memory and are sent again and again, so the start of a larger file is enough. */
+/** The input is held in memory and sent repeatedly, so only the start of a large file is read. */
 const LINES_MAX = 500_000
 const TEXT_MAX_BYTES = 64 * 1024 * 1024
 
-/** Reads the lines as `produce --file` does. @throws UsageError */
+/** Reads the input lines the same way as `produce --file`. @throws UsageError */
 export async function linesOf(file: string | undefined): Promise<readonly Uint8Array[]> {
   const path = file ?? packageFile('docs/demo-text.txt')
   const lines: Uint8Array[] = []
@@ -82,7 +83,7 @@ export async function linesOf(file: string | undefined): Promise<readonly Uint8A
       splitter.push(chunk, take)
       readBytes += chunk.length
       if (lines.length < LINES_MAX && readBytes < TEXT_MAX_BYTES) continue
-      // Without any line, the one that has begun is too long.
+      // No complete line within the byte limit means that the first line is too long.
       if (lines.length === 0) take(null)
       return lines
     }
@@ -98,7 +99,7 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
   const lines = await linesOf(options.file)
   const dataDir = mkdtempSync(join(tmpdir(), 'vltava-demo-'))
   const cluster = LocalCluster.create({ dataDir, brokers: BROKERS, ports: await freePorts(BROKERS) })
-  // The brokers are separate processes. Without this they would outlive a command that ends abruptly.
+  // The brokers are child processes, which would otherwise outlive an abrupt exit.
   const letLive = cluster.killAtExit()
   const startMs = performance.now()
   const tell = (text: string): void =>

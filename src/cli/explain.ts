@@ -36,7 +36,7 @@ export function addExplainCommand(command: Command, terminal: Terminal, run: Run
     .action((name: string, options: ExplainOptions) => run(() => explain(name, options, terminal)))
 }
 
-/** Milliseconds since 1970. @param nowMs on the same clock. @throws UsageError */
+/** Parses --since into Unix milliseconds. @throws UsageError */
 export function parseSince(text: string, nowMs: number): number {
   const timeMs = parseTime(text, nowMs)
   if (timeMs !== null) return timeMs
@@ -67,7 +67,7 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
   return EXIT.done
 }
 
-/** "2026-11-28T04:10:11.123Z  #17  Broker 2 leads ...  (seen by node 1: no heartbeat ...)". */
+/** Formats one event: "2026-11-28T04:10:11.123Z  #17  Broker 2 leads ...  (node 1: no heartbeat ...)". */
 export function lineOf({ observedAtMs, metadataOffset, what, why, observerId }: StoryEvent): string {
   const time = observedAtMs === null ? '-'.padEnd(24) : new Date(observedAtMs).toISOString()
   const seen = observerId === null ? '' : `  (node ${observerId}: ${why === '' ? 'no more is known' : why})`
@@ -76,11 +76,11 @@ export function lineOf({ observedAtMs, metadataOffset, what, why, observerId }: 
 
 interface Told {
   readonly story: PartitionStory
-  /** The first metadata offset that can still be read. */
+  /** The start offset of the metadata log; earlier history was compacted into a snapshot. */
   readonly startOffset: MetadataOffset
 }
 
-/** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION where neither the cluster nor its log knows the partition. */
+/** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION if the partition is in neither the current metadata nor the log */
 export async function tellStory(client: Client, topic: string, partition: number): Promise<Told> {
   const { startOffset, batches } = await readAll(client)
   const present = await presentTopic(client, topic)
@@ -106,7 +106,7 @@ interface Batch {
   readonly records: readonly MetadataRecord[]
 }
 
-/** Reads all entries that are committed now. Later ones may be missing. */
+/** Reads the metadata log up to at least its end offset at the time of the call. */
 async function readAll(client: Client): Promise<{ startOffset: MetadataOffset; batches: readonly Batch[] }> {
   const first = await client.admin.readMetadataLog()
   const batches: Batch[] = []
@@ -128,7 +128,7 @@ async function presentTopic(client: Client, topic: string): Promise<TopicListing
   return topics.find(({ name }) => name === topic) ?? null
 }
 
-/** A deleted topic has a story too, as long as the log contains its creation. */
+/** Finds the id of a deleted topic, provided that the metadata log still contains its creation. */
 function lastIdOf(name: string, batches: readonly Batch[]): TopicId | null {
   let found: TopicId | null = null
   for (const { records } of batches)

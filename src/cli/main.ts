@@ -1,5 +1,4 @@
-// The vltava command: runs the requested command, and turns its errors into exit codes: 0 done, 1 failed, 2 wrong usage, 130
-// interrupted.
+// The CLI entry point: runs a command and maps its errors to exit codes (0 success, 1 failure, 2 usage error, 130 interrupted).
 
 import { Command, CommanderError } from 'commander'
 import { stackWithCauses } from '../base/error-causes.ts'
@@ -32,7 +31,7 @@ async function buildProgram(
     })
     .exitOverride()
   const run: RunAction = async (action) => setExitCode(await action())
-  // In "vltava help topic" the second word is the command to show.
+  // In "vltava help topic", the command to load is the second argument.
   const named = args.filter((arg) => !arg.startsWith('-')).slice(0, args[0] === 'help' ? 2 : 1)
   for (const entry of COMMANDS) {
     const command = program.command(entry.usage).description(entry.summary)
@@ -46,7 +45,7 @@ async function buildProgram(
   return program
 }
 
-/** Subcommands that were made before exitOverride was set do not inherit it, so it is set on all of them. */
+/** Commander does not apply exitOverride to subcommands created earlier, so copy the settings recursively. */
 function inheritSettings(command: Command): void {
   for (const sub of command.commands) {
     sub.copyInheritedSettings(command)
@@ -56,7 +55,7 @@ function inheritSettings(command: Command): void {
 
 /**
  * Runs a command and returns its exit code.
- * @param args the arguments behind the program name
+ * @param args the arguments after the program name
  */
 export async function runCommand(args: readonly string[], terminal: Terminal): Promise<number> {
   let exitCode: number = EXIT.done
@@ -73,7 +72,7 @@ export async function runCommand(args: readonly string[], terminal: Terminal): P
 
 function exitCodeOf(thrown: unknown, terminal: Terminal): number {
   if (thrown instanceof CommanderError) {
-    // Requested help is a success. Help that appears because a subcommand is missing is an error.
+    // An explicit --help is a success; help shown for a missing subcommand is a usage error.
     return thrown.exitCode === 0 ? EXIT.done : EXIT.usage
   }
   if (terminal.isOutputClosed()) return EXIT.done
@@ -90,7 +89,7 @@ function exitCodeOf(thrown: unknown, terminal: Terminal): number {
   return error.code === 'INVALID_ARGUMENT' || error.code === 'INVALID_CONFIG' ? EXIT.usage : EXIT.failed
 }
 
-/** The entry of bin/vltava.cjs. */
+/** Called by bin/vltava.cjs. */
 export async function main(args: readonly string[]): Promise<void> {
   process.exitCode = await runCommand(args, processTerminal())
 }

@@ -1,13 +1,14 @@
-// The throttle of `vltava partition reassign --throttle`. It applies to all brokers, and is removed once nothing moves.
+// The replication throttle of `vltava partition reassign --throttle`. It is set cluster-wide, and removed once no reassignment is
+// in progress.
 import type { ConfigDescription } from '../client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../client/admin/reassign-calls.ts'
 import { THROTTLE_SETTINGS, throttleOf } from '../model/move-throttle.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
-/** With a lower rate, moves would never end. */
+/** The minimum throttle in bytes per second; with less, a reassignment would never finish. */
 const RATE_MIN = 1_024
 
-/** The admin calls that the throttle needs. */
+/** The subset of the admin client that is used here. */
 export interface ThrottleAdmin {
   listReassignments(): Promise<readonly OngoingReassignment[]>
   readonly brokers: {
@@ -20,20 +21,20 @@ export interface ThrottleAdmin {
   }
 }
 
-/** The state of the throttle: it was not set, it stays because replicas still move, or it was removed. */
+/** `none`: no throttle is set. `kept`: reassignments are still in progress. `removed`: it was just removed. */
 export type ThrottleState = 'none' | 'kept' | 'removed'
 
-/** Bytes per second of --throttle. @throws UsageError */
+/** Parses --throttle into bytes per second. @throws UsageError */
 export function parseThrottle(text: string): number {
   return parseInteger(text, { option: '--throttle', min: RATE_MIN, max: Number.MAX_SAFE_INTEGER - 1 })
 }
 
-/** Limits the bytes per second that each broker sends and receives for replicas that are being added. */
+/** Sets the cluster-wide leader and follower replication throttles, which apply to replicas being added. */
 export async function setThrottle({ brokers }: ThrottleAdmin, bytesPerSecond: number): Promise<void> {
   await brokers.alterConfigs({ broker: null, set: throttleOf(bytesPerSecond) })
 }
 
-/** Removes the throttle of all brokers unless replicas still move. Throttles of single brokers stay. */
+/** Removes the cluster-wide throttle unless a reassignment is in progress. Per-broker throttles are kept. */
 export async function removeIdleThrottle(
   admin: ThrottleAdmin,
 ): Promise<{ readonly throttle: ThrottleState; readonly ongoing: readonly OngoingReassignment[] }> {

@@ -54,7 +54,7 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
   addReassignCommand(partition, terminal, run)
 }
 
-/** The change that the options ask for. @throws UsageError when they contradict each other, or --yes is missing. */
+/** Parses the options of `partition elect`. @throws UsageError if they conflict, or --unclean lacks --yes */
 export function electionOf(options: ElectOptions): LeaderElection {
   const { preferred = false, unclean = false } = options
   const replica =

@@ -139,7 +139,7 @@ async function produce(command: {
   if (records.length > 0 && options.file !== undefined)
     throw new UsageError('give records on the command line or in a --file, not both')
   return withClient(options, terminal, async (client) => {
-    // Asked first, so that a wrong topic or address gives one clear error instead of one for each line.
+    // Describe the topic first, so that a wrong topic or address gives one error instead of one per record.
     const described = await client.admin.describeTopic(topic)
     if (parsed.partition !== undefined && parsed.partition >= described.partitions.length) {
       throw new UsageError(
@@ -176,7 +176,7 @@ async function* recordsOf(
   }
   const input =
     options.file === undefined ? terminal.stdin : createReadStream(options.file, { highWaterMark: 1 << 18 })
-  // A read of standard input may never end by itself.
+  // A read from stdin can block forever, so destroy the stream on interrupt.
   terminal.interrupted.addEventListener('abort', () => input.destroy(), { once: true })
   if (terminal.isInputTty && options.file === undefined)
     say(terminal, 'Type one record on each line. Ctrl-D ends the input.')
@@ -184,14 +184,14 @@ async function* recordsOf(
   const watched = withWarning(input, { keepsMark: !isText }, terminal)
   const readLines: StreamReader = (bytes) => {
     if (options.stripCr === true) return read(withLf(bytes))
-    // To JSON a carriage return is white space, and with "bytes" the user has asked to keep it.
+    // No CRLF warning for JSON, where CR is whitespace, or for --input bytes, which explicitly keeps it.
     const warns = expectsLf(delimiter) && options.input !== 'json' && options.input !== 'bytes'
     return read(warns ? withLineEndWarning(bytes, (text) => say(terminal, text)) : bytes)
   }
   try {
     yield* isText ? readMarked(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
   } finally {
-    // Reading can end before the input does, and an open pipe would keep the process alive.
+    // Reading can stop before the end of the input, and an open pipe would keep the process alive.
     input.destroy()
   }
 }
@@ -213,11 +213,11 @@ async function* readMarked(
       onHalfCharacter: (problem) => problems.push(problem),
     }),
   )
-  // Thrown only now, so that the last line is sent too.
+  // Thrown only after reading, so that the last line is still sent.
   for (const problem of problems) throw problem
 }
 
-/** Standard input may be binary, so its bytes stay unchanged. A warning tells people what they cannot see in it. */
+/** Passes the input through unchanged, since it may be binary, but warns about a BOM or apparent UTF-16. */
 async function* withWarning(
   input: AsyncIterable<Uint8Array>,
   { keepsMark }: { readonly keepsMark: boolean },

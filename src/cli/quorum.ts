@@ -7,7 +7,7 @@ import { columns, count, seconds } from './terminal/output.ts'
 import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
-/** Shorter than the default of the client, because a person waits. */
+/** Request timeout; shorter than the client's default because the command is interactive. */
 const WAIT_MS = 15_000
 
 interface QuorumOptions extends BootstrapOptions {
@@ -43,7 +43,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
     .action((node: string, options: QuorumOptions) => run(() => transfer(node, options, terminal)))
 }
 
-/** The lines of `quorum describe`. */
+/** Formats the output of `quorum describe`. */
 export function showQuorum(description: QuorumDescription): string {
   const { leaderId, term, committedOffset, members, heldBackBy } = description
   const rows = members.map((member) => [
@@ -104,7 +104,7 @@ async function changeVoter(
   return EXIT.done
 }
 
-/** Advice for this number of voters. */
+/** Lists the voters and how many failures the quorum tolerates. */
 export function votersText(voters: readonly number[]): string {
   const shown = voters.toSorted((a, b) => a - b).join(', ')
   const failures = Math.floor((voters.length - 1) / 2)

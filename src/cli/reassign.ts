@@ -76,7 +76,7 @@ async function reassign(
   return results.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
 }
 
-/** Runs the moves. The throttle applies from before their start and is removed if nothing moves. */
+/** Submits the reassignments. The throttle is set first, and removed again if no reassignment is in progress. */
 async function start(
   admin: Client['admin'],
   request: {
@@ -93,7 +93,7 @@ async function start(
   return { results, throttle: request.throttle === null ? 'none' : 'kept' }
 }
 
-/** Bytes per second; null without --throttle. @throws UsageError where there is no move for it. */
+/** Parses --throttle into bytes per second; null if absent. @throws UsageError unless the command starts a reassignment */
 export function throttleOf(
   options: Pick<ReassignOptions, 'throttle' | 'list' | 'verify' | 'cancel'>,
 ): number | null {
@@ -122,15 +122,15 @@ async function planText(path: string): Promise<string> {
   }
 }
 
-/** The request for one partition; `name` is `<topic>/<partition>`. */
+/** The arguments for a single partition; `name` is `<topic>/<partition>`. */
 interface Asked extends Pick<ReassignOptions, 'replicas' | 'cancel'> {
   readonly name?: string | undefined
 }
 
 /**
- * The moves that the options ask for.
- * @param planText the content of --file; null without it
- * @throws UsageError when they contradict each other, or the plan is not one.
+ * Parses the requested reassignments from the arguments or the plan file.
+ * @param planText the content of --file, or null
+ * @throws UsageError if the options conflict or the plan is invalid
  */
 export function wantedOf(asked: Asked, planText: string | null): readonly WantedReplicas[] {
   const { name, replicas, cancel = false } = asked
@@ -204,7 +204,7 @@ function show(ongoing: readonly OngoingReassignment[], terminal: Terminal): void
 
 const HEADER: readonly string[] = ['TOPIC', 'PARTITION', 'LEADER', 'FROM', 'TO', 'ISR', 'WAITS-FOR']
 
-/** A move completes when all wanted replicas except observers are in sync, so the missing ones are its progress. */
+/** WAITS-FOR lists the non-observer target replicas that are not in the ISR yet. */
 export function rowOf(move: OngoingReassignment): string[] {
   const { topic, partition, leader, isr, original, target, observers } = move
   const missing = target.filter((brokerId) => !isr.includes(brokerId) && !observers.includes(brokerId))

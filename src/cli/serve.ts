@@ -13,7 +13,7 @@ import { settingsGiven } from './terminal/set-option.ts'
 import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
 
 const KAFKA_PORT = 9092
-/** Nodes of one machine are often numbered within this many ports. */
+/** Nodes on one machine often use consecutive ports within this range. */
 const NEIGHBOUR_PORTS = 10
 
 interface ServeOptions {
@@ -70,7 +70,7 @@ function settingsHelp(): string {
     .join('\n')
 }
 
-/** Maps the options of the command line to names of the configuration table. */
+/** Maps command-line options to setting names. */
 function flagsOf(options: ServeOptions): ConfigSource {
   const named = {
     'node.id': options.nodeId,
@@ -112,7 +112,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   return EXIT.done
 }
 
-/** A node whose own port is near 9092 leaves that one to its neighbours. */
+/** Avoids 9092 if this node's own port is close to it, since another local node is likely to need it. */
 function defaultKafkaPortOf({ peers, integers }: NodeConfig): number {
   if (peers !== null) return -1
   return Math.abs(integers['listener.port'] - KAFKA_PORT) < NEIGHBOUR_PORTS ? 0 : KAFKA_PORT

@@ -129,9 +129,9 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
   return EXIT.done
 }
 
-/** Brokers that got replicas although they are down, because too few others are alive. Empty when that is unknown. */
+/** The fenced brokers that were assigned replicas because too few others are up; empty if unknown. */
 async function brokersAway(admin: Admin, replicasCount: number): Promise<readonly number[]> {
-  // The topic exists, so a failure of this query is not an error of the command.
+  // The topic was created, so a failure of this query must not fail the command.
   const { brokers } = await admin.describeCluster({ timeoutMs: 2_000 }).catch(() => ({ brokers: [] }))
   const open = brokers.filter(({ cordoned }) => !cordoned)
   const away = open.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId)
@@ -223,7 +223,7 @@ async function describe(
 
 const LAG_HEADER = ['PARTITION', 'REPLICA', 'IN-SYNC', 'LOG-END', 'LAG', 'LAG-BYTES', 'LAG-TIME'] as const
 
-/** A row for each follower that lags or is not in sync; empty when all are well. */
+/** One row per follower that lags or is not in the ISR. */
 function lagRows({ partitions }: TopicDescription): readonly (readonly string[])[] {
   const shown = <T>(value: T | null, show: (value: T) => string = String): string =>
     value === null ? '-' : show(value)

@@ -1,4 +1,4 @@
-// vltava verify: checks a recorded history.
+// vltava verify: checks a recorded history of client operations for consistency violations.
 
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
@@ -88,17 +88,17 @@ async function readHistory(
   const decoder = new TextDecoder()
   terminal.interrupted.addEventListener('abort', () => source.destroy(), { once: true })
   try {
-    // Half a character at the end leaves a line that is cut off, which the parser judges.
+    // Ignore a partial character at the end: the parser handles the truncated last line.
     const text = withoutMark(source, { makesLf: false, onMark: () => {}, onHalfCharacter: () => {} })
     for await (const chunk of text) parser.push(decoder.decode(chunk, { stream: true }))
   } catch (thrown) {
-    // Exit code 1 would mean that the history has errors.
+    // Report unreadable input as a usage error, because exit code 1 means that the history has violations.
     if (thrown instanceof VltavaError && thrown.code === 'INVALID_RECORD')
       throw new UsageError(`${path}: ${thrown.message}`)
     if (!(thrown instanceof Error && 'syscall' in thrown)) throw thrown
     throw new UsageError(`${path}: cannot be read: ${thrown.message}`)
   }
-  // Throws after an interrupt, so that the part read so far is not taken for the whole history.
+  // Throw on interrupt, so that a partially read history is not checked as if it were complete.
   terminal.interrupted.throwIfAborted()
   parser.push(decoder.decode())
   return parser.finish()

@@ -1,4 +1,4 @@
-// Turns the flags of kafka-acls and rpk into rules and filters: one for each principal, host, resource and operation.
+// Expands kafka-acls and rpk style flags into ACLs or filters: one per principal, host, resource and operation.
 import type { AclFilter } from '../../client/node.ts'
 import {
   ACL_OPERATIONS,
@@ -31,7 +31,7 @@ export interface AclOptions {
   readonly resourcePatternType?: string
 }
 
-/** The same as in kafka-acls. */
+/** The operations that --producer and --consumer grant, as in kafka-acls. */
 const ROLES: Readonly<
   Record<'producer' | 'consumer', { readonly [R in AclResource]?: readonly AclOperation[] }>
 > = {
@@ -39,7 +39,7 @@ const ROLES: Readonly<
   consumer: { topic: ['read', 'describe'], group: ['read'] },
 }
 
-/** @throws UsageError if a part of a rule is missing. */
+/** @throws UsageError if the principal, resource or operation is missing */
 export function rulesOf(options: AclOptions): readonly Acl[] {
   if (options.resourcePatternType !== undefined)
     parseChoice(options.resourcePatternType, ACL_PATTERNS, '--resource-pattern-type')
@@ -56,7 +56,7 @@ export function rulesOf(options: AclOptions): readonly Acl[] {
   })
 }
 
-/** A missing flag matches everything. @param pattern for whole names, unless the options name one. */
+/** An omitted flag matches everything. @param pattern the default pattern type for names without a wildcard */
 export function filtersOf(options: AclOptions, pattern: 'literal' | 'match'): readonly AclFilter[] {
   const callers = [
     ...(options.principal ?? []).map((name) => ({ principal: principalOf(name) })),
@@ -72,20 +72,20 @@ export function filtersOf(options: AclOptions, pattern: 'literal' | 'match'): re
   return combined(callers, rights)
 }
 
-/** An empty list leaves its part open. */
+/** The cross product of two filter lists; an empty list leaves its fields unconstrained. */
 function combined(first: readonly AclFilter[], second: readonly AclFilter[]): readonly AclFilter[] {
   if (first.length === 0 || second.length === 0) return [...first, ...second]
   return first.flatMap((a) => second.map((b) => ({ ...a, ...b })))
 }
 
-/** Adds `User:`, as rpk does. Another type stays, so that the cluster refuses it. */
+/** Adds the `User:` prefix, as rpk does. Other principal types are kept, for the cluster to reject. */
 function principalOf(name: string): string {
-  // rpk takes lists here, but the subject of a certificate has commas too.
+  // rpk accepts comma-separated lists here, but certificate subjects contain commas too.
   if (/^[^=]*,|,\s*User:/.test(name) && !/^User:(?!.*User:)/.test(name))
     throw new UsageError(
       `${JSON.stringify(name)} looks like several principals; repeat the option for each, or write User: in front of a single one`,
     )
-  // These are the alternative names of a certificate without a subject, not types of principals.
+  // These prefixes are subject alternative names of a certificate, not principal types.
   if (/^(?:[a-z]+:\/\/|DNS:|email:|IP:|URI:)/.test(name)) return `User:${name}`
   return /^[a-z]+:/i.test(name) ? name.replace(/^user:/i, 'User:') : `User:${name}`
 }
@@ -103,7 +103,7 @@ function callersOf(
   )
 }
 
-/** Only for names that cannot hold a comma. */
+/** Splits comma-separated lists. Use only for names that cannot contain a comma. */
 export function withoutCommas(lists: Names = []): Names {
   return lists.flatMap((list) => list.split(',').map((name) => name.trim()))
 }

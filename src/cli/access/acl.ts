@@ -76,7 +76,10 @@ async function add(options: Options, terminal: Terminal): Promise<number> {
   return EXIT.done
 }
 
-/** OpenSSL prints a subject in the opposite order by default. That order names another subject, so it cannot be corrected silently. */
+/**
+ * Warns about a malformed or reversed certificate subject (OpenSSL prints RDNs in reverse order by default). It cannot be
+ * corrected silently, because the reversed order is a different valid subject.
+ */
 function subjectWarning(principal: string): string | null {
   const [, label, text = ''] = /^User:(subject *[=:] *)?(.*)$/is.exec(principal) ?? []
   if (!text.includes('=')) return null
@@ -105,7 +108,7 @@ async function remove(options: Options, terminal: Terminal): Promise<number> {
     options.yes === true ? client.admin.acls.remove(filters) : matching(client, filters),
   )
   print(rules, options, terminal)
-  // After a slip in a name, a script must not take the right for withdrawn.
+  // Fail if nothing matched, so that after a typo a script does not assume that the permission was revoked.
   if (rules.length === 0) return EXIT.failed
   if (options.yes !== true)
     throw new UsageError(`this would remove ${plural(rules.length, 'rule')}; add --yes if you mean it`)

@@ -1,4 +1,4 @@
-// vltava quota set | describe. The flags name an entity as those of rpk do, since --user is the login.
+// vltava quota set | describe. Entities are selected with rpk's --name and --default, since --user is for authentication.
 
 import type { Command } from 'commander'
 import { userNameOf } from '../../model/login.ts'
@@ -79,7 +79,7 @@ function quotaOf(pair: string): readonly [QuotaName, number] {
   const isBytes = name.endsWith('_byte_rate')
   const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?([KMG]iB)?$/.exec(given.value) ?? []
   const value = unit === '' ? Number(digits) : Math.round(Number(digits) * 1_024 ** UNITS.indexOf(unit))
-  // Bytes have no fraction, so 1.000 would be a thousand in the spelling of another country.
+  // Reject fractional bytes without a unit: 1.000 means one thousand in some locales.
   if (value > 0 && (isBytes ? Number.isSafeInteger(value) && !/\.\d+$/.test(given.value) : unit === ''))
     return [name, value]
   throw new UsageError(

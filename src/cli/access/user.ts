@@ -1,4 +1,3 @@
-// This room has the commands for users, tokens, rules and quotas.
 // vltava user create | update | list | delete
 import type { Command } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
@@ -95,7 +94,7 @@ async function remove(name: string, options: UserOptions, terminal: Terminal): P
   if (options.yes !== true)
     throw new UsageError(`deleting user ${JSON.stringify(name)} stops its clients; add --yes if you mean it`)
   const rules = await withClient(options, terminal, async ({ admin }) => {
-    // First, because a user may delete itself.
+    // Count the ACLs first, because the caller may be deleting its own user.
     const { length } = await admin.acls.list({ principal: `User:${name}` })
     await admin.users.delete(name)
     return length

@@ -1,4 +1,4 @@
-// Checks the options of vltava bench before it touches a cluster.
+// Parses and validates the options of `vltava bench`.
 import type { ProducerOptions } from '../../client/producer/producer-options.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { BootstrapOptions } from '../terminal/client-options.ts'
@@ -14,7 +14,7 @@ import { STAMP_BYTES } from './bench-values.ts'
 import type { Load } from './load.ts'
 
 export const DEFAULT_DURATION = '10s'
-/** Each producer may fill a buffer of 32 MiB. */
+/** Bounds memory, since each producer can buffer 32 MiB. */
 export const PRODUCERS_MAX = 32
 
 export interface BenchOptions extends BootstrapOptions {

@@ -1,4 +1,4 @@
-// The three measurements. Each counts into a tally, so that an error or Ctrl-C leaves the figures so far.
+// The produce, latency and consume benchmarks. Results accumulate in a BenchStats, so they survive an error or Ctrl-C.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
@@ -11,7 +11,7 @@ import type { BenchValues } from './bench-values.ts'
 import { dueRecords, type Load } from './load.ts'
 import type { Tally } from './tally.ts'
 
-/** A record that was sent with acks 0 or 1 may never arrive. The wait for it ends after this time without any record. */
+/** Stop waiting after this long without receiving a record, since records sent with acks 0 or 1 may be lost. */
 const SILENCE_MAX_MS = 30_000
 
 export interface Writing {
@@ -21,7 +21,7 @@ export interface Writing {
   readonly producers: readonly Pick<Producer, 'enqueue' | 'writable' | 'flush'>[]
 }
 
-/** @throws VltavaError of the first record that failed. */
+/** @throws VltavaError the error of the first failed record */
 export function runProduce(writing: Writing, tally: Tally): Promise<void> {
   return sendLoad(writing, {
     tally,
@@ -31,7 +31,7 @@ export function runProduce(writing: Writing, tally: Tally): Promise<void> {
   })
 }
 
-/** @param consumer stands at the end of the topic, and is closed afterwards */
+/** @param consumer must be positioned at the end of the topic; it is closed afterwards */
 export async function runLatency(
   writing: Writing,
   {
@@ -71,14 +71,14 @@ export async function runLatency(
     }
   }
   try {
-    // Receiving ends first only by an error or by Ctrl-C.
+    // receive() only finishes first on an error or Ctrl-C.
     await Promise.race([receive(), send()])
   } finally {
     await consumer.close()
   }
 }
 
-/** Reads up to the present end of the topic. It decodes each record, as an application would. */
+/** Reads up to the current end of the topic, decoding each record as an application would. */
 export async function runConsume(consumer: Consumer, limits: Limits, tally: Tally): Promise<void> {
   const reading = readTopics([consumer], {
     from: 'beginning',
@@ -103,7 +103,7 @@ interface Sending {
   readonly isOver: () => boolean
 }
 
-/** The producers take turns. Ctrl-C closes them, which fails the next record and so ends the load. */
+/** Sends round-robin across the producers. Ctrl-C closes them, which fails the next record and ends the loop. */
 async function sendLoad({ topic, load, producers }: Writing, sending: Sending): Promise<void> {
   let firstError: VltavaError | null = null
   let turn = 0

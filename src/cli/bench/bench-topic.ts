@@ -1,4 +1,4 @@
-// Prepares the topic that a benchmark writes to. A mistyped name must not fill a topic that is in use.
+// Creates or validates the benchmark's topic, so that a mistyped name cannot flood a topic that is in use.
 import type { Admin } from '../../client/admin/admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
@@ -7,7 +7,7 @@ export const DEFAULT_PARTITIONS = 6
 
 export interface WantedTopic {
   readonly name: string
-  /** null takes an existing topic as it is, and the default for a new one. */
+  /** Null accepts an existing topic's count, and uses the default for a new topic. */
   readonly partitions: number | null
   readonly replicationFactor: number | null
   readonly configs: Readonly<Record<string, string>>
@@ -19,7 +19,7 @@ export interface TopicShape {
   readonly replicationFactor: number
 }
 
-/** @throws UsageError when an existing topic holds records or differs from the options. */
+/** @throws UsageError if an existing topic has records or does not match the options */
 export async function prepareTopic(admin: Admin, wanted: WantedTopic): Promise<TopicShape> {
   const { name } = wanted
   const { partitions, replicationFactor } = await admin.createTopic({

@@ -1,17 +1,17 @@
-// The values of a benchmark are random words. Equal values would flatter every codec, and random bytes would defeat it.
+// Benchmark values are random words, which compress realistically, unlike identical values or random bytes.
 import { seededRandom } from '../../base/random.ts'
 
-/** Several batches long, so that no batch of the default size holds a value twice. */
+/** Larger than several default-size batches, so that no batch contains the same value twice. */
 const TEXT_BYTES = 1024 * 1024
 const VALUES_MAX = 65_536
 const WORDS = 500
 
-/** A stamp holds the mark of a run and the time at which the record was due. */
+/** A latency record starts with the run id and its scheduled send time, each a double. */
 export const STAMP_BYTES = 16
 
 export class BenchValues {
   readonly #values: readonly Buffer[]
-  /** The start of the run, to a microsecond. It tells these records from those of other writers. */
+  /** The benchmark's start time, which distinguishes its records from those of other producers. */
   readonly #mark = performance.timeOrigin + performance.now()
   #taken = 0
 
@@ -32,7 +32,7 @@ export class BenchValues {
     return value
   }
 
-  /** @returns null for a value that this object did not stamp. */
+  /** Returns the value's scheduled send time; null if it is not from this benchmark run. */
   dueMsOf(value: Uint8Array | null): number | null {
     if (value === null || value.length < STAMP_BYTES) return null
     const view = new DataView(value.buffer, value.byteOffset, STAMP_BYTES)

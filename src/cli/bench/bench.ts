@@ -1,4 +1,4 @@
-// vltava bench produce | consume | latency. This room measures any cluster through the public client.
+// vltava bench produce | consume | latency: benchmarks any cluster through the public client.
 import { setMaxListeners } from 'node:events'
 import type { Command } from 'commander'
 import type { Client } from '../../client/client.ts'
@@ -77,12 +77,12 @@ function benchWrite(kind: WriteKind, call: Call<WriteOptions>): Promise<number> 
   const plan = writePlanOf(kind, topic, options)
   const { sizeBytes, rate } = plan.load
   const codec = options.compression === 'none' ? '' : ` in ${options.compression}`
-  // Each client listens for Ctrl-C, and Node warns of more than ten listeners.
+  // Each client listens for Ctrl-C, and Node warns above ten listeners.
   setMaxListeners(2 * PRODUCERS_MAX, terminal.interrupted)
   return withClients(call, plan.producers + 1, async ([reader, ...writers]) => {
     const producers = writers.map((client) => client.producer(plan.producer))
     const shape = await prepareTopic(reader!.admin, plan.topic)
-    // Connects to the leaders before the time runs.
+    // Connect to the leaders before timing starts.
     await Promise.all(writers.map(({ admin }) => admin.describeTopic(topic)))
     const consumer = kind === 'latency' ? await openConsumer(reader!, 'end', call) : null
     const writing = { topic, producers, load: plan.load, values: new BenchValues(sizeBytes) }
@@ -124,7 +124,7 @@ function benchConsume(call: Call<BenchOptions>): Promise<number> {
       settings: { benchmark: 'consume', topic, partitions: partitions.length },
       goal: 'read',
       producers: [],
-      // An open consumer fetches ahead, so it opens only once the time runs.
+      // A consumer prefetches as soon as it opens, so open it only after timing has started.
       run: async (tally) => runConsume(await openConsumer(client, 'beginning', call), limits, tally),
     })
   })
@@ -164,7 +164,7 @@ interface Measurement {
   readonly run: (tally: Tally) => Promise<void>
 }
 
-/** Shows the live line during a run, and prints its figures however it ends. */
+/** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
 async function measure(
   { options, terminal }: Call<BenchOptions>,
   { settings, goal, producers, run }: Measurement,

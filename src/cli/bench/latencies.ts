@@ -1,4 +1,4 @@
-// Collects latencies in constant memory.
+// A latency histogram in constant memory.
 import { createHistogram } from 'node:perf_hooks'
 
 export interface LatencySummary {
@@ -7,16 +7,16 @@ export interface LatencySummary {
   readonly p99Ms: number
   readonly p999Ms: number
   readonly maxMs: number
-  /** From the first bucket with records to the last. Each ends at twice the end of the one before. */
+  /** Power-of-two buckets, from the first non-empty one to the last. */
   readonly histogram: readonly { readonly belowMs: number; readonly records: number }[]
 }
 
 const FIRST_BUCKET_MS = 0.125
 
 export class Latencies {
-  /** An HdrHistogram of microseconds, exact to three digits. It takes only integers from 1. */
+  /** An HdrHistogram of microseconds with three significant digits. It accepts only positive integers. */
   readonly #micros = createHistogram()
-  /** Node does not hand out the buckets of its histogram. */
+  /** Counted separately, because Node does not expose its histogram's buckets. */
   readonly #buckets = new Float64Array(33)
 
   add(ms: number): void {
@@ -24,7 +24,7 @@ export class Latencies {
     this.#buckets[32 - Math.clz32(Math.max(0, ms) / FIRST_BUCKET_MS)]!++
   }
 
-  /** @returns null before the first latency. */
+  /** Returns null if no latency was recorded. */
   summary(): LatencySummary | null {
     if (this.#micros.count === 0) return null
     const at = (percent: number): number => this.#micros.percentile(percent) / 1_000

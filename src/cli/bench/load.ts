@@ -1,21 +1,21 @@
-// Decides when records are sent. With a rate the loop is open: the schedule is fixed at the start and does not wait for the
-// cluster. A closed loop sends less during a stall, and so hides the stall from its own percentiles.
+// The load generator. With a rate it is open-loop: the schedule is fixed up front and does not wait for the cluster, which avoids
+// coordinated omission.
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises'
 
-/** The event loop reads answers and signals after this many records or bytes. */
+/** Yield to the event loop after this many records or bytes, to process responses and signals. */
 const STEP_RECORDS_MAX = 1_000
 const STEP_MAX_BYTES = 256 * 1024
 
-/** The first limit that is reached ends the load. Infinity is no limit. */
+/** The load stops at whichever limit is reached first; Infinity means no limit. */
 export interface Load {
   readonly records: number
   readonly durationMs: number
   readonly sizeBytes: number
-  /** Records per second; null for as many as the sender takes. */
+  /** Records per second; null means as fast as possible. */
   readonly rate: number | null
 }
 
-/** Records to send now. Record `i` was due at `firstMs + i * gapMs`. */
+/** Records to send now. Record `i` was scheduled for `firstMs + i * gapMs`. */
 export interface Due {
   readonly count: number
   readonly firstMs: number
@@ -42,7 +42,7 @@ export async function* dueRecords(load: Load, time: LoadTime = REAL_TIME): Async
     const count = Math.min(due - sent, stepRecords)
     if (count > 0) yield { count, gapMs, firstMs: gapMs === 0 ? nowMs : startMs + sent * gapMs }
     sent += count
-    // A sender that keeps up always sleeps: at a high rate it would otherwise spin, and take a core from local brokers.
+    // Sleep at least 1 ms when on schedule; spinning at a high rate would take a core from local brokers.
     await time.pause(sent < due || gapMs === 0 ? 0 : Math.max(1, startMs + sent * gapMs - time.nowMs()))
   }
 }

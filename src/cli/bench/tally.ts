@@ -1,4 +1,4 @@
-// Counts the records of a run, and words its figures.
+// Collects and formats benchmark results.
 import { byteSize, count, plural, seconds } from '../terminal/output.ts'
 import { Latencies, type LatencySummary } from './latencies.ts'
 
@@ -6,7 +6,7 @@ const BAR_WIDTH = 40
 
 export interface Figures {
   readonly records: number
-  /** Of keys and values, without compression. */
+  /** Uncompressed bytes of keys and values. */
   readonly bytes: number
   readonly durationMs: number
   readonly recordsPerSecond: number
@@ -16,7 +16,7 @@ export interface Figures {
   readonly latency: LatencySummary | null
 }
 
-/** Its time runs from its making. */
+/** The counters of one benchmark run. Timing starts at construction. */
 export class Tally {
   records = 0
   bytes = 0
@@ -25,7 +25,7 @@ export class Tally {
   readonly #startMs = performance.now()
   readonly #startUsage = process.cpuUsage()
 
-  /** Counts a record that has reached its goal now. */
+  /** Counts a completed record, measuring its latency from its scheduled send time. */
   arrive(bytes: number, dueMs: number): void {
     this.records++
     this.bytes += bytes
@@ -57,7 +57,7 @@ export function liveText(figures: Figures): string {
   return rateText(figures) + (figures.latency === null ? '' : `, p99 ${msText(figures.latency.p99Ms)}`)
 }
 
-/** @param goal the event that ends the latency of a record, such as "acknowledged" */
+/** @param goal the event that completes a record, such as "acknowledged" */
 export function reportText(figures: Figures, goal: string): string {
   const { latency, failed } = figures
   const lines = [
@@ -71,7 +71,7 @@ export function reportText(figures: Figures, goal: string): string {
     lines.push(`latency: ${percentiles.map(([name, ms]) => `${name} ${msText(ms)}`).join(', ')}`, '')
     const most = Math.max(...histogram.map(({ records }) => records))
     for (const { belowMs, records } of histogram) {
-      // Rounded up, so that a single slow record shows.
+      // Round up, so that even a single slow record is visible.
       const bar = '#'.repeat(Math.ceil((records / most) * BAR_WIDTH))
       lines.push(
         `${`< ${belowMs} ms`.padStart(11)}  ${count(records).padStart(count(most).length)}  ${bar}`.trimEnd(),

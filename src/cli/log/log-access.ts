@@ -9,7 +9,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   EPERM: 'may not be read by this user; run the command as the user of the node',
 }
 
-/** Runs a task that reads files. Errors that a person can correct become a UsageError with the path. */
+/** Runs `read`, and turns common file errors such as ENOENT and EACCES into a UsageError that names the path. */
 export async function explainingAccess<T>(path: string, read: () => Promise<T>): Promise<T> {
   try {
     return await read()

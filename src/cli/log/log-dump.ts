@@ -21,7 +21,7 @@ export interface LogDumpOptions {
   readonly json?: boolean
 }
 
-/** Output is collected up to this size, because a write for each record would take longer than reading it. */
+/** Output is buffered up to this size, because one write per record would dominate the run time. */
 const CHUNK_CHARACTERS = 64 * 1024
 
 export async function dumpLog(path: string, options: LogDumpOptions, terminal: Terminal): Promise<number> {
@@ -55,7 +55,10 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
   return EXIT.failed
 }
 
-/** Dumps get pasted into reports (SEC-36). The content decides, because a copy of a file may lie anywhere. */
+/**
+ * Redacts credentials, since dumps get pasted into bug reports (SEC-36). Detects them by content, because a copied file can have
+ * any path.
+ */
 function withoutCredentials(item: DumpItem): DumpItem {
   if (item.type !== 'record' || !holdsCredentials(item.record.value)) return item
   return { type: 'unshown', count: 1, reason: 'it holds the credentials of a user' }
@@ -178,7 +181,7 @@ function recordAsText({ offset, timestampMs, key, value, headers }: RecordView):
   return parts.join('  ')
 }
 
-/** Text without control characters in quotes, other bytes as Base64, so that no record can move the cursor of a terminal. */
+/** Quotes printable UTF-8 and Base64-encodes anything else, so that records cannot inject terminal escape sequences. */
 function bytesAsText(bytes: Uint8Array | null): string {
   if (bytes === null) return 'null'
   const { text, encoding } = encodeBytes(bytes)
@@ -187,7 +190,7 @@ function bytesAsText(bytes: Uint8Array | null): string {
   return `base64:${Buffer.from(bytes).toString('base64')}`
 }
 
-/** Times outside the calendar are shown as numbers. */
+/** Formats a timestamp as ISO 8601, or as a number if it is negative or out of Date's range. */
 function timeOf(ms: number): string {
   return ms >= 0 && ms <= 8.64e15 ? new Date(ms).toISOString() : String(ms)
 }

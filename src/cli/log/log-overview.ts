@@ -6,7 +6,7 @@ import { smallFileAsText } from './log-small-file.ts'
 export function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, logs, foreign } = overview
   const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]
-  // Checkpoints are left out: the table below shows their content.
+  // Skip the checkpoint files, whose content appears in the table below.
   const told = smallFiles.filter(({ name }) => name !== 'recovery-points' && name !== 'high-watermarks')
   if (told.length > 0) parts.push(told.map(({ name, content }) => smallFileAsText(name, content)).join('\n'))
   if (isDataDirectory) parts.push(logsAsText(logs))

@@ -1,6 +1,6 @@
 import type { SmallFile } from '../../storage/inspect/small-files.ts'
 
-/** Describes a small file in one line: its content, and whether its checksum is right. */
+/** Describes a checksummed state file (such as a checkpoint) in one line. */
 export function smallFileAsText(name: string, content: SmallFile): string {
   switch (content.status) {
     case 'absent':

@@ -1,4 +1,4 @@
-// vltava log verify: checks all files in a data directory for damage.
+// vltava log verify: checks all files in a data directory for corruption.
 
 import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
@@ -63,7 +63,7 @@ function asText({ path, inUseBy, checked, counts, findings }: VerifyReport): str
   if (inUseBy !== null) {
     parts.push(`The process ${inUseBy} uses the directory: the ends of its logs may be in flight.`)
   }
-  // Damage first, because only the first findings are shown.
+  // Sort by severity, because only the first findings are shown.
   const ordered = (['damage', 'warning', 'note'] as const).flatMap((severity) =>
     findings.filter((finding) => finding.severity === severity),
   )

@@ -1,5 +1,4 @@
-// vltava log dump | verify: read the files of a node without changing them. The node may run meanwhile. This room has the code of
-// both commands.
+// vltava log dump | verify: read-only inspection of a node's files. Safe while the node is running.
 import type { Command } from 'commander'
 import type { RunAction, Terminal } from '../terminal/terminal.ts'
 import { dumpLog, type LogDumpOptions } from './log-dump.ts'

@@ -5,21 +5,21 @@ import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 
 type Offsets = ReadonlyMap<number, number>
 
-/** The number of records that may still be printed. Several topics share it. */
+/** The remaining --max-records budget, shared by all topics. */
 export interface RecordQuota {
   left: number
 }
 
-/** Selects the records to print, and knows when the last one has come. */
+/** Applies --max-records and --exit-at-end to the batches of one topic. */
 export class ConsumeLimit {
-  /** The end offset of each partition; null when reading has no end. */
+  /** The end offset of each partition; null without --exit-at-end. */
   readonly #ends: Offsets | null
   /** The partitions that have not reached their end. */
   readonly #pending: Set<number>
   readonly #quota: RecordQuota
 
   constructor(limit: {
-    /** The end offset of each partition at the start; null to read on without an end. */
+    /** The offset at which to stop in each partition; null to read indefinitely. */
     readonly ends: Offsets | null
     /** The start offset of each partition; a missing partition starts at 0. */
     readonly positions: Offsets
@@ -33,12 +33,12 @@ export class ConsumeLimit {
     this.#pending = new Set([...(ends ?? [])].filter(isBehind).map(([partition]) => partition))
   }
 
-  /** Whether no further record will be printed. */
+  /** Whether all requested records have been printed. */
   get isReached(): boolean {
     return this.#quota.left <= 0 || (this.#ends !== null && this.#pending.size === 0)
   }
 
-  /** @returns the records of the batch to print. With fixed ends, partitions that were added since have none. */
+  /** Returns the batch's records to print. With fixed end offsets, partitions created later are skipped. */
   take(batch: Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'records'>): readonly ConsumerRecord[] {
     const { partition, nextOffset } = batch
     const end = this.#ends === null ? Number.POSITIVE_INFINITY : (this.#ends.get(partition) ?? 0)

@@ -1,4 +1,4 @@
-// Reads for `vltava consume --group`. A position moves only behind records that the system has taken from stdout.
+// Implements `vltava consume --group`. Offsets are committed only for records that were successfully written to stdout.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../client/client.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'
@@ -12,7 +12,7 @@ import type { Offset } from '../../model/ids.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { say, type Terminal } from '../terminal/terminal.ts'
 
-/** Between two looks whether the end is reached. A rebalance can bring it without a record. */
+/** Polling interval for --exit-at-end, since a rebalance can satisfy it without any record arriving. */
 const LOOK_MS = 100
 
 export interface GroupReadingOptions {
@@ -36,9 +36,9 @@ export class GroupReading {
   readonly #options: GroupReadingOptions
   readonly #terminal: Terminal
   readonly #consumer: GroupConsumer
-  /** Unlike `close`, the signal lets a write in progress count. */
+  /** Stops the consumer at the end offsets. Unlike `close`, aborting still commits a write that is in progress. */
   readonly #atEnd = new AbortController()
-  /** The last written offset of each partition, until a commit has passed it. */
+  /** The last printed offset of each partition that is not committed yet. */
   readonly #uncommitted = new Map<string, Offset>()
 
   constructor(client: Client, options: GroupReadingOptions, terminal: Terminal) {
@@ -55,7 +55,7 @@ export class GroupReading {
       causal,
       signal: this.#atEnd.signal,
       onStalled: ({ reason, detail }) => {
-        // The handler waits only for the reader of stdout, which may be a person.
+        // A slow handler just means that stdout is being read slowly, e.g. by a pager, so do not warn.
         if (reason !== 'handler') say(terminal, detail)
       },
       onStartedAtEnd: (positions) => {
@@ -73,7 +73,7 @@ export class GroupReading {
     })
   }
 
-  /** Reads, commits and leaves the group. @returns whether all written records are committed. */
+  /** Consumes, commits and leaves the group. @returns whether all printed records were committed */
   async run(): Promise<boolean> {
     try {
       const ends = this.#options.exitAtEnd ? await this.#ends() : null
@@ -103,7 +103,7 @@ export class GroupReading {
     for await (const batch of this.#consumer.batches()) {
       const end = ends === null ? Number.POSITIVE_INFINITY : (ends.get(nameOf(batch)) ?? 0)
       const records = batch.records.filter(({ offset }, i) => offset < end && i < left)
-      // The batch at which the loop is left counts as not processed.
+      // Leaving the loop here keeps the current batch uncommitted.
       if (!(await confirmedWrite(this.#terminal, this.#options.render(records)))) return
       if (records.length > 0) this.#uncommitted.set(nameOf(batch), records.at(-1)!.offset)
       left -= records.length
@@ -112,7 +112,7 @@ export class GroupReading {
     }
   }
 
-  /** Makes the first record that was not written the position of its partition. */
+  /** Seeks to the first unprinted record, so that only the printed part of the batch is committed. */
   #stopWithin(batch: ConsumerBatch, writtenCount: number): void {
     const held = this.#consumer.assignment().find((one) => nameOf(one) === nameOf(batch))
     if (held === undefined) return
@@ -126,7 +126,7 @@ export class GroupReading {
     this.#atEnd.abort()
   }
 
-  /** Whether each partition is at its end, or stays with another member. The partitions of a dead member are still to come. */
+  /** Whether every partition is consumed to its end offset or owned by another connected member of a stable group. */
   async #hasReached(ends: Offsets): Promise<boolean> {
     const open = new Set(ends.keys())
     for (const position of await this.#consumer.positions()) {
@@ -142,7 +142,7 @@ export class GroupReading {
   }
 }
 
-/** The usual remedy, --from, does not move a stored position. */
+/** Replaces the client's advice to seek: --from does not override a committed offset, but `group reset` does. */
 function withRemedy(error: unknown): unknown {
   if (!(error instanceof VltavaError && ['OFFSET_OUT_OF_RANGE', 'LOG_TRUNCATED'].includes(error.code)))
     return error

@@ -1,22 +1,22 @@
-// Finds the records in the input of `produce --input json`. It is read as JSON lines, where a broken line does not affect the next,
-// until an array or a pretty-printed object begins. The lines of those must not be read one by one: the last element of an array,
-// or the last header of a record, is a valid record by itself.
+// Splits the input of `produce --input json` into records. It is read as JSON Lines, where a bad line does not affect the next,
+// until an array or a pretty-printed object starts. Those must not be parsed line by line, because one inner line (such as a
+// header) can look like a valid record.
 import { isJsonSpace, JsonSplitter, type JsonValue } from './json-splitter.ts'
 import { RecordSplitter } from './record-splitter.ts'
 
 const LINE_END = Uint8Array.of(0x0a)
 const OPEN_BRACKET = 0x5b
 const CLOSE_BRACE = 0x7d
-/** Bytes at the start of the input that are searched for an array, which may be one line of any length. */
+/** How far into the input to look for the start of an array, which may be a single line of any length. */
 const START_MAX_BYTES = 64 * 1024
 
-/** Not a line such as `[INFO] started`, which stays one bad line. */
+/** Matches the start of a JSON array, but not a line such as `[INFO] started`. */
 const ARRAY_START = /^\s*\[\s*(?:[{\]]|$)/
-/** Later in the input such a line is more likely a JSON line that was cut off. */
+/** Applied to the first record only; later, such a line is more likely a truncated JSON line. */
 const FIRST_LINE_OF_OBJECT = /^\s*\{.*[[{,]\s*$/s
 const LONE_BRACE = /^\s*\{\s*$/
 
-/** @returns the values of one chunk at a time. */
+/** Yields the JSON values of each input chunk. */
 export async function* jsonValues(
   input: AsyncIterable<Uint8Array>,
   valueMaxBytes: number,
@@ -31,7 +31,7 @@ export async function* jsonValues(
 
 class JsonInput {
   readonly #valueMaxBytes: number
-  /** The start of the input, while it does not show yet whether it is an array. */
+  /** The buffered start of the input, until it is known whether the input is an array. */
   #start: Uint8Array | null = new Uint8Array(0)
   /** null if the input begins with an array. */
   #lines: RecordSplitter | null
@@ -92,7 +92,7 @@ class JsonInput {
   }
 
   #beginsDocument(line: Uint8Array): boolean {
-    // Spares ordinary JSON lines the decoding.
+    // Fast path: avoid decoding ordinary JSON lines.
     const first = line.find((byte) => !isJsonSpace(byte))
     if (first !== OPEN_BRACKET && line.findLast((byte) => !isJsonSpace(byte)) === CLOSE_BRACE) return false
     const text = Buffer.from(line).toString('latin1')

@@ -18,25 +18,25 @@ export const isJsonSpace = (byte: number): boolean =>
   byte === SPACE || byte === LF || byte === CR || byte === TAB
 
 export interface JsonValue {
-  /** The line in which the value begins, from 1. */
+  /** The 1-based line on which the value starts. */
   readonly line: number
-  /** The position in its array, from 1; undefined outside of an array. */
+  /** The 1-based index in the top-level array; undefined outside an array. */
   readonly element: number | undefined
-  /** null: the value is too long, or `problem` says what is wrong. */
+  /** Null if the value is too long or malformed (see `problem`). */
   readonly bytes: Uint8Array | null
   readonly problem?: string
 }
 
 /**
- * Splits a stream of JSON values, however they are spread over lines. An array at the top stands for its elements. Only one value
- * is in memory at a time. It follows strings and brackets only; `JSON.parse` checks each value later.
+ * A streaming splitter for JSON values, regardless of line breaks; a top-level array yields its elements. It buffers one value at
+ * a time and tracks only strings and brackets, leaving validation to `JSON.parse`.
  */
 export class JsonSplitter {
   readonly #valueMaxBytes: number
   #line: number
-  /** The number of elements so far; null outside of an array. */
+  /** The number of top-level array elements so far; null outside an array. */
   #elements: number | null = null
-  /** The line in which the current value began; null between values. */
+  /** The line on which the current value started; null between values. */
   #valueLine: number | null = null
   #parts: Uint8Array[] = []
   #valueBytes = 0
@@ -50,7 +50,10 @@ export class JsonSplitter {
     this.#valueMaxBytes = options.valueMaxBytes
   }
 
-  /** After a broken string or bracket a header could be taken for a record, so the rest of the input is ignored. */
+  /**
+   * Set after an unbalanced string or bracket. The remaining input is ignored, since nested objects could be mistaken for
+   * records.
+   */
   get isBroken(): boolean {
     return this.#isBroken
   }
@@ -89,7 +92,7 @@ export class JsonSplitter {
     return values
   }
 
-  /** @returns the last value, and a problem if the input was cut off. */
+  /** Returns the last value, and an error entry if the input is truncated. */
   end(): JsonValue[] {
     if (this.#isBroken) return []
     if (this.#depth > 0 || this.#isInString)
@@ -100,7 +103,7 @@ export class JsonSplitter {
     return [...values, { line: this.#line, element: undefined, bytes: null, problem }]
   }
 
-  /** Handles a byte between values. @returns false if a value begins with it. */
+  /** Handles a byte between values. @returns false if the byte starts a value */
   #skips(byte: number): boolean {
     if (byte === OPEN_BRACKET && this.#elements === null) this.#elements = 0
     else if (byte === CLOSE_BRACKET && this.#elements !== null) this.#elements = null

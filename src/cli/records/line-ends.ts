@@ -1,4 +1,4 @@
-// Records keep their bytes, so the CR of a Windows line end becomes part of the value, where people cannot see it.
+// Warns about CR and CRLF line endings, since input bytes are preserved and a CR would invisibly become part of each value.
 
 const LF = 0x0a
 const CR = 0x0d
@@ -8,12 +8,12 @@ const CRLF_WARNING =
 const CR_WARNING =
   "The lines of the input end with a carriage return (CR) alone, which does not separate records. Use --delimiter '\\r'."
 
-/** Whether records end at line ends that the delimiter expects to be LF. */
+/** Whether the delimiter contains LF but not CR. */
 export function expectsLf(delimiter: Uint8Array): boolean {
   return delimiter.includes(LF) && !delimiter.includes(CR)
 }
 
-/** Passes the input on unchanged. Warns once, before the chunk with the first line end that is not a plain LF. */
+/** Passes the input through unchanged, and warns once at the first CRLF or CR line ending. */
 export async function* withLineEndWarning(
   input: AsyncIterable<Uint8Array>,
   warn: (text: string) => void,
@@ -31,7 +31,7 @@ export async function* withLineEndWarning(
   }
 }
 
-/** @param lastByte of the chunk before; undefined for the first chunk. */
+/** @param lastByte the last byte of the previous chunk; undefined for the first chunk */
 function warningFor(chunk: Buffer, lastByte: number | undefined): string | null {
   if (chunk.includes('\r\n') || (lastByte === CR && chunk[0] === LF)) return CRLF_WARNING
   const hasOnlyCr = lastByte === undefined && !chunk.includes(LF) && chunk.subarray(0, -1).includes(CR)

@@ -1,16 +1,16 @@
-// The format strings of `consume -f`, with the letters of kcat. This room has the code of `produce` and `consume`.
+// The kcat-style format strings of `consume -f`.
 import { printable } from '../../base/printable.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseDelimiter } from '../terminal/text-options.ts'
 
-/** Applied to the bytes that come from a record, and not to the text of the format, which is the user's own. */
+/** Escapes record data for output. Not applied to the literal text of the format string. */
 type Show = (bytes: Uint8Array) => Uint8Array
 type Part = (record: ConsumerRecord, nullText: Uint8Array, show: Show) => Uint8Array
 
 export const unchanged: Show = (bytes) => bytes
 
-/** For a terminal: tabs stay, other controls are escaped, and bytes that are not UTF-8 (such as 8-bit controls) become U+FFFD. */
+/** Escapes for a TTY: control characters except tab are escaped, and invalid UTF-8 becomes U+FFFD. */
 export const printableBytes: Show = (bytes) =>
   Buffer.from(printable(Buffer.from(bytes).toString()).replaceAll('\n', '\\u000a'))
 
@@ -35,13 +35,13 @@ const LETTERS: Readonly<Record<string, (record: ConsumerRecord, nullText: Uint8A
   '%': () => text('%'),
 }
 
-/** For `--help`. */
+/** The placeholder list shown in `--help`. */
 export const FORMAT_LETTERS =
   '%s value, %k key, %h headers, %t topic, %p partition, %o offset, %T timestamp, %S and %K lengths'
 
 export type RecordFormat = (record: ConsumerRecord, nullText?: Uint8Array, show?: Show) => Uint8Array
 
-/** Parses a format such as `%k %s\n`. @throws UsageError that names the letter it does not know. */
+/** Compiles a format string such as `%k %s`. @throws UsageError for an unknown placeholder */
 export function parseFormat(format: string): RecordFormat {
   const parts = (format.match(/%(?:.|\n)?|[^%]+/g) ?? []).map((piece): Part => {
     if (!piece.startsWith('%')) {

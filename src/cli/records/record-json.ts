@@ -1,4 +1,4 @@
-// Binds records as JSON lines to Node and to the errors of commands.
+// Adapts the shared JSON record format to Node's Buffer and to the CLI's UsageError.
 import * as json from '../../client/common/record-json.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -9,7 +9,7 @@ const CODECS = {
   toBase64: (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64'),
   fromBase64: (text) => {
     const bytes = Buffer.from(text, 'base64')
-    // Buffer skips characters that are not Base64.
+    // Buffer silently skips invalid Base64 characters, so validate by re-encoding.
     return bytes.toString('base64').replace(/=+$/, '') === text.replace(/=+$/, '') ? bytes : null
   },
   fromText: (text) => Buffer.from(text),
@@ -24,7 +24,7 @@ export function recordToJson(record: ConsumerRecord): json.JsonRecord {
   return json.recordToJson(record, CODECS)
 }
 
-/** @throws UsageError that says what is wrong with the line. */
+/** @throws UsageError if the line is not a valid record */
 export function recordFromJson(line: Uint8Array): json.RecordFromJson {
   try {
     return json.recordFromJson(line, CODECS)

@@ -1,4 +1,4 @@
-// Turns the input of `vltava produce` into numbered records.
+// Parses the input of `vltava produce` into records with line numbers.
 import type { ProducerHeader, ProducerRecord } from '../../client/common/records.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { UsageError } from '../terminal/terminal.ts'
@@ -7,34 +7,31 @@ import { isJsonSpace, type JsonValue } from './json-splitter.ts'
 import { recordFromJson } from './record-json.ts'
 import { RecordSplitter, splitKey } from './record-splitter.ts'
 
-/**
- * The longest JSON line. A control character of one byte takes six (\u0001), the field names need room, and Base64 adds only a
- * third.
- */
+/** Allows for the worst-case JSON encoding of the largest record: six bytes per control character, plus the field names. */
 const JSON_LINE_MAX_BYTES = 6 * BATCH_ABSOLUTE_MAX_BYTES + 1024 * 1024
 
 export interface ReaderOptions {
   readonly isJson: boolean
   readonly delimiter: Uint8Array
-  /** The key of all records; null for records without a key or with a key of their own. */
+  /** The --key for all records, or null. */
   readonly key: Uint8Array | null
   readonly keySeparator: Uint8Array | null
   readonly headers: readonly ProducerHeader[]
   readonly emptyIsNull: boolean
 }
 
-/** A record of the input without its topic, or the reason why the input is not a record. */
+/** A parsed input record (without its topic), or the reason why it could not be parsed. */
 export interface ReadRecord {
-  /** The line in which the record begins, from 1. With another delimiter, the number of the record. */
+  /** The 1-based line on which the record starts; with a custom delimiter, the record number. */
   readonly line: number
-  /** The position of the record in a JSON array, from 1. */
+  /** The record's 1-based index in a JSON array. */
   readonly element?: number | undefined
   readonly bytes: number
   readonly record: Omit<ProducerRecord, 'topic'> | null
   readonly problem: string | null
 }
 
-/** Reads a stream of bytes or whole records, and returns the records of one chunk at a time. */
+/** Parses a byte stream or a list of whole records, and yields the records of each chunk. */
 export type RecordReader = (
   input: AsyncIterable<Uint8Array> | readonly Uint8Array[],
 ) => AsyncIterable<readonly ReadRecord[]>
@@ -78,7 +75,7 @@ function readJsonValue(
   return read === null || element === undefined ? read : { ...read, element }
 }
 
-/** null for an empty line between JSON lines. */
+/** Returns null for a blank line in JSON input. */
 function readRecord(bytes: Uint8Array | null, line: number, options: ReaderOptions): ReadRecord | null {
   if (bytes === null) {
     const problem = options.isJson
@@ -109,7 +106,7 @@ function plainRecord(bytes: Uint8Array, options: ReaderOptions): Omit<ProducerRe
   }
 }
 
-/** Options of the command line fill in the fields that a line lacks. */
+/** --key is the default for records without a key, and --header values are appended. */
 function jsonRecord(bytes: Uint8Array, options: ReaderOptions): Omit<ProducerRecord, 'topic'> {
   const { key, value, headers = [], partition, timestampMs } = recordFromJson(bytes)
   return {

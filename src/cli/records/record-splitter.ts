@@ -1,6 +1,6 @@
 /**
- * Splits a stream of bytes into records at a delimiter. All bytes are kept: a CR before the LF belongs to the record. Bytes
- * behind the last delimiter are a record too.
+ * Splits a byte stream into records at a delimiter, without altering any bytes (a CR before LF stays in the record). Trailing
+ * bytes after the last delimiter form a record too.
  */
 export class RecordSplitter {
   readonly #delimiter: Uint8Array
@@ -8,10 +8,7 @@ export class RecordSplitter {
   #rest: Uint8Array = new Uint8Array(0)
   /** Whether the current record is too long. Its bytes are dropped up to the next delimiter. */
   #isSkipping = false
-  /**
-   * The start of a record that spans several chunks. The buffer has spare room, so that a long record is not copied for each
-   * chunk.
-   */
+  /** Holds a record that spans chunks. Grows geometrically, so that a long record is not copied for every chunk. */
   #memory: Uint8Array = new Uint8Array(0)
   #memoryUsed = 0
 
@@ -24,15 +21,12 @@ export class RecordSplitter {
     this.#recordMaxBytes = recordMaxBytes
   }
 
-  /**
-   * Calls back for each record that ends in the chunk, with null for a record that is too long. The slices are views of the chunk
-   * or of the buffer.
-   */
+  /** Calls `onRecord` for each record that ends in the chunk, with null if it is too long. Records are views, not copies. */
   push(chunk: Uint8Array, onRecord: (record: Uint8Array | null) => void): void {
     const bytes = this.#rest.length === 0 ? chunk : this.#restWith(chunk)
     const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
     let start = 0
-    // A delimiter that ends in this chunk can begin at most its length minus one before it.
+    // A multi-byte delimiter may straddle the chunk boundary.
     let from = Math.max(0, this.#rest.length - this.#delimiter.length + 1)
     for (;;) {
       const at = buffer.indexOf(this.#delimiter, from)
@@ -45,7 +39,7 @@ export class RecordSplitter {
     }
     this.#rest = bytes.subarray(start)
     if (this.#rest.length > this.#recordMaxBytes) this.#isSkipping = true
-    // A delimiter may begin at the end of the dropped bytes.
+    // Keep the last few bytes, which may be the start of a delimiter.
     if (this.#isSkipping)
       this.#rest = this.#rest.slice(Math.max(0, this.#rest.length - this.#delimiter.length + 1))
   }
@@ -59,13 +53,13 @@ export class RecordSplitter {
       this.#memory.set(rest)
       this.#memoryUsed = rest.length
     }
-    // Written behind the records that were returned, because these are views of the same memory.
+    // Append after the records already returned, because they are views of the same buffer.
     this.#memory.set(chunk, this.#memoryUsed)
     this.#memoryUsed += chunk.length
     return this.#memory.subarray(this.#memoryUsed - length, this.#memoryUsed)
   }
 
-  /** The record behind the last delimiter: undefined without one, null when it was too long. */
+  /** Returns the record after the last delimiter: undefined if there is none, null if it is too long. */
   end(): Uint8Array | null | undefined {
     const rest = this.#rest
     const isSkipping = this.#isSkipping

@@ -11,22 +11,22 @@ import { WaitNotice } from '../terminal/wait-notice.ts'
 import type { ReadRecord } from './record-reader.ts'
 import type { WrittenToken } from './tokens.ts'
 
-/** The number of failed records that are reported one by one. More are only counted. */
+/** Only this many failed records are listed individually; the rest are counted. */
 const NAMED_FAILURES_MAX = 10
 
 export interface SendingOptions {
   readonly topic: string
-  /** The partition of all records; undefined when each record names its own or leaves the choice to the client. */
+  /** The --partition for all records; if undefined, the record or the partitioner chooses. */
   readonly partition: number | undefined
   readonly terminal: Terminal
   readonly producer: Producer
-  /** The word of the summary for finished records. */
+  /** The verb for completed records in the summary. */
   readonly word: 'sent' | 'acknowledged'
   /** Whether to print the summary as JSON too. */
   readonly isJson: boolean
-  /** The token of the records that all of these answer. */
+  /** The --depends-on token, attached to every record. */
   readonly dependsOn?: string | undefined
-  /** Collects the receipts, if their token is to be printed. */
+  /** Collects the acknowledgements for --print-token. */
   readonly written?: WrittenToken | undefined
 }
 
@@ -59,7 +59,7 @@ export class Sending {
     } catch (error) {
       inputError = error
     }
-    // After an interrupt the client closes the producer, which settles the remaining records within its grace.
+    // After an interrupt the client closes the producer, so this flush ends within the close timeout.
     await producer.flush()
     notice.end()
     progress.end()

@@ -1,4 +1,4 @@
-// Tokens in `vltava produce` and `vltava consume`.
+// Read-your-writes tokens for --print-token, --depends-on and --after.
 import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import { parseToken } from '../../client/common/token.ts'
@@ -6,7 +6,7 @@ import { Marks } from '../../client/reads/marks.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
-/** Checks a token before any broker is asked. @throws UsageError */
+/** Validates a token option before connecting. @throws UsageError */
 export function tokenGiven(token: string | undefined, option: string): string | undefined {
   try {
     if (token !== undefined) parseToken(token)
@@ -16,7 +16,7 @@ export function tokenGiven(token: string | undefined, option: string): string | 
   }
 }
 
-/** One token for all acknowledged records. The last receipt of a partition and leader epoch stands for those before it. */
+/** Builds one token that covers all acknowledged records, keeping the highest offset per partition and leader epoch. */
 export class WrittenToken {
   readonly #receipts = new Map<string, Receipt>()
 
@@ -34,8 +34,9 @@ export class WrittenToken {
 }
 
 /**
- * Waits until the token's records are committed. After acks=1 they may lie beyond the end that `--exit-at-end` would fix.
- * @throws VltavaError as `client.read` does
+ * Waits until the token's records are committed. With acks=1 they may still be above the high watermark, where `--exit-at-end`
+ * would stop.
+ * @throws VltavaError the errors of `client.read`
  */
 export async function whenCommitted(
   client: Client,

@@ -1,4 +1,4 @@
-// Reads the topics of one `vltava consume` until all requested records are printed.
+// Implements `vltava consume` without a group.
 import { deferred } from '../../base/async/deferred.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
@@ -18,8 +18,8 @@ export interface Reading {
 }
 
 /**
- * Reads all topics at once. They share the quota: its last record ends the reading of all topics, even of one that still waits
- * for its leader. The caller closes the consumers.
+ * Reads all topics concurrently. Exhausting the shared record budget stops all of them, even one that is still waiting for its
+ * leader. The caller closes the consumers.
  */
 export async function readTopics(consumers: readonly TopicConsumer[], reading: Reading): Promise<void> {
   const isUsedUp = deferred<void>()
@@ -43,14 +43,12 @@ async function readTopic(consumer: TopicConsumer, reading: Reading): Promise<voi
   }
 }
 
-/**
- * Finds the start and the end of reading. The end is fixed now, because a busy topic would never end otherwise.
- */
+/** Resolves the start and end offsets. The end is fixed up front, or a busy topic would never finish. */
 async function rangeOf(
   consumer: TopicConsumer,
   start: StartPosition,
 ): Promise<{ readonly positions: Offsets; readonly ends: Offsets }> {
-  // Positions first: otherwise a start that is counted from the end could lie behind `ends`.
+  // Resolve the start first: otherwise a start relative to the log end could lie after `ends`.
   const positions = await consumer.positions()
   const ends = await consumer.endOffsets()
   checkPositions(positions, ends)
@@ -62,13 +60,13 @@ async function rangeOf(
   return { positions, ends: new Map(nearer) }
 }
 
-/** The number of offsets between start and end when reading began. */
+/** The maximum number of offsets to read per partition when starting relative to the end; otherwise Infinity. */
 function countFromEnd(start: StartPosition): number {
   if (start === 'end') return 0
   return typeof start === 'object' && 'last' in start ? start.last : Number.POSITIVE_INFINITY
 }
 
-/** An offset beyond the end is a mistake, even when nothing would be read. */
+/** Rejects a start offset beyond the end, even though nothing would be read. */
 function checkPositions(positions: Offsets, ends: Offsets): void {
   for (const [partition, position] of positions) {
     const end = ends.get(partition)

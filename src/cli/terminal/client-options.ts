@@ -9,12 +9,12 @@ import { type Terminal, UsageError } from './terminal.ts'
 import { type TlsOptions, tlsOf, withTls } from './tls-options.ts'
 
 const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
-/** Shorter than the default of the client, because a person waits. */
+/** Shorter than the client's default, because commands are interactive. */
 const BOOTSTRAP_TIMEOUT_MS = 4_000
 const CONNECT_TIMEOUT_MS = 3_000
-/** Enough for one broker that hangs, and for asking the others after it. */
+/** Long enough to time out on one unresponsive broker and then try the others. */
 const STALE_CHECK_TIMEOUT_MS = 10_000
-/** The longest wait after Ctrl-C. */
+/** How long the client may take to close after Ctrl-C. */
 const INTERRUPTED_CLOSE_MS = 2_000
 
 export interface BootstrapOptions extends TlsOptions, LoginOptions {
@@ -22,7 +22,7 @@ export interface BootstrapOptions extends TlsOptions, LoginOptions {
   readonly bootstrapServer?: string
 }
 
-/** Adds the addresses, TLS and the login to a command that talks to a cluster. */
+/** Adds the bootstrap, TLS and authentication options to a command. */
 export function withBootstrap(command: Command): Command {
   command
     .optionsGroup('Connection:')
@@ -34,19 +34,19 @@ export function withBootstrap(command: Command): Command {
   return withLogin(withTls(command)).optionsGroup('Options:')
 }
 
-/** The bootstrap servers from the option, else from the environment, else the first broker of a local cluster. */
+/** The bootstrap servers from the options, else the environment, else the first broker of a local cluster. */
 function bootstrapOf(options: BootstrapOptions, terminal: Terminal): string {
   if (options.bootstrap !== undefined && options.bootstrapServer !== undefined) {
     throw new UsageError('--bootstrap and --bootstrap-server mean the same; use one of them')
   }
   const given = [options.bootstrap, options.bootstrapServer, terminal.env['VLTAVA_BOOTSTRAP']]
-  // An empty variable counts as unset, as in the settings of nodes.
+  // An empty string counts as unset, as in node settings.
   return given.find((servers) => servers !== undefined && servers.trim() !== '') ?? DEFAULT_BOOTSTRAP
 }
 
 /**
- * Runs a task with a client and closes the client in any case. An interrupt closes it early: waiting calls end, and producers get
- * a short grace for records in flight. If the metadata is stale, a warning is printed before the result or the error is returned.
+ * Runs a task with a client, and always closes the client. An interrupt closes it early, aborting pending calls and giving
+ * producers a short time to flush. Prints a warning if the cluster's metadata is stale.
  */
 export async function withClient<T>(
   options: BootstrapOptions,
@@ -60,7 +60,7 @@ export async function withClient<T>(
     auth: await authOf(options, terminal),
     bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
-    // Commands report problems in their own words.
+    // Commands print their own error messages.
     log: null,
   })
   const interrupt = (): void => {
@@ -72,7 +72,7 @@ export async function withClient<T>(
     interrupted.throwIfAborted()
     return await withStaleWarning(client, terminal, task)
   } catch (thrown) {
-    // Errors of the cluster quote what clients sent. Only local errors, such as the end of a log, may have several lines.
+    // Escape control characters and newlines, because errors from the cluster can quote client-supplied strings.
     if (thrown instanceof VltavaError) thrown.message = printableLine(thrown.message)
     throw thrown
   } finally {
@@ -81,7 +81,7 @@ export async function withClient<T>(
   }
 }
 
-/** The check runs beside the task, which may wait long for a controller, and which reports wrong arguments without a cluster. */
+/** Checks for stale metadata concurrently with the task, which may block on the controller or fail before connecting. */
 async function withStaleWarning<T>(
   client: Client,
   terminal: Terminal,
@@ -92,7 +92,7 @@ async function withStaleWarning<T>(
       const missing = brokers.map(({ brokerId }) => brokerId).filter((id) => !reachableBrokers.includes(id))
       if (isStale) warnOfStaleMetadata(terminal, missing)
     },
-    // The task meets the same problem, and reports it.
+    // Ignored: the task hits the same error and reports it.
     () => {},
   )
   try {

@@ -5,7 +5,7 @@ import type { RunAction, Terminal } from './terminal.ts'
 export type FillCommand = (command: Command, terminal: Terminal, run: RunAction) => void
 
 export interface CommandEntry {
-  /** Name and arguments in the syntax of commander. */
+  /** The command name and arguments in Commander syntax. */
   readonly usage: string
   readonly summary: string
   readonly load: () => Promise<FillCommand>

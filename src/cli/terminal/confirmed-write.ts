@@ -3,12 +3,12 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Terminal } from './terminal.ts'
 
 /**
- * Writes to stdout, and tells whether the system has taken every byte. An interrupt ends the wait for a slow reader.
- * @throws VltavaError STORAGE_ERROR when stdout is a file that cannot be written.
+ * Writes to stdout and returns whether the OS accepted every byte. An interrupt stops waiting for a slow reader.
+ * @throws VltavaError STORAGE_ERROR if stdout is a file that cannot be written
  */
 export async function confirmedWrite({ stdout, interrupted }: Terminal, bytes: Uint8Array): Promise<boolean> {
   if (interrupted.aborted) return false
-  // Node's stream for a file ignores the count that writeSync returns, so it confirms a write that a full disk cut short.
+  // Node's stdout stream for files ignores short writes, so it would report success on a full disk.
   if ('fd' in stdout && typeof stdout.fd === 'number' && fstatSync(stdout.fd).isFile()) {
     try {
       writeFileSync(stdout.fd, bytes)

@@ -1,4 +1,4 @@
-// The options with which a command logs in. Secrets come from files or variables, since all users of a machine see arguments.
+// Authentication options. Secrets come from files or environment variables, since arguments are visible to other local users.
 import { statSync } from 'node:fs'
 import { type Command, Option } from 'commander'
 import type { Auth } from '../../client/common/auth.ts'
@@ -29,7 +29,7 @@ export function withLogin(command: Command): Command {
     .addOption(new Option('--password <text>').hideHelp())
 }
 
-/** The login of the options, else that of the environment; null: none. @throws UsageError */
+/** The credentials from the options, else from the environment; null if there are none. @throws UsageError */
 export async function authOf(options: LoginOptions, terminal: Terminal): Promise<Auth | null> {
   const { user, passwordFile, tokenFile, clusterSecretFile } = options
   if (options.password !== undefined)
@@ -37,7 +37,7 @@ export async function authOf(options: LoginOptions, terminal: Terminal): Promise
   const ways = [user ?? passwordFile, tokenFile, clusterSecretFile].filter((way) => way !== undefined)
   if (ways.length > 1)
     throw new UsageError('give one login: --user with --password-file, --token-file or --cluster-secret-file')
-  // Never from its variable: on the machine of a node, every command would hand a super user's token to any -b.
+  // Never read this from the environment: on a broker host, every command would send a super user token to any --bootstrap.
   if (clusterSecretFile !== undefined)
     return operatorAuth(withHome(clusterSecretFile), '--cluster-secret-file')
   if (tokenFile !== undefined) return tokenAuth(withHome(tokenFile), '--token-file', terminal)
@@ -48,9 +48,9 @@ export async function authOf(options: LoginOptions, terminal: Terminal): Promise
   return tokenAuth(withHome(tokenPath), 'VLTAVA_TOKEN_FILE', terminal)
 }
 
-/** Logs in with tokens that the cluster secret signs. The secret itself never travels. */
+/** Authenticates with tokens signed with the cluster secret; the secret itself is never sent. */
 export async function operatorAuth(path: string, source: string): Promise<Auth> {
-  // Loaded only here: other logins need no code of a node.
+  // Imported lazily, because no other authentication method needs server code.
   const { readSecretOf } = await import('../../server/cluster-secret.ts')
   const { operatorToken } = await import('../../server/security/operator-token.ts')
   const secret = readSecretOf(path, source)
@@ -77,13 +77,13 @@ async function passwordAuth(options: LoginOptions, terminal: Terminal): Promise<
   )
 }
 
-/** Each login reads the file anew, so that a command outlives its first token. A pipe can be read only once. */
+/** Rereads the token file for each login, so that a command can outlive its first token. A pipe is read only once. */
 async function tokenAuth(path: string, source: string, terminal: Terminal): Promise<Auth> {
   let token = await readToken({ path, source }, terminal)
   if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return { token }
   return {
     async token() {
-      // The file is empty while `vltava token create > file` runs.
+      // Keep the old token on failure: the file is empty while `vltava token create > file` runs.
       token = await readToken({ path, source }, terminal).catch(() => token)
       return token
     },

@@ -1,4 +1,4 @@
-// Reads text files with a byte-order mark, often in UTF-16, as Windows and spreadsheets save them.
+// Decodes text with a byte order mark (BOM), often UTF-16, as saved by Windows tools and spreadsheets.
 import { VltavaError } from '../../model/errors.ts'
 
 export type TextMark = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE'
@@ -7,7 +7,7 @@ const UTF8_MARK_BYTES = 3
 const LF = 0x0a
 const CR = 0x0d
 
-/** The byte-order mark at the start of the bytes. */
+/** Detects the encoding from a leading BOM; null if there is none. */
 export function markOf(bytes: Uint8Array): TextMark | null {
   if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) return 'UTF-8'
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'UTF-16LE'
@@ -15,13 +15,13 @@ export function markOf(bytes: Uint8Array): TextMark | null {
   return null
 }
 
-/** Whether the bytes begin like Latin letters in UTF-16 without a mark. Binary data may do so too, so this is only for a warning. */
+/** Whether the bytes look like ASCII text in UTF-16 without a BOM. Binary data can match too, so use this only to warn. */
 export function looksLikeUtf16(bytes: Uint8Array): boolean {
   const start = String.fromCharCode(...bytes.subarray(0, Math.min(bytes.length - (bytes.length % 2), 16)))
   return /^(?:(?:[\s!-~]\0){4,}|(?:\0[\s!-~]){4,})$/.test(start)
 }
 
-/** Whether the start of a file is text. Binary data may begin like a mark too, but text contains no NUL. */
+/** Distinguishes text from binary data that happens to start with BOM bytes: text contains no NUL. */
 function isText(start: Uint8Array, mark: TextMark): boolean {
   if (mark === 'UTF-8') return !start.includes(0)
   for (let i = 0; i + 1 < start.length; i += 2) if (start[i] === 0 && start[i + 1] === 0) return false
@@ -29,18 +29,17 @@ function isText(start: Uint8Array, mark: TextMark): boolean {
 }
 
 export interface MarkedTextOptions {
-  /** Turns CRLF into LF, because marked text comes from Windows. Only valid when LF alone separates records. */
+  /** Converts CRLF to LF in text that has a BOM. Only valid if the record delimiter is a single LF. */
   readonly makesLf: boolean
   /** Called with the encoding before the first chunk. */
   readonly onMark: (mark: TextMark) => void
-  /** Called at the end if the file ended within a character, which was dropped. */
+  /** Called if the input ends in the middle of a character, which is dropped. */
   readonly onHalfCharacter: (problem: VltavaError) => void
 }
 
 /**
- * Converts a file to UTF-8 without its mark. Files without a mark and binary files pass unchanged. So do the bytes behind a UTF-8
- * mark, apart from the CR of line ends.
- * @throws VltavaError INVALID_RECORD at a place of UTF-16 that is no character; all before it was passed on.
+ * Strips the BOM and converts UTF-16 to UTF-8. Binary input and input without a BOM pass through unchanged.
+ * @throws VltavaError INVALID_RECORD at invalid UTF-16, after yielding everything before it
  */
 export async function* withoutMark(
   input: AsyncIterable<Uint8Array>,
@@ -68,9 +67,8 @@ async function* following(first: Uint8Array, rest: AsyncIterable<Uint8Array>): A
   yield* rest
 }
 
-/** Drops the CR of each CRLF. */
 export async function* withLf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  /** A CR at the end of a chunk, kept until the next chunk shows whether LF follows. */
+  /** Whether a CR at the end of the last chunk is held back until the next chunk shows whether LF follows. */
   let isHeld = false
   for await (const chunk of input) {
     if (chunk.length === 0) continue
@@ -95,7 +93,7 @@ function withoutCr(bytes: Uint8Array): Uint8Array {
   return result.subarray(0, length + bytes.length - from)
 }
 
-/** Converts UTF-16 with a mark to UTF-8 without one. */
+/** Converts UTF-16 with a BOM to UTF-8 without one. */
 async function* decoded(
   input: AsyncIterable<Uint8Array>,
   mark: Exclude<TextMark, 'UTF-8'>,
@@ -112,10 +110,10 @@ async function* decoded(
     const units = bytes.subarray(0, bytes.length - (bytes.length % 2))
     const text = (mark === 'UTF-16BE' ? Buffer.from(units).swap16() : units).toString('utf16le')
     const whole = /[\ud800-\udbff]$/.test(text) ? text.slice(0, -1) : text
-    // With the flag u, only an unpaired surrogate matches.
+    // With the u flag, only an unpaired surrogate matches.
     const faultAt = whole.search(/\p{Surrogate}/u)
     const right = faultAt < 0 ? whole : whole.slice(0, faultAt)
-    // The mark itself decodes to a character without width.
+    // Skip the BOM, which decodes to U+FEFF.
     yield Buffer.from(position === 0 ? right.slice(1) : right)
     position += 2 * right.length
     line += right.split('\n').length - 1
@@ -126,7 +124,7 @@ async function* decoded(
   if (rest.length > 0) onHalfCharacter(problem('the text ends within a character, which was left out.'))
 }
 
-/** Joins chunks until the first one has the three bytes of a mark, if the stream has that many. */
+/** Merges leading chunks until the first has the three bytes needed to detect a BOM. */
 async function* startingWhole(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let start: Uint8Array | null = new Uint8Array(0)
   for await (const chunk of input) {

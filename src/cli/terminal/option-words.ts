@@ -1,4 +1,4 @@
-// Errors of the client name options of its API. This table translates them to the options of the commands.
+// Rewrites client API option names in error messages to the matching CLI flags.
 
 const WORDS: readonly (readonly [RegExp, string])[] = [
   [/\b(?:deliveryTimeoutMs|maxBlockMs)\b/g, '--delivery-timeout'],

@@ -1,4 +1,4 @@
-// Formats tables, sizes, rates and times for people.
+// Human-readable formatting of tables, counts, sizes and durations.
 import { printableLine } from '../../base/printable.ts'
 
 /** Aligns rows in columns that are two spaces apart. The last column is not padded. */
@@ -31,7 +31,7 @@ export function byteSize(bytes: number): string {
   return unit === 0 ? `${value} B` : `${value.toFixed(1)} ${units[unit]}`
 }
 
-/** Milliseconds as seconds with a sensible number of digits: 1234 -> "1.23 s". */
+/** Formats a duration: 250 -> "250 ms", 1234 -> "1.23 s". */
 export function seconds(ms: number): string {
   return ms < 1_000 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(2)} s`
 }
@@ -41,13 +41,13 @@ export function plural(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
-/** Empty without rows. */
+/** Formats a table under a space-separated header; returns '' if there are no rows. */
 export function table(header: string, rows: readonly (readonly (string | number | null)[])[]): string {
   const cells = rows.map((row) => row.map((cell) => String(cell ?? '') || '-'))
   return rows.length === 0 ? '' : `${columns([header.split(' '), ...cells])}\n`
 }
 
-/** JSON.stringify leaves the controls from U+007F on as they are. Their escapes mean the same in JSON. */
+/** One line of JSON, also escaping the control characters from U+007F up that JSON.stringify leaves raw. */
 export function jsonLine(value: unknown): string {
   return `${printableLine(JSON.stringify(value))}\n`
 }

@@ -3,8 +3,8 @@ import { say, type Terminal } from './terminal.ts'
 const INTERVAL_MS = 500
 
 /**
- * A line on the terminal that is overwritten as work goes on. It is not shown when stderr is no terminal, or when a person types
- * the input of the command on the same one.
+ * A status line on stderr that is redrawn in place. Disabled if stderr is not a TTY, or if the user is typing the command's
+ * input.
  */
 export class ProgressLine {
   readonly #terminal: Terminal
@@ -18,13 +18,13 @@ export class ProgressLine {
     this.#timer.unref()
   }
 
-  /** Prints a permanent line above this one. */
+  /** Prints a permanent line above the progress line. */
   say(line: string): void {
     if (this.#timer !== null) this.#clear()
     say(this.#terminal, line)
   }
 
-  /** Removes the line. */
+  /** Stops updating and erases the progress line. */
   end(): void {
     if (this.#timer === null) return
     clearInterval(this.#timer)

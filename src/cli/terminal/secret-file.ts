@@ -1,4 +1,4 @@
-// Reads passwords and tokens as editors and shells save them. No message shows any part of one.
+// Reads passwords and tokens from files, tolerating what editors and shells add. Error messages never include the secret.
 import { randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { homedir } from 'node:os'
@@ -6,39 +6,39 @@ import { addAbortSignal } from 'node:stream'
 import { decodeText } from '../../base/text-encoding.ts'
 import { type Terminal, UsageError } from './terminal.ts'
 
-/** Holds the largest token in UTF-16, and ends the reading of a wrong file such as /dev/zero. */
+/** Fits the largest token in UTF-16, and stops reading a wrong file such as /dev/zero. */
 const FILE_MAX_BYTES = 65_536
 
 export interface SecretFile {
-  /** null: standard input. */
+  /** Null means stdin. */
   readonly path: string | null
-  /** The option or variable that names the file. */
+  /** The option or environment variable that named the file, for error messages. */
   readonly source: string
 }
 
-/** The one line of the file. @throws UsageError */
+/** Reads a password, which must be the file's only non-empty line. @throws UsageError */
 export async function readPassword(file: SecretFile, terminal: Terminal): Promise<string> {
   const [line = '', ...more] = (await readText(file, terminal))
     .split(/[\r\n]/)
     .filter((one) => one.trim() !== '')
   if (more.length > 0) throw unusable(file, 'has several lines; keep only the password')
-  // cmd.exe adds a blank in `echo secret > file`. A guess could store a password that the user does not know.
+  // cmd.exe appends a space in `echo secret > file`. Reject rather than guess, which could set an unintended password.
   if (line !== line.trim()) throw unusable(file, 'has a blank before or behind the password; remove it')
   return line
 }
 
-/** A token has no blanks, so those of a wrapped or indented copy are dropped. @throws UsageError */
+/** Reads a token, removing whitespace introduced by wrapping or indentation. @throws UsageError */
 export async function readToken(file: SecretFile, terminal: Terminal): Promise<string> {
-  // The quotes are those of `jq` without -r.
+  // Strip the quotes that `jq` prints without -r.
   const text = (await readText(file, terminal)).trim().replace(/^"(.*)"$/s, '$1')
   const token = text.replace(/^bearer\s/i, '').replaceAll(/\s/g, '')
-  // RFC 6750, section 2.1.
+  // The bearer token syntax of RFC 6750, section 2.1.
   if (!/^[\w.~+/-]+=*$/.test(token))
     throw unusable(file, 'has characters that no token has; keep only the token')
   return token
 }
 
-/** A password of 192 bits that needs no quotes in a shell or in the settings of a Kafka client. */
+/** A random 192-bit password that needs no quoting in a shell or a Kafka client config. */
 export function drawPassword(): string {
   return randomBytes(24).toString('hex')
 }
@@ -69,7 +69,7 @@ async function readBytes({ path, source }: SecretFile, terminal: Terminal): Prom
     }
     return bytes
   } catch (error) {
-    // Without the path: people give the secret itself in its place.
+    // Omit the path from the message, since users sometimes pass the secret itself instead of a path.
     const reason = (error as Error).message.split(',', 1)[0]
     throw new UsageError(`${source}: the file cannot be read (${reason}); give the path of a file`)
   }

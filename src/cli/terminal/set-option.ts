@@ -4,9 +4,9 @@ import { UsageError } from './terminal.ts'
 import { parsePair } from './text-options.ts'
 
 /**
- * Parses the settings of a repeatable `--set name=value`.
- * @param fixed settings that the command chooses itself
- * @throws UsageError that names a setting which there is not, or which is fixed.
+ * Parses repeated `--set name=value` options.
+ * @param fixed settings that the command sets itself
+ * @throws UsageError for an unknown or fixed setting
  */
 export function settingsGiven(
   pairs: readonly string[],

@@ -1,24 +1,24 @@
-// Signals ask a command to stop in order. Terminals and systems send them routinely, so none may kill a node between two writes.
+// Turns termination signals into a graceful shutdown, so that a routine signal never kills a node between two writes.
 import { closeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
-/** Signals besides Ctrl-C and kill: from Ctrl-\\, supervisors, power failures of the host, and Ctrl-Break on Windows. */
+/** Besides Ctrl-C and kill: Ctrl-\, process supervisors, host power failure, and Ctrl-Break on Windows. */
 const STOPS = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR2', 'SIGPWR', 'SIGBREAK'] as const
-/** npm repeats a Ctrl-C to a child that already got it from the terminal. Signals within this time count as one. */
+/** npm forwards Ctrl-C to a child that already got it from the terminal, so repeats within this window count as one signal. */
 const SAME_SIGNAL_MS = 500
 
-/** After this call no signal ends the process at once. The listener is called for each signal without effect. */
+/** Disables the immediate exit on a second signal. The listener is called for each signal that is ignored. */
 export type StopInOrder = (onIgnored: (signal: string) => void) => void
 
 export interface SignalSource {
   readonly listen: (signal: string, listener: () => void) => void
   readonly exitAtOnce: () => void
   readonly nowMs: () => number
-  /** Whether the process was started at a terminal and kept it. */
+  /** Whether the process is attached to a terminal, i.e. not running under nohup. */
   readonly hasTerminal: boolean
 }
 
-/** Aborts the controller when a signal asks the command to stop. */
+/** Aborts the controller on the first termination signal. A second signal exits immediately, unless that is disabled. */
 export function listenForSignals(controller: AbortController, source: SignalSource): StopInOrder {
   const { listen, exitAtOnce, nowMs, hasTerminal } = source
   let first = { signal: '', atMs: 0 }
@@ -32,8 +32,8 @@ export function listenForSignals(controller: AbortController, source: SignalSour
   }
   for (const signal of STOPS) listen(signal, () => stop(signal))
   listen('SIGHUP', () => {
-    // Node resets the "ignore" of nohup at its start, so the terminal must show it. When a terminal closes, both the shell and
-    // the kernel send this signal, so it never counts as an impatient second one.
+    // Node resets nohup's SIG_IGN at startup, so detect nohup by the missing terminal. A closing terminal sends SIGHUP twice
+    // (shell and kernel), so it never counts as a second signal.
     if (hasTerminal && !controller.signal.aborted) stop('SIGHUP')
     else onIgnored?.('SIGHUP')
   })
@@ -50,14 +50,14 @@ export function processSignals(exitCode: number): SignalSource {
     listen: (signal, listener) => void process.on(signal, listener),
     exitAtOnce: () => process.exit(exitCode),
     nowMs: () => performance.now(),
-    // nohup redirects all three streams on Linux, but leaves stdin at the terminal on BSD and macOS.
+    // nohup redirects all three streams on Linux, but leaves stdin on the terminal on BSD and macOS.
     hasTerminal: terminals.some((fd) => fd > 0 || process.platform === 'linux'),
   }
 }
 
 /**
- * At its end Node restores the modes of its terminals, and aborts with a core dump when a terminal is gone (ResetStdio in its
- * src/node.cc). It skips closed streams.
+ * At exit Node restores the terminal modes, and aborts if a terminal is gone (ResetStdio in its src/node.cc). It skips closed
+ * file descriptors, so close those first.
  */
 function leaveClosed(terminals: readonly number[]): void {
   for (const fd of terminals) if (!isatty(fd)) closeSync(fd)

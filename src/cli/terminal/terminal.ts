@@ -1,5 +1,4 @@
-// The streams, environment and signals of a command. Data goes to stdout, everything else to stderr. This room has the code that
-// all commands share.
+// A command's standard streams, environment and signals. Data goes to stdout; all other output goes to stderr.
 import type { Readable, Writable } from 'node:stream'
 import { printable, printableLine } from '../../base/printable.ts'
 import { listenForSignals, processSignals, type StopInOrder } from './signals.ts'
@@ -9,29 +8,27 @@ export interface Terminal {
   readonly stdout: Writable
   readonly stderr: Writable
   readonly isErrorTty: boolean
-  /** Whether a person types on stdin. */
   readonly isInputTty: boolean
   readonly env: Readonly<Record<string, string | undefined>>
-  /** Aborts when a signal asks the command to stop. A second signal ends the process at once, except after `stopInOrder`. */
+  /** Aborted by a termination signal. A second signal exits immediately, unless `requireGracefulStop` was called. */
   readonly interrupted: AbortSignal
-  /** For commands that run nodes: after this call no signal ends the process at once. */
+  /** For commands that run nodes: disables the immediate exit on a second signal. */
   readonly stopInOrder: StopInOrder
-  /** Becomes true when the reader of stdout has gone, as in `vltava consume t | head`. */
+  /** Whether the reader has closed stdout, as in `vltava consume t | head`. */
   isOutputClosed(): boolean
 }
 
-/** Runs the work of a command and keeps its exit code. */
+/** Runs a command's action and records its exit code. */
 export type RunAction = (action: () => Promise<number>) => Promise<void>
 
-/** Exit codes of all commands. */
 export const EXIT = { done: 0, failed: 1, usage: 2, interrupted: 130 } as const
 
-/** A command was used wrongly: exit code 2. The message says what was wrong, what is allowed, and how to correct it. */
+/** A usage error (exit code 2). The message should say what is wrong, what is allowed, and how to fix it. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
 
-/** Writes, and waits for a slow reader. Resolves also when the reader has gone. */
+/** Writes with backpressure. Also resolves if the stream closes or fails. */
 export function write(stream: Writable, data: string | Uint8Array): Promise<void> {
   if (stream.destroyed || stream.write(data)) return Promise.resolve()
   return new Promise((resolve) => {
@@ -47,22 +44,22 @@ export function write(stream: Writable, data: string | Uint8Array): Promise<void
   })
 }
 
-/** An empty variable counts as unset, and a line end behind a value is no part of it, as in the settings of nodes. */
+/** Reads an environment variable. As in node settings, blank means unset and trailing newlines are stripped. */
 export function variable({ env }: Terminal, name: string): string | undefined {
   return env[name]?.trim() === '' ? undefined : env[name]?.replace(/[\r\n]+$/, '')
 }
 
-/** Whole milliseconds since 1970, as the client takes them. */
+/** The current Unix time in whole milliseconds. */
 export function wallMs(): number {
   return Math.floor(performance.timeOrigin + performance.now())
 }
 
-/** Prints one line for people to stderr. It may contain text from outside, such as the details of an error. */
+/** Prints one line to stderr, escaping control characters, so it is safe for untrusted text. */
 export function say(terminal: Terminal, line: string): void {
   terminal.stderr.write(`${printableLine(line)}\n`)
 }
 
-/** Like `say`, for text whose line breaks are the command's own. */
+/** Like `say`, but keeps line breaks. */
 export function sayLines(terminal: Terminal, lines: string): void {
   terminal.stderr.write(`${printable(lines)}\n`)
 }
@@ -72,8 +69,8 @@ export function isOutputTty({ stdout }: Terminal): boolean {
 }
 
 /**
- * Lines of JSON as stdout gets them. JSON.stringify leaves C1 and bidi controls as they are, so a terminal gets their escapes,
- * which mean the same in JSON. A pipe or file gets the text unchanged.
+ * On a TTY, escapes the C1 and bidi control characters that JSON.stringify leaves raw; the JSON stays equivalent. Pipes and files
+ * get the text unchanged.
  */
 export function jsonForOutput(terminal: Terminal, lines: string): string {
   return isOutputTty(terminal) ? printable(lines) : lines
@@ -84,14 +81,14 @@ export function printJson(terminal: Terminal, value: unknown): void {
 }
 
 /**
- * Whether a write to stdout failed only because the reader has gone. `head` closes the pipe once it has enough, and a closed
- * terminal answers EIO. For a file, EIO means a broken disk.
+ * Whether a stdout error just means that the reader went away: EPIPE from a closed pipe, or EIO from a closed terminal. EIO on a
+ * file is a real disk error.
  */
 export function hasReaderGone(code: string | undefined, isTty: boolean): boolean {
   return code === 'EPIPE' || (code === 'EIO' && isTty)
 }
 
-/** Makes the terminal of the real process. */
+/** Creates the Terminal for the current process. */
 export function processTerminal(): Terminal {
   const controller = new AbortController()
   let outputClosed = false
@@ -103,7 +100,7 @@ export function processTerminal(): Terminal {
         process.exitCode = EXIT.failed
       })
     }
-    // The command stops in order instead of throwing, because it may have nodes to stop.
+    // Shut down gracefully instead of throwing, because the command may have nodes to stop.
     controller.abort()
   })
   process.stderr.on('error', () => {})

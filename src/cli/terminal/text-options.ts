@@ -7,8 +7,8 @@ import { durationMs, parseTime, TIME_FORMS } from './time-text.ts'
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, t: 9, r: 13, '0': 0, '\\': 92 }
 
 /**
- * The bytes of a delimiter or separator: UTF-8 text with the escapes \n \t \r \0 \\ and \xHH.
- * @throws UsageError when it is empty or has an unknown escape.
+ * Parses a delimiter into UTF-8 bytes, supporting the usual backslash escapes and \xHH.
+ * @throws UsageError if it is empty or has an unknown escape
  */
 export function parseDelimiter(text: string, option: string): Uint8Array {
   const bytes: number[] = []
@@ -34,7 +34,7 @@ export function parseDelimiter(text: string, option: string): Uint8Array {
   return Uint8Array.from(bytes)
 }
 
-/** The position at which reading starts. */
+/** Where a consumer starts reading. */
 export type StartPosition =
   | 'beginning'
   | 'end'
@@ -42,7 +42,7 @@ export type StartPosition =
   | { readonly last: number }
   | { readonly timestampMs: number }
 
-/** The names for both ends of a log in kcat, rpk and Kafka's own tools. */
+/** The names that kcat, rpk and Kafka's tools use for the start and end of a log. */
 const ENDS: Readonly<Record<string, 'beginning' | 'end'>> = {
   beginning: 'beginning',
   earliest: 'beginning',
@@ -52,9 +52,9 @@ const ENDS: Readonly<Record<string, 'beginning' | 'end'>> = {
 }
 
 /**
- * Parses beginning | end | <offset> | -<last N> | @<time>. The ends may also have their names in other tools.
+ * Parses beginning | end | <offset> | -<last N> | @<time>, including the aliases in ENDS.
  * @param nowMs the reference for relative times
- * @throws UsageError naming what is allowed.
+ * @throws UsageError
  */
 export function parseFrom(text: string, nowMs: number, option = '--from'): StartPosition {
   const end = Object.hasOwn(ENDS, text.toLowerCase()) ? ENDS[text.toLowerCase()] : undefined
@@ -112,7 +112,7 @@ export function parseDuration(
   )
 }
 
-/** The flags, the help and the default of the option. */
+/** The flags, description and default of --compression, as arguments for Commander's option(). */
 export const COMPRESSION_OPTION = ['-z, --compression <codec>', COMPRESSION_TYPES.join(', '), 'none'] as const
 
 /** @throws UsageError */
@@ -124,7 +124,7 @@ export function parseCompression(text: string): CompressionType {
   )
 }
 
-/** Parses `--acks`. Kafka's tools write -1 for all. @throws UsageError */
+/** Parses `--acks`; -1 means all, as in Kafka. @throws UsageError */
 export function parseAcks(text: string): 'all' | 1 | 0 {
   if (text === 'all' || text === '-1') return 'all'
   if (text === '1') return 1
@@ -132,12 +132,12 @@ export function parseAcks(text: string): 'all' | 1 | 0 {
   throw new UsageError(`--acks: must be all, 1 or 0, got ${JSON.stringify(text)}`)
 }
 
-/** Gathers the values of an option that may be repeated. */
+/** A Commander argument parser that collects the values of a repeatable option. */
 export function repeated(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value]
 }
 
-/** Takes the spellings of other tools too: DescribeConfigs and DESCRIBE_CONFIGS are describe-configs. @throws UsageError */
+/** Matches ignoring case, - and _, so DescribeConfigs and DESCRIBE_CONFIGS both mean describe-configs. @throws UsageError */
 export function parseChoice<const Choice extends string>(
   text: string,
   choices: readonly Choice[],

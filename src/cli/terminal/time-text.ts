@@ -1,5 +1,4 @@
-// Parses times that people type or copy from a log. All commands share it, so a text means the same instant everywhere. Only the
-// time zone of the process influences the result.
+// Parses absolute and relative times for all commands. Times without a zone use the process's time zone.
 
 const UNITS_MS: Readonly<Record<string, number>> = {
   ms: 1,
@@ -14,14 +13,14 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 export const TIME_FORMS =
   'a time ago (90s, 15m, 2h, 3d), a date or time (2026-12-10, 2026-12-10T09:30, 2026-12-10 09:30:00Z; local without a zone) or seconds or milliseconds since 1970'
 
-/** Year, month from 1, day, hour, minute, second. */
+/** Year, month (1-12), day, hour, minute, second. */
 type DateParts = [number, number, number, number, number, number]
 
 const DATE_TIME =
   /^(\d{4})([-/])(\d\d)\2(\d\d)(?:(?:[Tt]|\s+)(\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s*([Zz]|UTC|GMT|[+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?)?)?$/
 
 /**
- * Returns milliseconds since 1970, or null when the text is not a time.
+ * Returns Unix milliseconds, or null if the string is not a time.
  * @param nowMs the reference for relative times
  */
 export function parseTime(text: string, nowMs: number): number | null {
@@ -31,13 +30,10 @@ export function parseTime(text: string, nowMs: number): number | null {
   return agoMs === null ? dateTimeMs(given) : Math.max(0, nowMs - agoMs)
 }
 
-/**
- * The number of digits shows the unit: seconds as from `date +%s` have 10 digits, milliseconds after 1973 have 12 or more, and
- * longer numbers are microseconds or nanoseconds, as from `time.time_ns()`.
- */
+/** Parses a Unix timestamp, inferring seconds, milliseconds, microseconds or nanoseconds from its magnitude. */
 function sinceEpochMs(digits: string): number | null {
   const value = Number(digits)
-  // Few digits are a duration without its unit, or a date such as 20261210. Only 0 may mean the first second of 1970.
+  // Up to 8 digits are probably a duration without a unit or a date such as 20261210, so reject them, except for 0.
   if ((value > 0 && digits.length <= 8) || isDateWithoutSigns(digits)) return null
   if (value < 1e11) return value * 1_000
   if (value < 1e14) return value
@@ -45,7 +41,7 @@ function sinceEpochMs(digits: string): number | null {
   return value < 1e20 ? Math.floor(value / 1e6) : null
 }
 
-/** 202612100930 and 20261210093000, also with milliseconds. As numbers they would be times in 1976 and 2612. */
+/** Detects dates such as 202612100930 or 20261210093000, which as timestamps would mean 1976 and 2612. */
 function isDateWithoutSigns(digits: string): boolean {
   const match = /^((?:19|20)\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:(\d\d)(?:\d{3})?)?$/.exec(digits)
   if (match === null) return false
@@ -53,7 +49,7 @@ function isDateWithoutSigns(digits: string): boolean {
   return isOnCalendar([year, month, day, hour, minute, second].map(Number) as DateParts)
 }
 
-/** Returns the milliseconds of `90s`, `1.5h`, `1h30m` or `2d`, or null when the text is no duration. */
+/** Parses a duration such as `90s`, `1.5h`, `1h30m` or `2d` into milliseconds; null if it is invalid. */
 export function durationMs(text: string): number | null {
   if (!/^(?:\d{1,9}(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) return null
   let totalMs = 0

@@ -1,4 +1,4 @@
-// The options for TLS of the commands that talk to a cluster.
+// TLS options for the commands that connect to a cluster.
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Command } from 'commander'
@@ -8,7 +8,7 @@ import type { TlsFiles } from '../../server/security/tls-files.ts'
 import { withHome } from './secret-file.ts'
 import { type Terminal, variable, wallMs } from './terminal.ts'
 
-/** The directory of a local cluster. */
+/** The default data directory of a local cluster. */
 export const DEFAULT_DATA_DIR = './.vltava'
 
 export interface TlsOptions {
@@ -30,7 +30,7 @@ export function localCaFileOf(dataDir: string): string {
   return join(dataDir, 'tls', 'ca.pem')
 }
 
-/** The option `tls` from the options, else from the environment, else from the local cluster; undefined: the addresses decide. */
+/** The client's TLS config from the options, environment or local cluster. If undefined, the URL scheme decides. */
 export async function tlsOf(
   options: TlsOptions,
   terminal: Terminal,
@@ -53,12 +53,15 @@ export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promi
     names: { ca: '--ca', cert: '--tls-cert', key: '--tls-key' },
     code: 'INVALID_ARGUMENT',
   }
-  // Commands without TLS start faster without the code of the server.
+  // Imported lazily, so that commands without TLS start faster.
   const { parseTlsFiles, readTlsFiles } = await import('../../server/security/tls-files.ts')
   return parseTlsFiles(files, await readTlsFiles(files), wallMs())
 }
 
-/** The authority of a local cluster if all addresses are its own: a file in the working directory must not vouch for other hosts. */
+/**
+ * The local cluster's CA file, only if all bootstrap addresses are its own: a file in the working directory must not be trusted
+ * for other hosts.
+ */
 export function localAuthorityFor(bootstrap: string, dataDir: string): string | null {
   const file = localCaFileOf(dataDir)
   if (!existsSync(file)) return null
@@ -73,7 +76,7 @@ function localPortsOf(dataDir: string): readonly number[] {
     const text = readFileSync(join(dataDir, 'cluster.json'), 'utf8')
     return (JSON.parse(text) as { nodes: { port: number }[] }).nodes.map(({ port }) => port)
   } catch {
-    // `cluster status` reports a damaged file. This command may be meant for another cluster.
+    // Ignore an unreadable file: this command may target another cluster, and `cluster status` reports the problem.
     return []
   }
 }

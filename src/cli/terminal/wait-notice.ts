@@ -2,10 +2,10 @@ import type { ProducerHealth } from '../../client/producer/producer-health.ts'
 import { plural } from './output.ts'
 
 const CHECK_INTERVAL_MS = 1_000
-/** Consumers report an unreadable partition after the same time. */
+/** Matches the delay after which consumers report an unreadable partition. */
 const NOTICE_AFTER_MS = 10_000
 
-/** Reports why no record is acknowledged, after this time and again each time it passes. */
+/** While a producer is stalled, prints the reason every NOTICE_AFTER_MS. */
 export class WaitNotice {
   readonly #timer: NodeJS.Timeout
   #nextMs = NOTICE_AFTER_MS
