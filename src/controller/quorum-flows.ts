@@ -173,7 +173,7 @@ export class QuorumFlows {
         url: peers.urlOf(follower.id),
         isVoter: follower.isVoter,
         endOffset: follower.matchIndex,
-        silentMs: Math.max(0, Math.round(nowMs - follower.heardAtMs)),
+        silentMs: Math.max(0, Math.round(nowMs - follower.lastContactMs)),
         isCaughtUp: follower.isCaughtUp,
       }),
     )

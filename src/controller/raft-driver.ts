@@ -10,7 +10,6 @@ import { VltavaError } from '../model/errors.ts'
 import type { Received } from '../raft/messages.ts'
 import type { RaftNode } from '../raft/raft-node.ts'
 import type {
-  ChangeResult,
   Entry,
   FollowerView,
   HardState,
@@ -18,6 +17,7 @@ import type {
   Snapshot,
   TransferResult,
   VoterChange,
+  VoterChangeResult,
 } from '../raft/types.ts'
 import type { VoterSet } from '../raft/voter-history.ts'
 import { isPassingFailure } from '../storage/files/storage-failure.ts'
@@ -177,7 +177,7 @@ export class RaftDriver {
    * the accepted entry first.
    * @param voterChange present if the entry changes the voters
    */
-  propose(data: Uint8Array, voterChange?: NamedVoterChange): ChangeResult {
+  propose(data: Uint8Array, voterChange?: NamedVoterChange): VoterChangeResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }
     if (voterChange === undefined) return this.#node.propose(data, this.#nowMs())
     const { kind, nodeId: id, directoryId } = voterChange

@@ -1,8 +1,8 @@
 // Maps Raft's rejections of proposals and leadership transfers to client errors.
 import { VltavaError } from '../model/errors.ts'
-import type { ChangeRefusal, ChangeResult, TransferResult } from '../raft/types.ts'
+import type { TransferResult, VoterChangeRejection, VoterChangeResult } from '../raft/types.ts'
 
-type Refused = Exclude<ChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
+type Refused = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
 
 export function refusalOf(result: Refused): VltavaError {
   switch (result.kind) {
@@ -18,7 +18,7 @@ export function refusalOf(result: Refused): VltavaError {
   }
 }
 
-function changeRefusalOf(reason: ChangeRefusal): VltavaError {
+function changeRefusalOf(reason: VoterChangeRejection): VltavaError {
   switch (reason) {
     case 'term-not-committed':
     case 'change-pending':

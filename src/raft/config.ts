@@ -16,12 +16,12 @@ const SETTINGS = {
   /** At most half the election timeout, so that one heartbeat may be lost. */
   heartbeatIntervalMs: { default: 100, min: 1, max: 300_000 },
   /** Minimum delay before retrying a failed campaign after the connection to the leader closed. */
-  hintRetryMinMs: { default: 50, min: 1, max: 60_000 },
+  fastRetryMinMs: { default: 50, min: 1, max: 60_000 },
   /**
    * Maximum of that retry delay. The range must be well above two round trips plus two fsyncs, or nodes that lost the leader at
    * the same moment keep splitting the vote.
    */
-  hintRetryMaxMs: { default: 100, min: 1, max: 60_000 },
+  fastRetryMaxMs: { default: 100, min: 1, max: 60_000 },
   entryMaxBytes: { default: 1_048_576, min: 1, max: ENTRY_ABSOLUTE_MAX_BYTES },
   /** Maximum size of the entries in one append. Must fit the largest entry plus overhead, or replication would stall. */
   appendMaxBytes: { default: 1_310_720, min: 1, max: APPEND_ABSOLUTE_MAX_BYTES },
@@ -51,7 +51,7 @@ export const RAFT_DEFAULTS: RaftConfig = Object.fromEntries(
 ) as RaftConfig
 
 /** @throws RangeError that names the invalid setting and its allowed range */
-export function validate(config: RaftConfig): void {
+export function validateConfig(config: RaftConfig): void {
   for (const [name, { min, max }] of Object.entries(SETTINGS)) {
     const value = config[name as keyof RaftConfig]
     check(Number.isSafeInteger(value) && value >= min && value <= max, {
@@ -60,16 +60,16 @@ export function validate(config: RaftConfig): void {
       rule: `must be an integer from ${min} to ${max}`,
     })
   }
-  const { electionTimeoutMs, heartbeatIntervalMs, hintRetryMinMs, hintRetryMaxMs } = config
+  const { electionTimeoutMs, heartbeatIntervalMs, fastRetryMinMs, fastRetryMaxMs } = config
   check(heartbeatIntervalMs * 2 <= electionTimeoutMs, {
     name: 'heartbeatIntervalMs',
     value: heartbeatIntervalMs,
     rule: `must be at most half of electionTimeoutMs (${electionTimeoutMs})`,
   })
-  check(hintRetryMinMs <= hintRetryMaxMs, {
-    name: 'hintRetryMinMs',
-    value: hintRetryMinMs,
-    rule: `must be at most hintRetryMaxMs (${hintRetryMaxMs})`,
+  check(fastRetryMinMs <= fastRetryMaxMs, {
+    name: 'fastRetryMinMs',
+    value: fastRetryMinMs,
+    rule: `must be at most fastRetryMaxMs (${fastRetryMaxMs})`,
   })
   const largestEntryBytes = config.entryMaxBytes + ENTRY_OVERHEAD_BYTES
   for (const name of ['appendMaxBytes', 'uncommittedMaxBytes'] as const) {
@@ -81,6 +81,6 @@ export function validate(config: RaftConfig): void {
   }
 }
 
-function check(holds: boolean, setting: { name: string; value: number; rule: string }): void {
-  if (!holds) throw new RangeError(`raft setting ${setting.name} is ${setting.value}: it ${setting.rule}`)
+function check(isValid: boolean, setting: { name: string; value: number; rule: string }): void {
+  if (!isValid) throw new RangeError(`raft setting ${setting.name} is ${setting.value}: it ${setting.rule}`)
 }

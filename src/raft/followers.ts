@@ -12,7 +12,7 @@ export const LEARNERS_MAX = 16
 const SILENT_LEARNER_TIMEOUTS = 10
 
 /** A new leader assumes that the other voters have its whole log, until they reject an append. */
-export function firstFollowers(raft: RaftState, startIndex: number): Map<number, Progress> {
+export function initialFollowers(raft: RaftState, startIndex: number): Map<number, Progress> {
   const followers = new Map<number, Progress>()
   for (const { id, directoryId } of raft.voterSet.voters) {
     if (id !== raft.id) followers.set(id, newProgress(raft, { directoryId, nextIndex: startIndex }))
@@ -21,7 +21,7 @@ export function firstFollowers(raft: RaftState, startIndex: number): Map<number,
 }
 
 /** Starts replicating to added voters. A removed voter stays a follower, so that it learns of its removal (RAFT-25). */
-export function followNewVoters(raft: RaftState): void {
+export function trackNewVoters(raft: RaftState): void {
   const { followers } = raft.leadership
   for (const { id, directoryId } of raft.voterSet.voters) {
     if (id === raft.id || followers.get(id)?.directoryId === directoryId) continue
@@ -30,7 +30,7 @@ export function followNewVoters(raft: RaftState): void {
 }
 
 /** Returns the sender's progress, or null if it is not a follower. A changed directory id resets the progress. */
-export function followerOf(raft: RaftState, { from, directoryId }: Received): Progress | null {
+export function senderProgress(raft: RaftState, { from, directoryId }: Received): Progress | null {
   const { followers } = raft.leadership
   const progress = followers.get(from)
   if (progress === undefined) return null
@@ -44,18 +44,18 @@ export function onJoin(raft: RaftState, message: Received): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {
     // While the known directory still responds, this request is from a duplicate node id and must not replace it.
-    if (raft.nowMs - live.heardAtMs < raft.config.electionTimeoutMs) return
+    if (raft.nowMs - live.lastContactMs < raft.config.electionTimeoutMs) return
   }
-  const known = followerOf(raft, message)
+  const known = senderProgress(raft, message)
   if (known !== null) {
-    known.heardAtMs = raft.nowMs
+    known.lastContactMs = raft.nowMs
     return
   }
-  admit(raft, message)
+  addLearner(raft, message)
 }
 
 /** Starts replicating to the sender, unless LEARNERS_MAX is reached. */
-export function admit(raft: RaftState, { from, directoryId }: Received): void {
+export function addLearner(raft: RaftState, { from, directoryId }: Received): void {
   const { followers } = raft.leadership
   if (followers.has(from)) return
   const learners = followers.size - raft.peers.length
@@ -64,7 +64,7 @@ export function admit(raft: RaftState, { from, directoryId }: Received): void {
 }
 
 /** A learner without a leader sends a join request to every node that might be the leader. */
-export function askForLog(raft: RaftState): void {
+export function sendJoinRequests(raft: RaftState): void {
   const { id: from, term } = raft
   for (const to of new Set([...raft.voters, ...raft.contacts])) {
     if (to !== from) raft.send({ type: 'join', from, to, term } satisfies Message)
@@ -74,8 +74,8 @@ export function askForLog(raft: RaftState): void {
 export function dropSilentLearners(raft: RaftState): void {
   const silentSinceMs = raft.nowMs - raft.config.electionTimeoutMs * SILENT_LEARNER_TIMEOUTS
   const { voters, leadership } = raft
-  for (const [id, { heardAtMs }] of leadership.followers) {
-    if (heardAtMs < silentSinceMs && !voters.includes(id)) leadership.followers.delete(id)
+  for (const [id, { lastContactMs }] of leadership.followers) {
+    if (lastContactMs < silentSinceMs && !voters.includes(id)) leadership.followers.delete(id)
   }
 }
 
@@ -106,16 +106,16 @@ export function isCaughtUp(raft: RaftState, progress: Progress): boolean {
   const { nowMs, config, leadership } = raft
   return (
     progress.state === 'replicate' &&
-    nowMs - progress.heardAtMs < config.electionTimeoutMs &&
+    nowMs - progress.lastContactMs < config.electionTimeoutMs &&
     progress.matchIndex >= leadership.catchUp.index
   )
 }
 
 export function followerViews(raft: RaftState): readonly FollowerView[] {
   return [...raft.leadership.followers].map(([id, progress]) => {
-    const { directoryId, matchIndex, heardAtMs } = progress
+    const { directoryId, matchIndex, lastContactMs } = progress
     const isVoter = raft.voterSet.voters.some((voter) => voter.id === id && voter.directoryId === directoryId)
-    return { id, directoryId, isVoter, matchIndex, heardAtMs, isCaughtUp: isCaughtUp(raft, progress) }
+    return { id, directoryId, isVoter, matchIndex, lastContactMs, isCaughtUp: isCaughtUp(raft, progress) }
   })
 }
 

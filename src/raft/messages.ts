@@ -59,7 +59,7 @@ export interface Entry {
 }
 export type VoterKey = Infer<typeof voterKeySchema>
 
-const entrySchema: Schema<Entry> = absentWhereNull(
+const entrySchema: Schema<Entry> = omitNullVoters(
   struct({
     /** Starts at 1, without gaps. */
     index: integer(1, Number.MAX_SAFE_INTEGER),
@@ -74,7 +74,7 @@ const entrySchema: Schema<Entry> = absentWhereNull(
 type WireEntry = Omit<Entry, 'voters'> & { readonly voters: readonly VoterKey[] | null }
 
 /** Maps `voters: null` on the wire to an absent property in memory, since few entries change the voters. */
-function absentWhereNull(schema: Schema<WireEntry>): Schema<Entry> {
+function omitNullVoters(schema: Schema<WireEntry>): Schema<Entry> {
   return {
     encode: (entry) => schema.encode({ ...entry, voters: entry.voters ?? null }),
     decode(wire, path) {
@@ -179,7 +179,7 @@ export const raftMessageSchema: Schema<Message> = {
   decode(wire, path) {
     const message = variants.decode(wire, path)
     if (message.type === 'append') checkEntries(message, path)
-    if (message.type === 'snapshot') checkPart(message, path)
+    if (message.type === 'snapshot') checkChunk(message, path)
     return message
   },
 }
@@ -187,13 +187,13 @@ export const raftMessageSchema: Schema<Message> = {
 function checkEntries(append: MessageOf<'append'>, path: string): void {
   let previous = { index: append.prevIndex, term: append.prevTerm }
   for (const [i, entry] of append.entries.entries()) {
-    const place = `${path}.append.entries[${i}]`
+    const entryPath = `${path}.append.entries[${i}]`
     if (entry.index !== previous.index + 1) {
-      throw new SchemaError(`${place}.index`, `must be ${previous.index + 1}, got ${entry.index}`)
+      throw new SchemaError(`${entryPath}.index`, `must be ${previous.index + 1}, got ${entry.index}`)
     }
     if (entry.term < previous.term || entry.term > append.term) {
       throw new SchemaError(
-        `${place}.term`,
+        `${entryPath}.term`,
         `must be from ${previous.term} to ${append.term}, got ${entry.term}`,
       )
     }
@@ -201,7 +201,7 @@ function checkEntries(append: MessageOf<'append'>, path: string): void {
   }
 }
 
-function checkPart(message: MessageOf<'snapshot'>, path: string): void {
+function checkChunk(message: MessageOf<'snapshot'>, path: string): void {
   const { term, snapshotTerm, sizeBytes, position, part } = message
   if (position + part.length > sizeBytes) {
     throw new SchemaError(

@@ -10,7 +10,7 @@ import type { Snapshot } from './types.ts'
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
 /** A snapshot transfer in progress. Newer snapshots do not replace it, or a slow follower might never finish one. */
-interface Transfer {
+interface SnapshotTransfer {
   readonly snapshot: Snapshot
   /** Bytes acknowledged by the follower. */
   position: number
@@ -25,16 +25,16 @@ export class Progress {
   // Invariant: matchIndex < nextIndex. In replicate, all entries before nextIndex have been sent.
   #nextIndex: number
   /** Set in state snapshot only. */
-  #transfer: Transfer | null = null
+  #transfer: SnapshotTransfer | null = null
   /** In probe and snapshot state: sending is paused until the follower responds to the last message or to a heartbeat. */
-  #probing = false
+  #probeSent = false
   /** In replicate: the last index of each append with entries in flight, ascending. */
   #inflight: number[] = []
   /** The highest commit index conveyed by the messages sent so far. */
   #commitIndexSent = 0
   readonly #inflightMax: number
   /** Time of the follower's last response. */
-  heardAtMs: number
+  lastContactMs: number
   /** The last heartbeat round that the follower acknowledged (see ReadQueue). */
   round = 0
 
@@ -47,7 +47,7 @@ export class Progress {
     this.directoryId = options.directoryId
     this.#nextIndex = options.nextIndex
     this.#inflightMax = options.inflightAppendsMax
-    this.heardAtMs = options.nowMs
+    this.lastContactMs = options.nowMs
   }
 
   get state(): ProgressState {
@@ -66,16 +66,16 @@ export class Progress {
 
   /** Whether the leader must wait for a response before sending more entries. */
   get paused(): boolean {
-    return this.#state === 'replicate' ? this.#inflight.length >= this.#inflightMax : this.#probing
+    return this.#state === 'replicate' ? this.#inflight.length >= this.#inflightMax : this.#probeSent
   }
 
   /** Whether an empty append would advance the follower's commit index. */
-  lacksCommit(commitIndex: number): boolean {
+  needsCommitUpdate(commitIndex: number): boolean {
     return this.#commitIndexSent < Math.min(commitIndex, this.#nextIndex - 1)
   }
 
   /** The snapshot that is being sent; only in state snapshot. */
-  get transfer(): Readonly<Transfer> {
+  get transfer(): Readonly<SnapshotTransfer> {
     assert(this.#transfer !== null, 'raft: no snapshot is being sent')
     return this.#transfer
   }
@@ -86,26 +86,26 @@ export class Progress {
     this.#transfer = { snapshot, position: 0, sentAtMs: 0 }
   }
 
-  partSent(nowMs: number): void {
-    this.#probing = true
+  onChunkSent(nowMs: number): void {
+    this.#probeSent = true
     this.#transfer!.sentAtMs = nowMs
   }
 
   /** Records that the follower has the snapshot up to `position`. Ignores duplicates and responses for another snapshot. */
-  partArrived(snapshotIndex: number, position: number): void {
+  onChunkAcked(snapshotIndex: number, position: number): void {
     const transfer = this.#transfer
     if (transfer === null || transfer.snapshot.index !== snapshotIndex || transfer.position === position)
       return
     if (position > transfer.snapshot.data.length) return
     transfer.position = position
-    this.#probing = false
+    this.#probeSent = false
   }
 
   /** Records a sent append. @param lastIndex its last entry, or prevIndex if it is empty */
-  sent(lastIndex: number, commitIndex: number): void {
+  onAppendSent(lastIndex: number, commitIndex: number): void {
     this.#commitIndexSent = Math.max(this.#commitIndexSent, Math.min(commitIndex, lastIndex))
     if (this.#state === 'probe') {
-      this.#probing = true
+      this.#probeSent = true
     } else if (lastIndex >= this.#nextIndex) {
       this.#inflight.push(lastIndex)
       this.#nextIndex = lastIndex + 1
@@ -116,7 +116,7 @@ export class Progress {
    * Records a successful append response. A stale response never lowers matchIndex.
    * @returns whether matchIndex advanced
    */
-  accepted(index: number): boolean {
+  onAppendAccepted(index: number): boolean {
     if (index < this.#matchIndex) return false
     const grew = index > this.#matchIndex
     this.#matchIndex = index
@@ -134,13 +134,13 @@ export class Progress {
   }
 
   /** Records a rejected append after `prevIndex`; the logs may match at `candidateIndex`. Ignores stale rejections. */
-  refused(prevIndex: number, candidateIndex: number): void {
+  onAppendRejected(prevIndex: number, candidateIndex: number): void {
     if (prevIndex <= this.#matchIndex) return
     if (this.#state === 'replicate') {
       this.#restartProbe()
     } else if (this.#state === 'probe' && prevIndex === this.#nextIndex - 1) {
       this.#nextIndex = Math.max(Math.min(prevIndex - 1, candidateIndex), this.#matchIndex) + 1
-      this.#probing = false
+      this.#probeSent = false
       this.#commitIndexSent = 0
     }
   }
@@ -149,8 +149,8 @@ export class Progress {
    * Unpauses after a heartbeat response, since the last probe may have been lost. A snapshot chunk sent after `chunkLostBeforeMs`
    * may just be slow, and is not resent yet.
    */
-  resumeProbe(partLostBeforeMs: number): void {
-    if (this.#transfer === null || this.#transfer.sentAtMs <= partLostBeforeMs) this.#probing = false
+  resumeProbe(chunkLostBeforeMs: number): void {
+    if (this.#transfer === null || this.#transfer.sentAtMs <= chunkLostBeforeMs) this.#probeSent = false
   }
 
   /** In-flight appends may be lost with the connection, so fall back to probing. A paused probe stays paused. */
@@ -162,7 +162,7 @@ export class Progress {
     this.#state = 'probe'
     this.#nextIndex = this.#matchIndex + 1
     this.#transfer = null
-    this.#probing = false
+    this.#probeSent = false
     this.#inflight = []
     this.#commitIndexSent = 0
   }

@@ -1,11 +1,11 @@
 // Leader-side proposals: data entries and membership changes.
 import { assert } from '../base/assert.ts'
-import { followNewVoters, isCaughtUp, valuesOfVoters } from './followers.ts'
+import { isCaughtUp, trackNewVoters, valuesOfVoters } from './followers.ts'
 import { VOTERS_ABSOLUTE_MAX, type VoterKey } from './messages.ts'
 import { majority } from './quorum.ts'
 import { entryBytes } from './raft-log.ts'
 import type { RaftState } from './raft-state.ts'
-import type { ChangeRefusal, ChangeResult, Entry, ProposeResult, VoterChange } from './types.ts'
+import type { Entry, ProposeResult, VoterChange, VoterChangeRejection, VoterChangeResult } from './types.ts'
 
 export interface Proposal {
   readonly data: Uint8Array
@@ -37,12 +37,12 @@ export function propose(raft: RaftState, { data, voters }: Proposal): ProposeRes
 export function changeVoters(
   raft: RaftState,
   { change, data }: { readonly change: VoterChange; readonly data: Uint8Array },
-): ChangeResult {
+): VoterChangeResult {
   if (raft.roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
-  const reason = refusalOf(raft, change)
+  const reason = checkVoterChange(raft, change)
   if (reason !== null) return { kind: 'refused', reason }
   const result = propose(raft, { data, voters: votersAfter(raft.voterSet.voters, change) })
-  if (result.kind === 'accepted') followNewVoters(raft)
+  if (result.kind === 'accepted') trackNewVoters(raft)
   return result
 }
 
@@ -50,36 +50,36 @@ function votersAfter(voters: readonly VoterKey[], { kind, voter }: VoterChange):
   return kind === 'add' ? [...voters, voter] : voters.filter(({ id }) => id !== voter.id)
 }
 
-function refusalOf(raft: RaftState, change: VoterChange): ChangeRefusal | null {
+function checkVoterChange(raft: RaftState, change: VoterChange): VoterChangeRejection | null {
   const { log, leadership, voterSet } = raft
   // Until an entry of this term is committed, a previous leader's membership change could still overwrite this log.
   if (log.commitIndex < leadership.startIndex) return 'term-not-committed'
   if (voterSet.index > log.commitIndex) return 'change-pending'
   const { id, directoryId } = change.voter
-  const present = voterSet.voters.find((voter) => voter.id === id)
+  const existing = voterSet.voters.find((voter) => voter.id === id)
   if (change.kind === 'add') {
-    if (present !== undefined)
-      return present.directoryId === directoryId ? 'already-voter' : 'other-directory'
+    if (existing !== undefined)
+      return existing.directoryId === directoryId ? 'already-voter' : 'other-directory'
     if (voterSet.voters.length >= VOTERS_ABSOLUTE_MAX) return 'too-many-voters'
     const progress = leadership.followers.get(id)
     if (progress === undefined || progress.directoryId !== directoryId || !isCaughtUp(raft, progress)) {
       return 'not-caught-up'
     }
   } else {
-    if (present?.directoryId !== directoryId) return 'unknown-voter'
+    if (existing?.directoryId !== directoryId) return 'unknown-voter'
     if (voterSet.voters.length === 1) return 'last-voter'
-    if (!canGoOnWithout(raft, id)) return 'quorum-at-risk'
+    if (!hasQuorumWithout(raft, id)) return 'quorum-at-risk'
   }
   return null
 }
 
 /** Whether a majority of the remaining voters is responsive. If not, even the removal could never be committed. */
-function canGoOnWithout(raft: RaftState, removed: number): boolean {
-  const heardAtMs = valuesOfVoters(raft, {
+function hasQuorumWithout(raft: RaftState, removed: number): boolean {
+  const lastContactMs = valuesOfVoters(raft, {
     own: raft.nowMs,
     unheard: Number.NEGATIVE_INFINITY,
-    measure: (progress) => progress.heardAtMs,
+    measure: (progress) => progress.lastContactMs,
   }).filter((_, i) => raft.voters[i] !== removed)
   const sinceMs = raft.nowMs - raft.config.electionTimeoutMs
-  return heardAtMs.filter((atMs) => atMs > sinceMs).length >= majority(heardAtMs.length)
+  return lastContactMs.filter((atMs) => atMs > sinceMs).length >= majority(lastContactMs.length)
 }

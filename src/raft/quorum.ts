@@ -17,13 +17,13 @@ export type VoteOutcome = 'won' | 'lost' | 'pending'
 /** @param votes true: granted, false: rejected, absent: no response yet. Votes of non-voters are ignored. */
 export function voteOutcome(voters: readonly number[], votes: ReadonlyMap<number, boolean>): VoteOutcome {
   let granted = 0
-  let refused = 0
+  let rejected = 0
   for (const voter of voters) {
     const vote = votes.get(voter)
     if (vote === true) granted++
-    else if (vote === false) refused++
+    else if (vote === false) rejected++
   }
   const needed = majority(voters.length)
   if (granted >= needed) return 'won'
-  return voters.length - refused < needed ? 'lost' : 'pending'
+  return voters.length - rejected < needed ? 'lost' : 'pending'
 }

@@ -19,7 +19,7 @@ export function entryBytes(entry: Entry): number {
   return ENTRY_OVERHEAD_BYTES + (entry.data?.length ?? 0)
 }
 
-function idOf(snapshot: Snapshot | null): EntryId {
+function snapshotEntryId(snapshot: Snapshot | null): EntryId {
   return snapshot === null ? ORIGIN : { index: snapshot.index, term: snapshot.term }
 }
 
@@ -47,7 +47,7 @@ export class RaftLog {
    */
   constructor(durable: readonly Entry[], snapshot: Snapshot | null = null) {
     this.#snapshot = snapshot
-    this.#base = idOf(snapshot)
+    this.#base = snapshotEntryId(snapshot)
     this.#commitIndex = this.#base.index
     this.#appliedIndex = this.#base.index
     if (snapshot?.voters !== undefined) this.#voterHistory.add(snapshot.index, snapshot.voters)
@@ -105,7 +105,7 @@ export class RaftLog {
     return this.#entryAt(index)?.term ?? null
   }
 
-  holds(id: EntryId): boolean {
+  hasEntry(id: EntryId): boolean {
     return this.termAt(id.index) === id.term
   }
 
@@ -119,7 +119,7 @@ export class RaftLog {
    * Finds the last entry up to bound.index with a term of at most bound.term. After a rejected append, leader and follower use it
    * to skip entries that cannot match, at least one whole term per round trip.
    */
-  lastAtMost(bound: EntryId): EntryId {
+  findConflictByTerm(bound: EntryId): EntryId {
     const base = this.#base
     // Entries below the base are compacted, so the follower will need a snapshot.
     if (bound.index < base.index) return bound
@@ -136,7 +136,7 @@ export class RaftLog {
 
   /** Returns entries from `index` (above the base), up to `bytesMax` but at least one if any exists. */
   entriesFrom(index: number, bytesMax: number): readonly Entry[] {
-    const start = this.#placeOf(index)
+    const start = this.#arrayIndex(index)
     let end = start
     let bytes = 0
     const endMax = Math.min(this.#entries.length, end + APPEND_ENTRIES_MAX)
@@ -165,7 +165,7 @@ export class RaftLog {
    * cannot remove later entries that were already acknowledged.
    */
   merge(entries: readonly Entry[]): void {
-    const firstNew = entries.findIndex((entry) => !this.holds(entry))
+    const firstNew = entries.findIndex((entry) => !this.hasEntry(entry))
     if (firstNew === -1) return
     this.#truncateFrom(entries[firstNew]!.index)
     for (let i = firstNew; i < entries.length; i++) this.#push(entries[i]!)
@@ -184,7 +184,7 @@ export class RaftLog {
 
   /** Returns the entries not yet handed to storage, and marks them as written. */
   takeUnwritten(): readonly Entry[] {
-    const entries = this.#entries.slice(this.#placeOf(this.#writtenIndex + 1))
+    const entries = this.#entries.slice(this.#arrayIndex(this.#writtenIndex + 1))
     this.#writtenIndex = this.last.index
     return entries
   }
@@ -216,7 +216,7 @@ export class RaftLog {
     )
     this.#durableIndex = Math.min(this.#durableIndex, this.#commitIndex)
     this.#entries.length = 0
-    this.#base = idOf(snapshot)
+    this.#base = snapshotEntryId(snapshot)
     this.#voterHistory.clear()
     if (snapshot.voters !== undefined) this.#voterHistory.add(snapshot.index, snapshot.voters)
     this.#snapshot = snapshot
@@ -231,9 +231,9 @@ export class RaftLog {
    * @returns false if a newer snapshot exists
    */
   compact(snapshot: Snapshot, trailingEntries: number): boolean {
-    if (snapshot.index <= idOf(this.#snapshot).index) return false
+    if (snapshot.index <= snapshotEntryId(this.#snapshot).index) return false
     assert(
-      snapshot.index <= this.#appliedIndex && this.holds(snapshot),
+      snapshot.index <= this.#appliedIndex && this.hasEntry(snapshot),
       `raft: a snapshot up to ${snapshot.index}/${snapshot.term}, but only ${this.#appliedIndex} is applied`,
     )
     const voters = this.#voterHistory.at(snapshot.index)?.voters
@@ -250,7 +250,7 @@ export class RaftLog {
 
   /** Marks entries up to `id` as durable. Ignored if that entry was overwritten since; the new write is reported separately. */
   persistedTo(id: EntryId): void {
-    if (id.index <= this.#durableIndex || !this.holds(id)) return
+    if (id.index <= this.#durableIndex || !this.hasEntry(id)) return
     assert(id.index <= this.#writtenIndex, `raft: index ${id.index} cannot be durable before it is written`)
     this.#durableIndex = id.index
   }
@@ -262,12 +262,12 @@ export class RaftLog {
   takeCommitted(): readonly Entry[] {
     const end = Math.min(this.#commitIndex, this.#durableIndex)
     if (end <= this.#appliedIndex || this.#unappliedSnapshot !== null) return []
-    const entries = this.#entries.slice(this.#placeOf(this.#appliedIndex + 1), this.#placeOf(end + 1))
+    const entries = this.#entries.slice(this.#arrayIndex(this.#appliedIndex + 1), this.#arrayIndex(end + 1))
     this.#appliedIndex = end
     return entries
   }
 
-  #placeOf(index: number): number {
+  #arrayIndex(index: number): number {
     assert(
       index > this.#base.index,
       `raft: entry ${index} is not kept, the log begins at ${this.#base.index + 1}`,
@@ -276,7 +276,7 @@ export class RaftLog {
   }
 
   #entryAt(index: number): Entry | undefined {
-    return index > this.#base.index ? this.#entries[this.#placeOf(index)] : undefined
+    return index > this.#base.index ? this.#entries[this.#arrayIndex(index)] : undefined
   }
 
   #push(entry: Entry): void {
@@ -295,7 +295,7 @@ export class RaftLog {
       index > this.#commitIndex,
       `raft: the leader contradicts entry ${index}, but everything up to ${this.#commitIndex} is committed`,
     )
-    this.#entries.length = Math.min(this.#entries.length, this.#placeOf(index))
+    this.#entries.length = Math.min(this.#entries.length, this.#arrayIndex(index))
     this.#voterHistory.truncateFrom(index)
     this.#writtenIndex = Math.min(this.#writtenIndex, index - 1)
     this.#durableIndex = Math.min(this.#durableIndex, index - 1)

@@ -2,8 +2,8 @@
 // Outputs are Ready values, which the Raft driver executes.
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
-import { type RaftConfig, validate } from './config.ts'
-import { askForLog, followerViews } from './followers.ts'
+import { type RaftConfig, validateConfig } from './config.ts'
+import { followerViews, sendJoinRequests } from './followers.ts'
 import type { Received, VoterKey } from './messages.ts'
 import { changeVoters, propose } from './propose.ts'
 import { RaftLog } from './raft-log.ts'
@@ -11,7 +11,7 @@ import { RaftState } from './raft-state.ts'
 import { beginReadRound, replicate } from './replicate.ts'
 import { advanceCommit, confirmReads, tickLeader } from './step-leader.ts'
 import { stepMessage } from './step-message.ts'
-import { advanceTransfer, handOver, startTransfer } from './transfer.ts'
+import { advanceTransfer, resignLeadership, startTransfer } from './transfer.ts'
 import { recordVote, startPreVote } from './transitions.ts'
 import type * as types from './types.ts'
 import type { Entry, HardState, PersistToken, ProposeResult, Ready, Role, Snapshot } from './types.ts'
@@ -51,7 +51,7 @@ export interface VoterProposal {
  */
 export class RaftNode {
   readonly #raft: RaftState
-  #lastRead = 0
+  #lastReadId = 0
 
   /**
    * @throws RangeError for an invalid config; AssertionError if the recovered state is inconsistent, e.g. the log has a higher
@@ -59,7 +59,7 @@ export class RaftNode {
    */
   constructor(options: RaftNodeOptions) {
     const { hardState } = options
-    validate(options.config)
+    validateConfig(options.config)
     const log = new RaftLog(options.entries, options.snapshot ?? null)
     assert(
       log.last.term <= hardState.term,
@@ -137,7 +137,7 @@ export class RaftNode {
    * so the node must not be used afterwards.
    */
   step(message: Received, nowMs: number): void {
-    const raft = this.#at(nowMs)
+    const raft = this.#advanceTo(nowMs)
     if (message.to !== raft.id || message.from === raft.id) return
     stepMessage(raft, message)
   }
@@ -154,12 +154,12 @@ export class RaftNode {
    * loop stall, handle queued messages first.
    */
   tick(nowMs: number): void {
-    const raft = this.#at(nowMs)
+    const raft = this.#advanceTo(nowMs)
     if (this.role === 'leader') {
       tickLeader(raft)
     } else if (raft.nowMs >= raft.electionDueMs && raft.hardStateIsDurable) {
       // Vote requests wait for the fsync, so without the durability check a slow disk would time out every campaign.
-      if (!raft.isVoter) askForLog(raft)
+      if (!raft.isVoter) sendJoinRequests(raft)
       if (raft.mayCampaign) {
         startPreVote(raft)
       } else {
@@ -175,15 +175,15 @@ export class RaftNode {
    * @param data at most config.entryMaxBytes (asserted); must not be modified afterwards
    */
   propose(data: Uint8Array, nowMs: number): ProposeResult {
-    return propose(this.#at(nowMs), { data })
+    return propose(this.#advanceTo(nowMs), { data })
   }
 
   /**
    * Proposes adding or removing a voter. The change takes effect immediately and is complete once its entry is committed (see
    * propose). A leader that removes itself stays leader until then.
    */
-  changeVoters(proposal: VoterProposal, nowMs: number): types.ChangeResult {
-    return changeVoters(this.#at(nowMs), proposal)
+  changeVoters(proposal: VoterProposal, nowMs: number): types.VoterChangeResult {
+    return changeVoters(this.#advanceTo(nowMs), proposal)
   }
 
   /**
@@ -191,31 +191,31 @@ export class RaftNode {
    * election timeout.
    */
   transferLeadership(to: number, nowMs: number): types.TransferResult {
-    return startTransfer(this.#at(nowMs), to)
+    return startTransfer(this.#advanceTo(nowMs), to)
   }
 
   /** Requests a linearizable read. Serve it once `Ready.reads` contains the returned id. */
   readIndex(nowMs: number): types.ReadResult {
-    const raft = this.#at(nowMs)
+    const raft = this.#advanceTo(nowMs)
     if (raft.roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
     const { reads } = raft.roleState
     if (reads.isFull) return { kind: 'overloaded' }
-    this.#lastRead += 1
-    reads.add(this.#lastRead)
-    return { kind: 'accepted', read: this.#lastRead }
+    this.#lastReadId += 1
+    reads.add(this.#lastReadId)
+    return { kind: 'accepted', read: this.#lastReadId }
   }
 
   /** Handles a closed connection. A follower that lost its leader campaigns immediately; a leader probes that follower again. */
   linkClosed(peer: number, nowMs: number): void {
-    const raft = this.#at(nowMs)
+    const raft = this.#advanceTo(nowMs)
     if (raft.roleState.role === 'leader') {
       raft.roleState.followers.get(peer)?.linkClosed()
     } else if (raft.leader === peer) {
       raft.leader = null
       // After one election timeout the old leader's lease has expired on all voters, and the normal timer is enough.
-      raft.hintUntilMs = raft.nowMs + raft.config.electionTimeoutMs
+      raft.fastRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
       if (raft.mayCampaign) startPreVote(raft)
-      else raft.retrySoonIfHinted()
+      else raft.scheduleFastRetry()
     }
   }
 
@@ -224,15 +224,15 @@ export class RaftNode {
    * partition heals), so start a pre-vote early. Voters reject it if a leader is alive.
    */
   linkOpened(peer: number, nowMs: number): void {
-    const raft = this.#at(nowMs)
+    const raft = this.#advanceTo(nowMs)
     const { role } = raft.roleState
     if (raft.leader !== null) return
     // The peer may be the leader, so a learner sends its join requests now.
     if (!raft.isVoter) raft.electionDueMs = raft.nowMs
     if (!raft.isVoter || !raft.peers.includes(peer)) return
     if (role !== 'follower' && role !== 'pre-candidate') return
-    raft.hintUntilMs = raft.nowMs + raft.config.electionTimeoutMs
-    raft.retrySoonIfHinted()
+    raft.fastRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
+    raft.scheduleFastRetry()
   }
 
   /**
@@ -240,14 +240,14 @@ export class RaftNode {
    * full election timeout before campaigning. No-op in other roles.
    */
   resign(nowMs: number): void {
-    this.#at(nowMs)
-    this.#whileLeading(handOver)
+    this.#advanceTo(nowMs)
+    this.#ifLeader(resignLeadership)
   }
 
   /** Returns the new work since the last call; null if there is none. */
   ready(): Ready | null {
     const raft = this.#raft
-    this.#whileLeading((leading) => {
+    this.#ifLeader((leading) => {
       replicate(leading)
       advanceTransfer(leading)
       beginReadRound(leading)
@@ -261,11 +261,11 @@ export class RaftNode {
     const committed = raft.log.takeCommitted()
     const { roleState } = raft
     const reads = roleState.role === 'leader' ? roleState.reads.take(raft.log.appliedIndex) : []
-    const persists = hardState !== null || snapshot !== null || entries.length > 0
-    const works =
+    const mustPersist = hardState !== null || snapshot !== null || entries.length > 0
+    const hasWork =
       messages.length + messagesAfterPersist.length + committed.length + reads.length > 0 || restored !== null
-    if (!persists && !works) return null
-    const persistToken = persists ? this.#persistToken() : null
+    if (!mustPersist && !hasWork) return null
+    const persistToken = mustPersist ? this.#persistToken() : null
     return {
       hardState,
       snapshot,
@@ -284,7 +284,7 @@ export class RaftNode {
    * overwritten and then appended again by a write that is still in flight (the ABA problem).
    */
   persisted(token: PersistToken, nowMs: number): void {
-    const raft = this.#at(nowMs)
+    const raft = this.#advanceTo(nowMs)
     assert(token.term <= raft.term, `raft: term ${token.term} cannot be durable before it began`)
     if (token.term < raft.term) return
     raft.durableHardState = { term: token.term, votedFor: token.votedFor }
@@ -308,12 +308,12 @@ export class RaftNode {
     return log.base.index
   }
 
-  #at(nowMs: number): RaftState {
+  #advanceTo(nowMs: number): RaftState {
     this.#raft.nowMs = Math.max(this.#raft.nowMs, nowMs)
     return this.#raft
   }
 
-  #whileLeading(act: (raft: RaftState) => void): void {
+  #ifLeader(act: (raft: RaftState) => void): void {
     if (this.role === 'leader') act(this.#raft)
   }
 

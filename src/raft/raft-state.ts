@@ -7,7 +7,7 @@ import type { Progress } from './progress.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { ReadQueue } from './read-queue.ts'
 import type { HardState } from './types.ts'
-import { type VoterSet, voterSetOf } from './voter-history.ts'
+import { createVoterSet, type VoterSet } from './voter-history.ts'
 
 export interface Leadership {
   readonly role: 'leader'
@@ -20,7 +20,7 @@ export interface Leadership {
   uncommittedBytes: number
   readonly catchUp: CatchUp
   /** The leadership transfer in progress; proposals are rejected meanwhile. */
-  transfer: Transfer | null
+  transfer: LeaderTransfer | null
   readonly reads: ReadQueue
 }
 
@@ -32,11 +32,11 @@ interface CatchUp {
   dueMs: number
 }
 
-interface Transfer {
+interface LeaderTransfer {
   readonly to: number
   /** When the transfer is aborted. */
   readonly dueMs: number
-  asked: boolean
+  timeoutNowSent: boolean
 }
 
 export type RoleState =
@@ -50,7 +50,7 @@ export interface IncomingSnapshot {
   readonly leaderTerm: number
   readonly index: number
   readonly sizeBytes: number
-  readonly parts: Uint8Array[]
+  readonly chunks: Uint8Array[]
   /** Bytes received so far. */
   position: number
 }
@@ -72,7 +72,7 @@ export class RaftState {
   readonly directoryId: string
   /** Nodes that a learner sends join requests to, in addition to the known voters. */
   readonly contacts: readonly number[]
-  readonly #firstVoters: VoterSet
+  readonly #initialVoters: VoterSet
   readonly config: RaftConfig
   readonly log: RaftLog
   readonly #random: Random
@@ -89,9 +89,9 @@ export class RaftState {
   /** When to campaign next. */
   electionDueMs: number
   /** Until this time a failed campaign is retried quickly, because a connection event suggests that there is no leader. */
-  hintUntilMs = Number.NEGATIVE_INFINITY
+  fastRetryUntilMs = Number.NEGATIVE_INFINITY
   /** The partially received snapshot from the current leader. */
-  incoming: IncomingSnapshot | null = null
+  incomingSnapshot: IncomingSnapshot | null = null
   durableHardState: HardState
   /** The hard state last handed to storage; possibly not durable yet. */
   #writtenHardState: HardState
@@ -102,7 +102,7 @@ export class RaftState {
     this.id = options.id
     this.directoryId = options.directoryId
     this.contacts = options.contacts
-    this.#firstVoters = voterSetOf(0, options.voters)
+    this.#initialVoters = createVoterSet(0, options.voters)
     this.config = options.config
     this.log = options.log
     this.#random = options.random
@@ -117,7 +117,7 @@ export class RaftState {
 
   /** The latest voter set in the log, committed or not (RAFT-22). */
   get voterSet(): VoterSet {
-    return this.log.voterSet ?? this.#firstVoters
+    return this.log.voterSet ?? this.#initialVoters
   }
 
   /** The node ids of the voters. */
@@ -126,21 +126,21 @@ export class RaftState {
   }
 
   get isVoter(): boolean {
-    return isAmong(this.voterSet, this)
+    return includesVoter(this.voterSet, this)
   }
 
   /**
    * Whether an uncommitted entry removes this node from the voters. It still campaigns, without counting its own vote, since it
    * may be the only node with entries that the others need (RAFT-25).
    */
-  get isLeaving(): boolean {
+  get isBeingRemoved(): boolean {
     if (this.isVoter || this.voterSet.index <= this.log.commitIndex) return false
-    return isAmong(this.log.previousVoterSet ?? this.#firstVoters, this)
+    return includesVoter(this.log.previousVoterSet ?? this.#initialVoters, this)
   }
 
   /** Whether both the node id and the directory id of the sender belong to a voter (RAFT-23). */
   isFromVoter(message: ReceivedOf<'vote-response' | 'pre-vote-response'>): boolean {
-    return isAmong(this.voterSet, { id: message.from, directoryId: message.directoryId })
+    return includesVoter(this.voterSet, { id: message.from, directoryId: message.directoryId })
   }
 
   /**
@@ -148,7 +148,7 @@ export class RaftState {
    * an uncommitted voter change, since possibly only the nodes that have the change can commit it.
    */
   get mayCampaign(): boolean {
-    return (this.isVoter || this.isLeaving) && !this.log.isInstalling
+    return (this.isVoter || this.isBeingRemoved) && !this.log.isInstalling
   }
 
   /** The other voters. */
@@ -179,10 +179,10 @@ export class RaftState {
    * Shortens the election timer during the fast retry window. Other voters notice a lost leader within milliseconds, or split the
    * vote by campaigning simultaneously, so a full timeout would be wasted.
    */
-  retrySoonIfHinted(): void {
-    if (this.nowMs >= this.hintUntilMs) return
-    const { hintRetryMinMs, hintRetryMaxMs } = this.config
-    const delayMs = hintRetryMinMs + this.#random.below(hintRetryMaxMs - hintRetryMinMs + 1)
+  scheduleFastRetry(): void {
+    if (this.nowMs >= this.fastRetryUntilMs) return
+    const { fastRetryMinMs, fastRetryMaxMs } = this.config
+    const delayMs = fastRetryMinMs + this.#random.below(fastRetryMaxMs - fastRetryMinMs + 1)
     this.electionDueMs = Math.min(this.electionDueMs, this.nowMs + delayMs)
   }
 
@@ -193,7 +193,7 @@ export class RaftState {
     )
     this.leader = leader
     this.leaderHeardAtMs = this.nowMs
-    this.hintUntilMs = Number.NEGATIVE_INFINITY
+    this.fastRetryUntilMs = Number.NEGATIVE_INFINITY
     this.resetElectionTimer()
   }
 
@@ -224,6 +224,6 @@ export class RaftState {
   }
 }
 
-function isAmong({ voters }: VoterSet, node: VoterKey): boolean {
+function includesVoter({ voters }: VoterSet, node: VoterKey): boolean {
   return voters.some(({ id, directoryId }) => id === node.id && directoryId === node.directoryId)
 }

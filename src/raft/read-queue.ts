@@ -31,7 +31,7 @@ export class ReadQueue {
   }
 
   /** Whether reads are waiting and no round is in flight. */
-  get wantsRound(): boolean {
+  get needsRound(): boolean {
     return this.#waiting.length > 0 && this.#rounds.length === 0
   }
 
@@ -49,7 +49,7 @@ export class ReadQueue {
   }
 
   /** Records that a majority, including this node, acknowledged `round` or a later one. */
-  confirmed(round: number): void {
+  confirm(round: number): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.round <= round) {
       this.#confirmed.push(this.#rounds.shift()!)
     }

@@ -10,12 +10,12 @@ export function replicate(raft: RaftState): void {
         progress.startSnapshot(raft.log.snapshot!)
       }
       if (progress.state === 'snapshot') {
-        sendPart(raft, peer)
+        sendSnapshotChunk(raft, peer)
         continue
       }
       const lacksEntries = progress.nextIndex <= raft.log.last.index
-      const probes = progress.state === 'probe'
-      if (!lacksEntries && !probes && !progress.lacksCommit(raft.log.commitIndex)) break
+      const isProbing = progress.state === 'probe'
+      if (!lacksEntries && !isProbing && !progress.needsCommitUpdate(raft.log.commitIndex)) break
       sendAppend(raft, { peer, bytesMax: raft.config.appendMaxBytes })
     }
   }
@@ -25,7 +25,7 @@ export function replicate(raft: RaftState): void {
  * Sends an empty append to check that the follower received everything sent so far; a rejection starts a probe. Otherwise lost
  * appends would not be resent while the log is idle or the in-flight window is full.
  */
-export function sendPositionCheck(raft: RaftState, peer: number): void {
+export function sendEmptyAppend(raft: RaftState, peer: number): void {
   const progress = raft.leadership.followers.get(peer)!
   if (progress.state !== 'replicate') return
   if (needsSnapshot(raft, progress)) progress.startSnapshot(raft.log.snapshot!)
@@ -35,7 +35,7 @@ export function sendPositionCheck(raft: RaftState, peer: number): void {
 /** Starts a heartbeat round to confirm leadership, if reads are waiting and no round is in flight. */
 export function beginReadRound(raft: RaftState): void {
   const { reads, startIndex } = raft.leadership
-  if (!reads.wantsRound || raft.log.commitIndex < startIndex) return
+  if (!reads.needsRound || raft.log.commitIndex < startIndex) return
   reads.begin(raft.log.commitIndex)
   sendHeartbeats(raft)
 }
@@ -56,7 +56,7 @@ function needsSnapshot({ log }: RaftState, progress: Progress): boolean {
   return progress.state !== 'snapshot' && progress.nextIndex <= log.base.index
 }
 
-function sendPart(raft: RaftState, to: number): void {
+function sendSnapshotChunk(raft: RaftState, to: number): void {
   const { id: from, term, config, nowMs } = raft
   const progress = raft.leadership.followers.get(to)!
   const { snapshot, position } = progress.transfer
@@ -64,7 +64,7 @@ function sendPart(raft: RaftState, to: number): void {
   const part = data.subarray(position, position + config.snapshotChunkBytes)
   const envelope = { type: 'snapshot', from, to, term } as const
   raft.send({ ...envelope, snapshotIndex, snapshotTerm, sizeBytes: data.length, position, part, voters })
-  progress.partSent(nowMs)
+  progress.onChunkSent(nowMs)
 }
 
 function sendAppend(raft: RaftState, options: { peer: number; bytesMax: number }): void {
@@ -75,5 +75,5 @@ function sendAppend(raft: RaftState, options: { peer: number; bytesMax: number }
   const entries = options.bytesMax === 0 ? [] : log.entriesFrom(progress.nextIndex, options.bytesMax)
   const { commitIndex } = log
   raft.send({ type: 'append', from, to: options.peer, term, prevIndex, prevTerm, commitIndex, entries })
-  progress.sent(prevIndex + entries.length, commitIndex)
+  progress.onAppendSent(prevIndex + entries.length, commitIndex)
 }

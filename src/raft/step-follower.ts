@@ -18,12 +18,12 @@ function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
     raft.send({ ...reply, index: log.commitIndex, conflict: null })
     return
   }
-  if (!log.holds(prev)) {
+  if (!log.hasEntry(prev)) {
     assert(
       prev.index > log.commitIndex,
       `raft: the leader contradicts entry ${prev.index}, but everything up to ${log.commitIndex} is committed`,
     )
-    const { index, term } = log.lastAtMost(prev)
+    const { index, term } = log.findConflictByTerm(prev)
     raft.send({ ...reply, index: prev.index, conflict: { index, term } })
     return
   }

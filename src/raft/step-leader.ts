@@ -1,48 +1,48 @@
 // Leader-side handling of responses, commit advancement and the quorum check.
 import { assert } from '../base/assert.ts'
-import { dropSilentLearners, followerOf, valuesOfVoters } from './followers.ts'
+import { dropSilentLearners, senderProgress, valuesOfVoters } from './followers.ts'
 import type { ReceivedOf } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { majorityValue } from './quorum.ts'
 import type { RaftState } from './raft-state.ts'
-import { sendHeartbeats, sendPositionCheck } from './replicate.ts'
-import { endLateTransfer, handOver } from './transfer.ts'
+import { sendEmptyAppend, sendHeartbeats } from './replicate.ts'
+import { abortExpiredTransfer, resignLeadership } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
 
 /** The leader steps down after this many election timeouts without responses from a majority (CheckQuorum). */
-const SILENT_QUORUM_TIMEOUTS = 1.5
+const CHECK_QUORUM_TIMEOUTS = 1.5
 
 /** Handles a response of the current term. Ignores senders that are not followers. */
 export function stepLeader(
   raft: RaftState,
   message: ReceivedOf<'append-response' | 'heartbeat-response' | 'snapshot-response'>,
 ): void {
-  const progress = followerOf(raft, message)
+  const progress = senderProgress(raft, message)
   if (progress === null) return
-  progress.heardAtMs = raft.nowMs
+  progress.lastContactMs = raft.nowMs
   if (message.type === 'append-response') {
     onAppendResponse(raft, progress, message)
   } else if (message.type === 'snapshot-response') {
-    progress.partArrived(message.snapshotIndex, message.position)
+    progress.onChunkAcked(message.snapshotIndex, message.position)
   } else {
     progress.round = Math.max(progress.round, message.round)
     confirmReads(raft)
     progress.resumeProbe(raft.nowMs - raft.config.electionTimeoutMs)
-    if (progress.matchIndex < raft.log.last.index) sendPositionCheck(raft, message.from)
+    if (progress.matchIndex < raft.log.last.index) sendEmptyAppend(raft, message.from)
   }
 }
 
 function onAppendResponse(raft: RaftState, progress: Progress, message: ReceivedOf<'append-response'>): void {
   const { log } = raft
   if (message.conflict !== null) {
-    progress.refused(message.index, log.lastAtMost(message.conflict).index)
+    progress.onAppendRejected(message.index, log.findConflictByTerm(message.conflict).index)
     return
   }
   assert(
     message.index <= log.last.index,
     `raft: node ${message.from} acknowledges index ${message.index}, but the log ends at ${log.last.index}`,
   )
-  if (progress.accepted(message.index)) advanceCommit(raft)
+  if (progress.onAppendAccepted(message.index)) advanceCommit(raft)
 }
 
 /**
@@ -63,13 +63,13 @@ export function advanceCommit(raft: RaftState): void {
   if (index <= log.commitIndex || log.termAt(index) !== raft.term) return
   leadership.uncommittedBytes -= log.bytesBetween(log.commitIndex, index)
   log.commitTo(index)
-  if (!raft.isVoter && log.commitIndex >= raft.voterSet.index) handOver(raft)
+  if (!raft.isVoter && log.commitIndex >= raft.voterSet.index) resignLeadership(raft)
 }
 
 /** Confirms the reads whose round a majority acknowledged: no other node was leader when that round started (RAFT-31). */
 export function confirmReads(raft: RaftState): void {
   const { reads } = raft.leadership
-  reads.confirmed(
+  reads.confirm(
     majorityValue(valuesOfVoters(raft, { own: reads.round, unheard: 0, measure: ({ round }) => round })),
   )
 }
@@ -77,17 +77,17 @@ export function confirmReads(raft: RaftState): void {
 /** Steps down without a quorum, so that clients try another node; otherwise sends heartbeats when due. */
 export function tickLeader(raft: RaftState): void {
   const { leadership, nowMs, config } = raft
-  const heardAtMs = valuesOfVoters(raft, {
+  const lastContactMs = valuesOfVoters(raft, {
     own: nowMs,
     unheard: Number.NEGATIVE_INFINITY,
-    measure: (progress) => progress.heardAtMs,
+    measure: (progress) => progress.lastContactMs,
   })
-  const silentMs = nowMs - majorityValue(heardAtMs)
-  if (silentMs >= config.electionTimeoutMs * SILENT_QUORUM_TIMEOUTS) {
+  const silentMs = nowMs - majorityValue(lastContactMs)
+  if (silentMs >= config.electionTimeoutMs * CHECK_QUORUM_TIMEOUTS) {
     becomeFollower(raft, { term: raft.term, leader: null })
     return
   }
-  endLateTransfer(raft)
+  abortExpiredTransfer(raft)
   if (nowMs >= leadership.catchUp.dueMs) {
     const { nextIndex } = leadership.catchUp
     const dueMs = nowMs + config.electionTimeoutMs

@@ -7,33 +7,33 @@ import { stepFollower } from './step-follower.ts'
 import { stepLeader } from './step-leader.ts'
 import { stepSnapshot } from './step-snapshot.ts'
 import { becomeFollower, startElection } from './transitions.ts'
-import { answerPreVote, answerVote, stepCandidate } from './vote.ts'
+import { handlePreVote, handleVote, stepCandidate } from './vote.ts'
 
-type OfOneTerm = Exclude<Received, ReceivedOf<'pre-vote' | 'vote' | 'join'>>
+type TermBoundMessage = Exclude<Received, ReceivedOf<'pre-vote' | 'vote' | 'join'>>
 
 export function stepMessage(raft: RaftState, message: Received): void {
   // Vote requests have their own term handling.
-  if (message.type === 'pre-vote') answerPreVote(raft, message)
-  else if (message.type === 'vote') answerVote(raft, message)
+  if (message.type === 'pre-vote') handlePreVote(raft, message)
+  else if (message.type === 'vote') handleVote(raft, message)
   else stepWithTerm(raft, message)
 }
 
 function stepWithTerm(raft: RaftState, message: Exclude<Received, ReceivedOf<'pre-vote' | 'vote'>>): void {
   if (message.term > raft.term) {
-    becomeFollower(raft, { term: message.term, leader: isOfLeader(message) ? message.from : null })
+    becomeFollower(raft, { term: message.term, leader: isLeaderMessage(message) ? message.from : null })
   }
   if (message.type === 'join') {
     // A joining learner may not know the current term.
     if (raft.roleState.role === 'leader') onJoin(raft, message)
   } else if (message.term < raft.term) {
-    stepOutdated(raft, message)
+    stepStaleTerm(raft, message)
   } else {
-    stepCurrent(raft, message)
+    stepCurrentTerm(raft, message)
   }
 }
 
-function stepOutdated(raft: RaftState, message: OfOneTerm): void {
-  if (isOfLeader(message)) {
+function stepStaleTerm(raft: RaftState, message: TermBoundMessage): void {
+  if (isLeaderMessage(message)) {
     // The sender is a stale leader whose followers will not vote for this node while they hear from it. Responding with the newer
     // term makes it step down; otherwise this node could never rejoin.
     raft.send({ type: 'heartbeat-response', from: raft.id, to: message.from, term: raft.term, round: 0 })
@@ -43,7 +43,7 @@ function stepOutdated(raft: RaftState, message: OfOneTerm): void {
   }
 }
 
-function stepCurrent(raft: RaftState, message: OfOneTerm): void {
+function stepCurrentTerm(raft: RaftState, message: TermBoundMessage): void {
   const { role } = raft.roleState
   switch (message.type) {
     case 'append':
@@ -73,6 +73,6 @@ function stepCurrent(raft: RaftState, message: OfOneTerm): void {
 }
 
 /** Whether only leaders send this message type. */
-function isOfLeader({ type }: Received): boolean {
+function isLeaderMessage({ type }: Received): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'snapshot' || type === 'timeout-now'
 }

@@ -9,14 +9,14 @@ export function stepSnapshot(raft: RaftState, message: MessageOf<'snapshot'>): v
   raft.heardFromLeader(message.from)
   const { log } = raft
   const id = { index: message.snapshotIndex, term: message.snapshotTerm }
-  if (log.holds(id)) log.commitTo(id.index)
+  if (log.hasEntry(id)) log.commitTo(id.index)
   if (id.index <= log.commitIndex) {
     // The log already contains the snapshot's entries. Keep later entries, since they may have been acknowledged.
-    raft.incoming = null
+    raft.incomingSnapshot = null
     acknowledge(raft, { leader: message.from, index: log.commitIndex })
     return
   }
-  const incoming = collect(raft, message)
+  const incoming = addChunk(raft, message)
   const { id: from, term } = raft
   raft.send({
     type: 'snapshot-response',
@@ -27,9 +27,9 @@ export function stepSnapshot(raft: RaftState, message: MessageOf<'snapshot'>): v
     position: incoming.position,
   })
   if (incoming.position < incoming.sizeBytes) return
-  raft.incoming = null
+  raft.incomingSnapshot = null
   const { voters } = message
-  log.restore({ ...id, data: concatBytes(incoming.parts), ...(voters === null ? {} : { voters }) })
+  log.restore({ ...id, data: concatBytes(incoming.chunks), ...(voters === null ? {} : { voters }) })
   acknowledge(raft, { leader: message.from, index: id.index })
 }
 
@@ -40,20 +40,20 @@ function acknowledge(raft: RaftState, { leader, index }: { leader: number; index
 }
 
 /** Adds the chunk if it is the next one expected. Either way, the response tells the leader where to continue. */
-function collect(raft: RaftState, message: MessageOf<'snapshot'>): IncomingSnapshot {
+function addChunk(raft: RaftState, message: MessageOf<'snapshot'>): IncomingSnapshot {
   const { snapshotIndex: index, sizeBytes, position, part } = message
-  let { incoming } = raft
-  const continues =
+  let { incomingSnapshot: incoming } = raft
+  const isSameSnapshot =
     incoming !== null &&
     incoming.leaderTerm === raft.term &&
     incoming.index === index &&
     incoming.sizeBytes === sizeBytes
-  if (incoming === null || !continues) {
-    incoming = { leaderTerm: raft.term, index, sizeBytes, parts: [], position: 0 }
-    raft.incoming = incoming
+  if (incoming === null || !isSameSnapshot) {
+    incoming = { leaderTerm: raft.term, index, sizeBytes, chunks: [], position: 0 }
+    raft.incomingSnapshot = incoming
   }
   if (position === incoming.position && part.length > 0) {
-    incoming.parts.push(part)
+    incoming.chunks.push(part)
     incoming.position += part.length
   }
   return incoming

@@ -16,38 +16,39 @@ export function startTransfer(raft: RaftState, to: number): TransferResult {
   if (to === raft.id) return { kind: 'refused', reason: 'is-leader' }
   if (!raft.peers.includes(to)) return { kind: 'refused', reason: 'unknown-voter' }
   if (roleState.transfer !== null) return { kind: 'refused', reason: 'transferring' }
-  if (!canLeadSoon(raft, to)) return { kind: 'refused', reason: 'not-caught-up' }
-  roleState.transfer = { to, dueMs: nowMs + config.electionTimeoutMs, asked: false }
+  if (!isCaughtUpVoter(raft, to)) return { kind: 'refused', reason: 'not-caught-up' }
+  roleState.transfer = { to, dueMs: nowMs + config.electionTimeoutMs, timeoutNowSent: false }
   return { kind: 'started' }
 }
 
 /** Sends timeout-now once the target has the whole log. */
 export function advanceTransfer(raft: RaftState): void {
   const { transfer } = raft.leadership
-  if (transfer === null || transfer.asked || matchOf(raft, transfer.to) < raft.log.last.index) return
-  transfer.asked = true
-  askToCampaign(raft, transfer.to)
+  if (transfer === null || transfer.timeoutNowSent || matchIndexOf(raft, transfer.to) < raft.log.last.index)
+    return
+  transfer.timeoutNowSent = true
+  sendTimeoutNow(raft, transfer.to)
 }
 
 /** Aborts the transfer after an election timeout, e.g. if the target is down. This node remains leader. */
-export function endLateTransfer(raft: RaftState): void {
+export function abortExpiredTransfer(raft: RaftState): void {
   const { leadership, nowMs } = raft
   if (leadership.transfer !== null && nowMs >= leadership.transfer.dueMs) leadership.transfer = null
 }
 
 /** Steps down and tells the most up-to-date voter to campaign. If none is caught up, a normal election follows. */
-export function handOver(raft: RaftState): void {
-  const answering = raft.peers.filter((id) => matchOf(raft, id) > 0 && canLeadSoon(raft, id))
-  const [successor] = answering.toSorted((a, b) => matchOf(raft, b) - matchOf(raft, a))
-  if (successor !== undefined) askToCampaign(raft, successor)
+export function resignLeadership(raft: RaftState): void {
+  const candidates = raft.peers.filter((id) => matchIndexOf(raft, id) > 0 && isCaughtUpVoter(raft, id))
+  const [successor] = candidates.toSorted((a, b) => matchIndexOf(raft, b) - matchIndexOf(raft, a))
+  if (successor !== undefined) sendTimeoutNow(raft, successor)
   becomeFollower(raft, { term: raft.term, leader: null })
 }
 
-function matchOf(raft: RaftState, node: number): number {
+function matchIndexOf(raft: RaftState, node: number): number {
   return progressOf(raft, node)?.matchIndex ?? 0
 }
 
-function canLeadSoon(raft: RaftState, node: number): boolean {
+function isCaughtUpVoter(raft: RaftState, node: number): boolean {
   const progress = progressOf(raft, node)
   return progress !== null && isCaughtUp(raft, progress)
 }
@@ -57,6 +58,6 @@ function progressOf(raft: RaftState, node: number): Progress | null {
   return voter === undefined ? null : progressOfVoter(raft, voter)
 }
 
-function askToCampaign(raft: RaftState, to: number): void {
+function sendTimeoutNow(raft: RaftState, to: number): void {
   raft.send({ type: 'timeout-now', from: raft.id, to, term: raft.term })
 }

@@ -1,6 +1,6 @@
 // Role transitions: follower -> pre-candidate -> candidate -> leader, and from each back to follower.
 import { assert } from '../base/assert.ts'
-import { firstFollowers } from './followers.ts'
+import { initialFollowers } from './followers.ts'
 import { voteOutcome } from './quorum.ts'
 import type { RaftState } from './raft-state.ts'
 import { ReadQueue } from './read-queue.ts'
@@ -12,7 +12,7 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
     raft.term = next.term
     raft.votedFor = null
     raft.leader = null
-    raft.incoming = null
+    raft.incomingSnapshot = null
   }
   // Only a leader has no running election timer; the other roles keep theirs (see resetElectionTimer).
   if (raft.roleState.role === 'leader') {
@@ -21,7 +21,7 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
   }
   raft.roleState = { role: 'follower' }
   if (next.leader !== null) raft.heardFromLeader(next.leader)
-  else raft.retrySoonIfHinted()
+  else raft.scheduleFastRetry()
 }
 
 /**
@@ -70,13 +70,13 @@ export function recordVote(raft: RaftState, vote: { voter: number; granted: bool
     return
   }
   if (outcome === 'lost') becomeFollower(raft, { term: raft.term, leader: null })
-  else if (!vote.granted) raft.retrySoonIfHinted()
+  else if (!vote.granted) raft.scheduleFastRetry()
 }
 
 function becomeLeader(raft: RaftState): void {
   const { log, config, nowMs } = raft
   const startIndex = log.last.index + 1
-  const followers = firstFollowers(raft, startIndex)
+  const followers = initialFollowers(raft, startIndex)
   log.append({ index: startIndex, term: raft.term, data: null })
   raft.roleState = {
     role: 'leader',
@@ -89,5 +89,5 @@ function becomeLeader(raft: RaftState): void {
     reads: new ReadQueue(),
   }
   raft.leader = raft.id
-  raft.hintUntilMs = Number.NEGATIVE_INFINITY
+  raft.fastRetryUntilMs = Number.NEGATIVE_INFINITY
 }

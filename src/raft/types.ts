@@ -78,7 +78,7 @@ export interface VoterChange {
 }
 
 /** The reason a voter change is rejected. */
-export type ChangeRefusal =
+export type VoterChangeRejection =
   /** No entry of this leader's term is committed yet (RAFT-20). Temporary. */
   | 'term-not-committed'
   /** The previous change is not committed yet (RAFT-21). Temporary. */
@@ -96,9 +96,11 @@ export type ChangeRefusal =
   /** No majority of the remaining voters has responded recently. */
   | 'quorum-at-risk'
 
-export type ChangeResult = ProposeResult | { readonly kind: 'refused'; readonly reason: ChangeRefusal }
+export type VoterChangeResult =
+  | ProposeResult
+  | { readonly kind: 'refused'; readonly reason: VoterChangeRejection }
 
-type TransferRefusal =
+type TransferRejection =
   | 'unknown-voter'
   | 'is-leader'
   /** Another transfer is in progress. */
@@ -110,7 +112,7 @@ type TransferRefusal =
 export type TransferResult =
   | { readonly kind: 'started' }
   | NotLeader
-  | { readonly kind: 'refused'; readonly reason: TransferRefusal }
+  | { readonly kind: 'refused'; readonly reason: TransferRejection }
 
 /** `accepted`: `Ready.reads` will contain the id, unless leadership is lost. `overloaded`: too many pending reads. */
 export type ReadResult =
@@ -126,7 +128,7 @@ export interface FollowerView {
   /** The follower's durable log is known to match the leader's up to this index. */
   readonly matchIndex: number
   /** Monotonic time of the follower's last response. */
-  readonly heardAtMs: number
+  readonly lastContactMs: number
   /** Whether the node is caught up enough to be promoted to voter. */
   readonly isCaughtUp: boolean
 }

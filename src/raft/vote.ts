@@ -1,18 +1,18 @@
 // Vote and pre-vote handling. Learners respond too, since a voter change that they have not yet seen may have promoted them.
-import { admit } from './followers.ts'
+import { addLearner } from './followers.ts'
 import type { MessageOf, ReceivedOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
 import { becomeFollower, recordVote } from './transitions.ts'
 
 /** Responds whether this node would vote for the sender, without changing term, vote or timer. */
-export function answerPreVote(raft: RaftState, message: ReceivedOf<'pre-vote'>): void {
+export function handlePreVote(raft: RaftState, message: ReceivedOf<'pre-vote'>): void {
   const { from, campaignTerm } = message
   // The sender may have been removed from the voters while unreachable. Replicate to it, or it would campaign forever.
-  if (raft.roleState.role === 'leader') admit(raft, message)
-  clearLeaseOf(raft, { candidate: from, term: campaignTerm })
+  if (raft.roleState.role === 'leader') addLearner(raft, message)
+  clearStaleLease(raft, { candidate: from, term: campaignTerm })
   const granted =
     campaignTerm > raft.term &&
-    !holdsLease(raft) &&
+    !inLeaderLease(raft) &&
     raft.log.isUpToDate({ index: message.lastIndex, term: message.lastTerm })
   raft.send({ type: 'pre-vote-response', from: raft.id, to: from, term: raft.term, campaignTerm, granted })
 }
@@ -21,11 +21,11 @@ export function answerPreVote(raft: RaftState, message: ReceivedOf<'pre-vote'>):
  * Grants at most one vote per term. During the leader lease, higher-term requests are ignored (the candidate merely cannot reach
  * the leader), unless they are part of a leadership transfer.
  */
-export function answerVote(raft: RaftState, message: MessageOf<'vote'>): void {
+export function handleVote(raft: RaftState, message: MessageOf<'vote'>): void {
   const { from, term } = message
-  clearLeaseOf(raft, { candidate: from, term })
+  clearStaleLease(raft, { candidate: from, term })
   if (term > raft.term) {
-    if (holdsLease(raft) && !message.forced) return
+    if (inLeaderLease(raft) && !message.forced) return
     becomeFollower(raft, { term, leader: null })
   }
   const granted =
@@ -40,7 +40,7 @@ export function answerVote(raft: RaftState, message: MessageOf<'vote'>): void {
 }
 
 /** Whether this node is the leader, or heard from the leader within the election timeout. */
-function holdsLease(raft: RaftState): boolean {
+function inLeaderLease(raft: RaftState): boolean {
   if (raft.roleState.role === 'leader') return true
   return raft.leader !== null && raft.nowMs - raft.leaderHeardAtMs < raft.config.electionTimeoutMs
 }
@@ -49,7 +49,7 @@ function holdsLease(raft: RaftState): boolean {
  * A leader that campaigns for a later term has restarted and no longer leads. Clear its lease, or its former followers would
  * reject all candidates for a whole election timeout.
  */
-function clearLeaseOf(raft: RaftState, campaign: { candidate: number; term: number }): void {
+function clearStaleLease(raft: RaftState, campaign: { candidate: number; term: number }): void {
   if (campaign.candidate === raft.leader && campaign.term > raft.term) raft.leader = null
 }
 
@@ -59,9 +59,10 @@ export function stepCandidate(
   message: ReceivedOf<'pre-vote-response' | 'vote-response'>,
 ): void {
   const { role } = raft.roleState
-  const counts =
+  const isCurrent =
     message.type === 'vote-response'
       ? role === 'candidate'
       : role === 'pre-candidate' && message.campaignTerm === raft.term + 1
-  if (counts && raft.isFromVoter(message)) recordVote(raft, { voter: message.from, granted: message.granted })
+  if (isCurrent && raft.isFromVoter(message))
+    recordVote(raft, { voter: message.from, granted: message.granted })
 }

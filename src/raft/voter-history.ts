@@ -12,7 +12,7 @@ export interface VoterSet {
 }
 
 /** @throws AssertionError when the voters are empty or have duplicates */
-export function voterSetOf(index: number, voters: readonly VoterKey[]): VoterSet {
+export function createVoterSet(index: number, voters: readonly VoterKey[]): VoterSet {
   const ids = voters.map(({ id }) => id)
   assert(ids.length > 0, 'raft: there must be at least one voter')
   assert(new Set(ids).size === ids.length, `raft: voters must differ, got ${ids.join(', ')}`)
@@ -40,7 +40,7 @@ export class VoterHistory {
 
   add(index: number, voters: readonly VoterKey[]): void {
     assert(index > (this.latest?.index ?? 0), `raft: a change of the voters at ${index} does not follow`)
-    this.#sets.push(voterSetOf(index, voters))
+    this.#sets.push(createVoterSet(index, voters))
   }
 
   truncateFrom(index: number): void {

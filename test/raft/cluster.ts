@@ -201,8 +201,8 @@ export class Cluster {
   }
 
   /** Makes a node a voter, with the disk it has, or takes the vote of a node, or of another disk that it had. */
-  changeVoters(id: number, kind: 'add' | 'remove', disk: string): types.ChangeResult {
-    let result: types.ChangeResult | null = null
+  changeVoters(id: number, kind: 'add' | 'remove', disk: string): types.VoterChangeResult {
+    let result: types.VoterChangeResult | null = null
     const voter: VoterKey = { id: Number.parseInt(disk, 10), directoryId: disk }
     this.#act(id, (raft) => {
       result = raft.changeVoters({ change: { kind, voter }, data: toData(`${kind} ${disk}`) }, this.nowMs)

@@ -22,7 +22,7 @@ describe('RaftLog', () => {
   it('empty -> ends at 0/0, which every log holds', () => {
     const log = new RaftLog([])
     expect(log.last).toEqual({ index: 0, term: 0 })
-    expect(log.holds({ index: 0, term: 0 })).toBe(true)
+    expect(log.hasEntry({ index: 0, term: 0 })).toBe(true)
     expect(log.termAt(0)).toBe(0)
     expect(log.termAt(1)).toBeNull()
     expect(log.takeUnwritten()).toEqual([])
@@ -53,7 +53,7 @@ describe('RaftLog', () => {
         (terms, index, term) => {
           const naive = terms.slice(0, index).findLastIndex((candidate) => candidate <= term)
           const expected = naive === -1 ? { index: 0, term: 0 } : { index: naive + 1, term: terms[naive]! }
-          expect(new RaftLog(entriesOf(terms)).lastAtMost({ index, term })).toMatchObject(expected)
+          expect(new RaftLog(entriesOf(terms)).findConflictByTerm({ index, term })).toMatchObject(expected)
         },
       ),
     )
@@ -193,10 +193,10 @@ describe('RaftLog with a snapshot', () => {
   it('lastAtMost: below what is kept -> the bound itself, which no entry contradicts', () => {
     const log = applied()
     log.compact(snapshotAt(5, 3), 1)
-    expect(log.lastAtMost({ index: 2, term: 9 })).toEqual({ index: 2, term: 9 })
-    expect(log.lastAtMost({ index: 6, term: 1 })).toEqual({ index: 3, term: 1 })
-    expect(log.lastAtMost({ index: 6, term: 2 })).toMatchObject({ index: 4, term: 2 })
-    expect(log.lastAtMost({ index: 6, term: 3 })).toMatchObject({ index: 6, term: 3 })
+    expect(log.findConflictByTerm({ index: 2, term: 9 })).toEqual({ index: 2, term: 9 })
+    expect(log.findConflictByTerm({ index: 6, term: 1 })).toEqual({ index: 3, term: 1 })
+    expect(log.findConflictByTerm({ index: 6, term: 2 })).toMatchObject({ index: 4, term: 2 })
+    expect(log.findConflictByTerm({ index: 6, term: 3 })).toMatchObject({ index: 6, term: 3 })
   })
 
   it('a recovered snapshot -> the log begins behind it, and it counts as applied', () => {

@@ -410,8 +410,8 @@ describe('linkOpened', () => {
     const node = new LoneNode({})
     node.linkOpened(2)
     const waitedMs = timeToCampaign(node)
-    expect(waitedMs).toBeGreaterThanOrEqual(RAFT_DEFAULTS.hintRetryMinMs)
-    expect(waitedMs).toBeLessThanOrEqual(RAFT_DEFAULTS.hintRetryMaxMs + 1)
+    expect(waitedMs).toBeGreaterThanOrEqual(RAFT_DEFAULTS.fastRetryMinMs)
+    expect(waitedMs).toBeLessThanOrEqual(RAFT_DEFAULTS.fastRetryMaxMs + 1)
     expect(node.raft.term).toBe(0)
   })
 

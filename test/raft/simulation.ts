@@ -55,8 +55,8 @@ export const NO_COVERAGE: Coverage = {
 const CONFIG = {
   electionTimeoutMs: 100,
   heartbeatIntervalMs: 20,
-  hintRetryMinMs: 10,
-  hintRetryMaxMs: 30,
+  fastRetryMinMs: 10,
+  fastRetryMaxMs: 30,
   // Tiny limits, so that several appends are needed and windows and queues fill up.
   entryMaxBytes: 16,
   appendMaxBytes: 40,

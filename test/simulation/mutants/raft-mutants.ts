@@ -55,7 +55,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-05',
     edit: {
       file: 'src/raft/raft-log.ts',
-      text: 'const firstNew = entries.findIndex((entry) => !this.holds(entry))',
+      text: 'const firstNew = entries.findIndex((entry) => !this.hasEntry(entry))',
       replacement: 'const firstNew = entries.length === 0 ? -1 : 0',
     },
     killer: { kind: 'simulation', expected: DISAGREEMENT },
