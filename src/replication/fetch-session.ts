@@ -4,7 +4,7 @@ import { assert } from '../base/assert.ts'
 import type { Offset, PartitionKey } from '../model/ids.ts'
 
 /** The partition offsets last sent to the fetcher. */
-export interface ToldBounds {
+export interface SentOffsets {
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
 }
@@ -16,7 +16,7 @@ export interface SessionPartition<S> {
   /** Whether a response has included the partition since its last request. Every request gets one, as a confirmation. */
   readonly isAnswered: boolean
   /** Null until a response was sent under the current partition leader. */
-  readonly told: ToldBounds | null
+  readonly told: SentOffsets | null
   /** False once a response requires the fetcher to send a new fetch offset for this partition. */
   readonly isWatched: boolean
 }
@@ -24,7 +24,7 @@ export interface SessionPartition<S> {
 interface Entry<S> extends SessionPartition<S> {
   statement: S
   isAnswered: boolean
-  told: ToldBounds | null
+  told: SentOffsets | null
   isWatched: boolean
   source: unknown
 }
@@ -33,9 +33,9 @@ export class FetchSession<S> {
   readonly #partitionsMax: number
   readonly #partitions = new Map<PartitionKey, Entry<S>>()
   /** Partitions that may have something to send, oldest first. */
-  readonly #news = new Set<Entry<S>>()
+  readonly #dirty = new Set<Entry<S>>()
   /** Partitions that changed since the last fetch request. */
-  readonly #unheard = new Set<Entry<S>>()
+  readonly #changedSinceRequest = new Set<Entry<S>>()
   #nextEpoch = 0
 
   constructor(options: { readonly partitionsMax: number }) {
@@ -73,20 +73,20 @@ export class FetchSession<S> {
    * Adds a partition, or replaces its request.
    * @param update `source` identifies the partition leader; a change invalidates the offsets sent so far.
    */
-  state(key: PartitionKey, stated: { readonly statement: S; readonly source: unknown }): SessionPartition<S> {
+  state(key: PartitionKey, update: { readonly statement: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
-    const entry = before ?? { key, ...stated, isAnswered: false, told: null, isWatched: true }
+    const entry: Entry<S> = before ?? { key, ...update, isAnswered: false, told: null, isWatched: true }
     if (before === undefined) {
       this.#partitions.set(key, entry)
       assert(this.#partitions.size <= this.#partitionsMax, 'a fetch session must keep to its limit')
     } else {
-      if (before.source !== stated.source) before.told = null
-      Object.assign(before, stated, { isAnswered: false, isWatched: true })
+      if (before.source !== update.source) before.told = null
+      Object.assign(before, update, { isAnswered: false, isWatched: true } satisfies Partial<Entry<S>>)
       // Move the partition to the back of the queue.
-      this.#news.delete(before)
-      this.#unheard.delete(before)
+      this.#dirty.delete(before)
+      this.#changedSinceRequest.delete(before)
     }
-    this.#news.add(entry)
+    this.#dirty.add(entry)
     return entry
   }
 
@@ -95,8 +95,8 @@ export class FetchSession<S> {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return null
     this.#partitions.delete(key)
-    this.#news.delete(entry)
-    this.#unheard.delete(entry)
+    this.#dirty.delete(entry)
+    this.#changedSinceRequest.delete(entry)
     entry.isWatched = false
     return entry
   }
@@ -105,37 +105,37 @@ export class FetchSession<S> {
   moved(key: PartitionKey): void {
     const entry = this.#partitions.get(key)
     if (entry?.isWatched !== true) return
-    this.#news.add(entry)
-    this.#unheard.add(entry)
+    this.#dirty.add(entry)
+    this.#changedSinceRequest.add(entry)
   }
 
   /** Call on each fetch request. @returns the partitions that changed since the last request and are not listed in this one. */
   heard(): readonly SessionPartition<S>[] {
-    const unheard = [...this.#unheard].filter(({ isWatched }) => isWatched)
-    this.#unheard.clear()
-    return unheard
+    const changed = [...this.#changedSinceRequest].filter(({ isWatched }) => isWatched)
+    this.#changedSinceRequest.clear()
+    return changed
   }
 
   /** Dequeues the dirty partitions in order. Use `requeue` to put one back. */
   *look(): Generator<SessionPartition<S>> {
-    for (const entry of this.#news) {
-      this.#news.delete(entry)
+    for (const entry of this.#dirty) {
+      this.#dirty.delete(entry)
       if (entry.isWatched) yield entry
     }
   }
 
   /** Requeues partitions that still have data to send. */
   keep(keys: Iterable<PartitionKey>): void {
-    const again: Entry<S>[] = []
+    const requeued: Entry<S>[] = []
     for (const key of keys) {
       const entry = this.#partitions.get(key)
-      if (entry?.isWatched === true) again.push(entry)
+      if (entry?.isWatched === true) requeued.push(entry)
     }
     // Requeued partitions go first, since they have waited longer.
-    const meanwhile = [...this.#news]
-    this.#news.clear()
-    for (const entry of again) this.#news.add(entry)
-    for (const entry of meanwhile) this.#news.add(entry)
+    const newer = [...this.#dirty]
+    this.#dirty.clear()
+    for (const entry of requeued) this.#dirty.add(entry)
+    for (const entry of newer) this.#dirty.add(entry)
   }
 
   /** Records a high watermark that was sent in a notification rather than in a fetch response. */
@@ -145,22 +145,22 @@ export class FetchSession<S> {
   }
 
   /** Records that a response included the partition. With `ends`, the fetcher must send a new fetch offset for it. */
-  answered(key: PartitionKey, what: { readonly told: ToldBounds | null; readonly ends: boolean }): void {
+  answered(key: PartitionKey, sent: { readonly told: SentOffsets | null; readonly ends: boolean }): void {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return
     entry.isAnswered = true
-    entry.told = what.told
-    if (!what.ends) return
+    entry.told = sent.told
+    if (!sent.ends) return
     entry.isWatched = false
-    this.#news.delete(entry)
-    this.#unheard.delete(entry)
+    this.#dirty.delete(entry)
+    this.#changedSinceRequest.delete(entry)
   }
 }
 
 /** For a partition without new records: whether a response must include it, and whether its high watermark changed. */
 export function newsOf(
-  partition: Pick<SessionPartition<unknown>, 'isAnswered' | 'told'>,
-  bounds: ToldBounds,
+  partition: { readonly isAnswered: boolean; readonly told: SentOffsets | null },
+  bounds: SentOffsets,
 ): { readonly isOpen: boolean; readonly isHighWatermarkNew: boolean } {
   const { told, isAnswered } = partition
   return {

@@ -5,7 +5,7 @@ import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 export const UNKNOWN = -1
 
 /** The leader's log end offset at a point in time. */
-export interface LeaderEnd {
+export interface LeaderLogEnd {
   readonly logEndOffset: Offset
   readonly nowMs: number
 }
@@ -27,9 +27,9 @@ export class FollowerProgress {
    * time, and the target moves to the current log end. It must not move on every fetch: a healthy follower whose fsync takes
    * longer than its next fetch would never reach it and would drop out of the ISR.
    */
-  #markOffset: Offset = UNKNOWN
-  #markAtMs = 0
-  #isSilentOutside = false
+  #targetOffset: Offset = UNKNOWN
+  #targetAtMs = 0
+  #mustFetchToRejoin = false
   /** An observer replicates like a follower, but never joins the ISR or delays a commit. */
   isObserver = false
   /** Whether the follower's last fetch reported corruption in its log. */
@@ -78,8 +78,8 @@ export class FollowerProgress {
    * Whether the follower has sent nothing since it left the ISR. It must fetch again before rejoining: below min.insync.replicas
    * the high watermark does not advance, so a dead replica at that offset would look eligible forever.
    */
-  get isSilentOutside(): boolean {
-    return this.#isSilentOutside
+  get mustFetchToRejoin(): boolean {
+    return this.#mustFetchToRejoin
   }
 
   /** @param countsWritten true if flush.messages > 1, where records count toward the high watermark before their fsync. */
@@ -88,23 +88,23 @@ export class FollowerProgress {
   }
 
   /** A newer broker epoch means that the follower restarted and may have lost data, so its offsets are reset. */
-  seenInBrokerEpoch(brokerEpoch: BrokerEpoch): void {
+  updateBrokerEpoch(brokerEpoch: BrokerEpoch): void {
     if (brokerEpoch <= this.#brokerEpoch) return
     this.#brokerEpoch = brokerEpoch
     this.#fetchOffset = UNKNOWN
     this.#flushedOffset = UNKNOWN
     this.#logStartOffset = UNKNOWN
-    this.#markOffset = UNKNOWN
+    this.#targetOffset = UNKNOWN
   }
 
   /** A follower that joins the ISR gets the full replica.lag.time.max.ms to reach the log end. */
   joinedIsr(nowMs: number): void {
     this.#caughtUpAtMs = nowMs
-    this.#isSilentOutside = false
+    this.#mustFetchToRejoin = false
   }
 
   leftIsr(): void {
-    this.#isSilentOutside = true
+    this.#mustFetchToRejoin = true
   }
 
   /** Records the offsets of a non-diverging fetch in the current broker epoch. */
@@ -114,9 +114,9 @@ export class FollowerProgress {
       readonly flushedOffset: Offset
       readonly logStartOffset?: Offset
     },
-    leader: LeaderEnd,
+    leader: LeaderLogEnd,
   ): void {
-    this.#isSilentOutside = false
+    this.#mustFetchToRejoin = false
     this.#fetchOffset = fetch.fetchOffset
     this.#flushedOffset = fetch.flushedOffset
     this.#logStartOffset = fetch.logStartOffset ?? 0
@@ -124,32 +124,32 @@ export class FollowerProgress {
   }
 
   /** Records an fsync reported between fetches. Ignored before the first non-diverging fetch. */
-  flushed(flushedOffset: Offset, leader: LeaderEnd): void {
+  flushed(flushedOffset: Offset, leader: LeaderLogEnd): void {
     if (this.#fetchOffset === UNKNOWN) return
-    this.#isSilentOutside = false
+    this.#mustFetchToRejoin = false
     this.#flushedOffset = Math.max(this.#flushedOffset, flushedOffset)
     this.#updateCaughtUp(leader)
   }
 
   /** Call before the log end advances: a caught-up follower starts lagging only now, however long the log was idle. */
-  leaderAppends(leader: LeaderEnd): void {
+  beforeLeaderAppend(leader: LeaderLogEnd): void {
     if (this.countedOffset >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
   }
 
   /** Whether the follower is caught up, or was within the last `windowMs`. */
-  hasBeenCaughtUp(leader: LeaderEnd, windowMs: number): boolean {
+  hasBeenCaughtUp(leader: LeaderLogEnd, windowMs: number): boolean {
     return this.countedOffset >= leader.logEndOffset || leader.nowMs - this.#caughtUpAtMs <= windowMs
   }
 
-  #updateCaughtUp(leader: LeaderEnd): void {
+  #updateCaughtUp(leader: LeaderLogEnd): void {
     const counted = this.countedOffset
     if (counted >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
-    else if (this.#markOffset !== UNKNOWN) {
-      if (counted < this.#markOffset) return
-      this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, this.#markAtMs)
+    else if (this.#targetOffset !== UNKNOWN) {
+      if (counted < this.#targetOffset) return
+      this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, this.#targetAtMs)
     }
-    this.#markOffset = leader.logEndOffset
-    this.#markAtMs = leader.nowMs
+    this.#targetOffset = leader.logEndOffset
+    this.#targetAtMs = leader.nowMs
   }
 }
 
@@ -164,7 +164,7 @@ export interface FollowerSigns {
 }
 
 /** Reports every follower as healthy. */
-export const NO_SIGNS: FollowerSigns = {
+export const ALL_HEALTHY: FollowerSigns = {
   goneAfterMs: Number.POSITIVE_INFINITY,
   silentMs: () => 0,
   isFull: () => false,

@@ -2,17 +2,17 @@
 // isr.ts for the state machine and follower-progress.ts for the per-follower state.
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
-import { type FollowerProgress, type FollowerSigns, NO_SIGNS, UNKNOWN } from './follower-progress.ts'
+import { ALL_HEALTHY, type FollowerProgress, type FollowerSigns, UNKNOWN } from './follower-progress.ts'
 import {
-  type AnswerOutcome,
-  adoptAnswer,
-  adoptCommitted,
+  applyCommitted,
+  applyResponse,
   committedIsr,
   type IsrAnswer,
   type IsrCommit,
   type IsrProposal,
   type IsrState,
   propose,
+  type ResponseOutcome,
 } from './isr.ts'
 import { type BrokerStates, ISR_BACKOFF_MS, JoinEligibility } from './join-eligibility.ts'
 
@@ -26,7 +26,7 @@ export const JOIN_WAIT_MAX_MS = 1_000
 /** Maximum length of the reason field in the metadata log. */
 const REASON_CHARACTERS_MAX = 300
 
-export interface InSyncSetOptions {
+export interface IsrManagerOptions {
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
   readonly leaderEpoch: LeaderEpoch
@@ -51,11 +51,11 @@ export interface LeaderPosition {
 }
 
 /** Invariants: the ISR contains the leader, and at most one proposal is in flight. */
-export class InSyncSet {
-  readonly #options: InSyncSetOptions
+export class IsrManager {
+  readonly #options: IsrManagerOptions
   readonly #followers: readonly FollowerProgress[]
   readonly #eligibility: JoinEligibility
-  readonly #signs: FollowerSigns
+  readonly #health: FollowerSigns
   #state: IsrState
   /** See `IsrCommit.synced`. */
   #isSynced: boolean
@@ -64,11 +64,11 @@ export class InSyncSet {
   #syncBackoffUntilMs = Number.NEGATIVE_INFINITY
 
   /** @param followers all replicas except the leader. This object updates their broker epochs and ISR membership. */
-  constructor(options: InSyncSetOptions, followers: readonly FollowerProgress[]) {
+  constructor(options: IsrManagerOptions, followers: readonly FollowerProgress[]) {
     this.#options = options
     this.#followers = followers
     this.#eligibility = new JoinEligibility(options.brokers)
-    this.#signs = options.signs ?? NO_SIGNS
+    this.#health = options.signs ?? ALL_HEALTHY
     this.#state = committedIsr(options.partitionEpoch, options.isr)
     this.#isSynced = options.synced ?? true
     this.#lagTimeMaxMs = options.lagTimeMaxMs
@@ -90,41 +90,38 @@ export class InSyncSet {
   }
 
   /** Applies a committed ISR from the metadata. Ignored if it is not newer or belongs to another leader epoch. */
-  committed(commit: IsrCommit, nowMs: number): void {
+  onCommitted(commit: IsrCommit, nowMs: number): void {
     if (commit.leaderEpoch !== this.#options.leaderEpoch) return
-    const state = adoptCommitted(this.#state, commit)
+    const state = applyCommitted(this.#state, commit)
     if (state !== this.#state) this.#isSynced = commit.synced ?? true
     this.#setState(state, nowMs)
   }
 
-  answered(
-    answer: { readonly proposal: IsrProposal; readonly result: IsrAnswer },
+  onResponse(
+    response: { readonly proposal: IsrProposal; readonly result: IsrAnswer },
     nowMs: number,
-  ): AnswerOutcome {
-    const { state, outcome } = adoptAnswer(this.#state, answer)
-    if (outcome === 'rolled-back') this.#delayRetry(answer.proposal, nowMs)
-    if (answer.result.kind === 'committed' && outcome === 'committed')
-      this.#isSynced = answer.result.synced ?? true
+  ): ResponseOutcome {
+    const { state, outcome } = applyResponse(this.#state, response)
+    if (outcome === 'rolled-back') this.#backOff(response.proposal, nowMs)
+    if (response.result.kind === 'committed' && outcome === 'committed')
+      this.#isSynced = response.result.synced ?? true
     this.#setState(state, nowMs)
     return outcome
   }
 
   /** Whether a record must reach this follower before it is committed. */
-  mustHold(follower: FollowerProgress, leader: LeaderPosition): boolean {
+  isRequiredForCommit(follower: FollowerProgress, leader: LeaderPosition): boolean {
     if (this.#state.maximalIsr.includes(follower.replicaId)) return true
     return (
       follower.countedOffset !== UNKNOWN &&
-      !follower.isSilentOutside &&
+      !follower.mustFetchToRejoin &&
       this.#mayJoin(follower, leader) &&
       follower.hasBeenCaughtUp(leader, Math.min(JOIN_WAIT_MAX_MS, this.#lagTimeMaxMs))
     )
   }
 
   /** Whether no tick is needed: no follower can start lagging or join the ISR, and no proposal is due or in flight. */
-  isAtRest(
-    { logEndOffset }: LeaderPosition,
-    { mayBeUnsynced }: { readonly mayBeUnsynced: boolean },
-  ): boolean {
+  isIdle({ logEndOffset }: LeaderPosition, { mayBeUnsynced }: { readonly mayBeUnsynced: boolean }): boolean {
     if (this.#state.kind !== 'committed' || !(this.#isSynced || mayBeUnsynced)) return false
     const { isr } = this.#state
     return this.#followers.every(
@@ -133,9 +130,9 @@ export class InSyncSet {
     )
   }
 
-  proposeAnyJoin(leader: LeaderPosition): IsrProposal | null {
+  proposeAnyExpand(leader: LeaderPosition): IsrProposal | null {
     for (const follower of this.#followers) {
-      const proposal = this.proposeJoin(follower, leader)
+      const proposal = this.proposeExpand(follower, leader)
       if (proposal !== null) return proposal
     }
     return null
@@ -146,9 +143,9 @@ export class InSyncSet {
    * leader's high watermark lags, so on its own it would admit a replica that lacks committed records (REP-15). A replica that
    * left the ISR must fetch again before it can rejoin (REP-39).
    */
-  proposeJoin(follower: FollowerProgress, leader: LeaderPosition): IsrProposal | null {
+  proposeExpand(follower: FollowerProgress, leader: LeaderPosition): IsrProposal | null {
     if (this.#state.kind !== 'committed' || this.#state.isr.includes(follower.replicaId)) return null
-    if (follower.isSilentOutside) return null
+    if (follower.mustFetchToRejoin) return null
     if (follower.countedOffset < Math.max(leader.highWatermark, leader.leaderEpochStartOffset)) return null
     if (!this.#mayJoin(follower, leader)) return null
     return this.#propose('expand', {
@@ -160,7 +157,7 @@ export class InSyncSet {
   }
 
   /** The ISR members behind the log end, which hold back the high watermark. */
-  awaited({ logEndOffset }: Pick<LeaderPosition, 'logEndOffset'>): readonly FollowerProgress[] {
+  membersBehind({ logEndOffset }: Pick<LeaderPosition, 'logEndOffset'>): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(
       ({ replicaId, countedOffset }) => countedOffset < logEndOffset && isr.includes(replicaId),
@@ -168,7 +165,7 @@ export class InSyncSet {
   }
 
   /** The non-observer replicas outside the ISR whose brokers are active, and which should therefore rejoin. */
-  get expected(): readonly FollowerProgress[] {
+  get rejoinCandidates(): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(
       ({ replicaId, isObserver }) =>
@@ -183,24 +180,24 @@ export class InSyncSet {
   proposeShrink(leader: LeaderPosition, minIsr: number): IsrProposal | null {
     if (this.#state.kind !== 'committed' || leader.nowMs < this.#shrinkBackoffUntilMs) return null
     const { isr } = this.#state
-    const awaited = this.awaited(leader)
-    const removable = awaited.filter(
-      (follower) => this.#isLagging(follower, leader) || this.#absenceOf(follower, leader) !== null,
+    const behind = this.membersBehind(leader)
+    const removable = behind.filter(
+      (follower) => this.#isLagging(follower, leader) || this.#outageReason(follower, leader) !== null,
     )
     const leaving =
       isr.length - removable.length >= minIsr
         ? removable
-        : awaited.filter((follower) => this.#isLagging(follower, leader))
+        : behind.filter((follower) => this.#isLagging(follower, leader))
     if (leaving.length === 0) return null
-    const seen = leaving.map((follower) => {
+    const details = leaving.map((follower) => {
       const lagMs = leader.nowMs - follower.caughtUpAtMs
-      const absence = this.#absenceOf(follower, leader)
-      const since = `for ${lagMs} ms${absence === null ? '' : `, ${absence}`}`
+      const outage = this.#outageReason(follower, leader)
+      const since = `for ${lagMs} ms${outage === null ? '' : `, ${outage}`}`
       return `replica ${follower.replicaId} (holds all below ${follower.countedOffset}) ${since}`
     })
     return this.#propose('shrink', {
       isr: isr.filter((id) => !leaving.some((follower) => follower.replicaId === id)),
-      reason: `not caught up to log end ${leader.logEndOffset}: ${seen.join(', ')}`,
+      reason: `not caught up to log end ${leader.logEndOffset}: ${details.join(', ')}`,
     })
   }
 
@@ -230,16 +227,16 @@ export class InSyncSet {
   }
 
   /** Describes why the follower cannot replicate at all (full disk or down); null if it is merely slow. */
-  #absenceOf({ replicaId }: FollowerProgress, { nowMs }: LeaderPosition): string | null {
-    if (this.#signs.isFull(replicaId)) return 'and its disk takes no records'
+  #outageReason({ replicaId }: FollowerProgress, { nowMs }: LeaderPosition): string | null {
+    if (this.#health.isFull(replicaId)) return 'and its disk takes no records'
     // Count silence only since this leadership began: before that, the follower had no reason to fetch from this broker.
-    const silentMs = Math.min(this.#signs.silentMs(replicaId), nowMs - this.#options.nowMs)
-    return silentMs > this.#signs.goneAfterMs ? `and silent for ${Math.round(silentMs)} ms` : null
+    const silentMs = Math.min(this.#health.silentMs(replicaId), nowMs - this.#options.nowMs)
+    return silentMs > this.#health.goneAfterMs ? `and silent for ${Math.round(silentMs)} ms` : null
   }
 
   /** A follower with a full disk would be removed again immediately. */
   #mayJoin(follower: FollowerProgress, leader: LeaderPosition): boolean {
-    return this.#eligibility.mayJoin(follower, leader) && !this.#signs.isFull(follower.replicaId)
+    return this.#eligibility.mayJoin(follower, leader) && !this.#health.isFull(follower.replicaId)
   }
 
   /** @returns null while the metadata has not yet delivered the broker epoch of every member. */
@@ -274,7 +271,7 @@ export class InSyncSet {
   }
 
   /** Backs off after a rejected proposal. Expansions back off per replica, so that one replica does not block the others. */
-  #delayRetry(proposal: IsrProposal, nowMs: number): void {
+  #backOff(proposal: IsrProposal, nowMs: number): void {
     if (proposal.change === 'shrink') {
       this.#shrinkBackoffUntilMs = nowMs + ISR_BACKOFF_MS
       return
@@ -284,7 +281,7 @@ export class InSyncSet {
       return
     }
     for (const { replicaId } of proposal.isr) {
-      if (!this.#state.isr.includes(replicaId)) this.#eligibility.refused(replicaId, nowMs)
+      if (!this.#state.isr.includes(replicaId)) this.#eligibility.onRejected(replicaId, nowMs)
     }
   }
 
@@ -295,7 +292,7 @@ export class InSyncSet {
 
   #updateBrokerEpochs(): void {
     for (const follower of this.#followers) {
-      follower.seenInBrokerEpoch(this.#eligibility.brokerEpochOf(follower.replicaId))
+      follower.updateBrokerEpoch(this.#eligibility.brokerEpochOf(follower.replicaId))
     }
   }
 

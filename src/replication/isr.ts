@@ -63,7 +63,7 @@ export type IsrState = CommittedIsr | PendingIsr
  * `awaiting-metadata`: the leader's state is stale, and newer metadata will correct it.
  * `send-again`: the outcome is unknown, so the proposal is retried.
  */
-export type AnswerOutcome = 'ignored' | 'committed' | 'rolled-back' | 'awaiting-metadata' | 'send-again'
+export type ResponseOutcome = 'ignored' | 'committed' | 'rolled-back' | 'awaiting-metadata' | 'send-again'
 
 export function committedIsr(partitionEpoch: PartitionEpoch, isr: readonly NodeId[]): CommittedIsr {
   return { kind: 'committed', partitionEpoch, isr, maximalIsr: isr }
@@ -73,23 +73,23 @@ export function committedIsr(partitionEpoch: PartitionEpoch, isr: readonly NodeI
 export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
   assert(state.kind === 'committed', 'only one ISR change may be under way')
   assert(proposal.partitionEpoch === state.partitionEpoch, 'an ISR change must build on the committed state')
-  const wanted = proposal.isr.map((member) => member.replicaId)
+  const proposed = proposal.isr.map((member) => member.replicaId)
   switch (proposal.change) {
     case 'expand':
       assert(
-        state.isr.every((id) => wanted.includes(id)),
+        state.isr.every((id) => proposed.includes(id)),
         'an expansion must not remove a member',
       )
-      return { ...state, kind: 'pending-expand', maximalIsr: wanted, proposal }
+      return { ...state, kind: 'pending-expand', maximalIsr: proposed, proposal }
     case 'shrink':
       assert(
-        wanted.every((id) => state.isr.includes(id)),
+        proposed.every((id) => state.isr.includes(id)),
         'a shrink must not add a member',
       )
       return { ...state, kind: 'pending-shrink', maximalIsr: state.isr, proposal }
     case 'sync':
       assert(
-        wanted.length === state.isr.length && wanted.every((id) => state.isr.includes(id)),
+        proposed.length === state.isr.length && proposed.every((id) => state.isr.includes(id)),
         'a sync must not change the members',
       )
       return { ...state, kind: 'pending-sync', proposal }
@@ -103,17 +103,17 @@ export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
  * pending proposal, which the controller would reject as stale.
  * @returns `state` itself if the commit is not newer.
  */
-export function adoptCommitted(state: IsrState, commit: IsrCommit): IsrState {
+export function applyCommitted(state: IsrState, commit: IsrCommit): IsrState {
   return commit.partitionEpoch > state.partitionEpoch
     ? committedIsr(commit.partitionEpoch, commit.isr)
     : state
 }
 
-export function adoptAnswer(
+export function applyResponse(
   state: IsrState,
-  answered: { readonly proposal: IsrProposal; readonly result: IsrAnswer },
-): { readonly state: IsrState; readonly outcome: AnswerOutcome } {
-  const { proposal, result } = answered
+  response: { readonly proposal: IsrProposal; readonly result: IsrAnswer },
+): { readonly state: IsrState; readonly outcome: ResponseOutcome } {
+  const { proposal, result } = response
   if (state.kind === 'committed' || state.proposal !== proposal) return { state, outcome: 'ignored' }
   if (result.kind === 'committed') {
     const isOurs =

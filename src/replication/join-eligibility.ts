@@ -21,7 +21,7 @@ export const ISR_BACKOFF_MS = 1_000
 
 export class JoinEligibility {
   #brokers: BrokerStates
-  readonly #refusedUntilMs = new Map<NodeId, number>()
+  readonly #backoffUntilMs = new Map<NodeId, number>()
 
   constructor(brokers: BrokerStates) {
     this.#brokers = brokers
@@ -29,9 +29,9 @@ export class JoinEligibility {
 
   /** Clears the backoff of every broker whose state changed. */
   brokersChanged(brokers: BrokerStates): void {
-    for (const replicaId of this.#refusedUntilMs.keys()) {
+    for (const replicaId of this.#backoffUntilMs.keys()) {
       if (!sameState(this.#brokers.get(replicaId), brokers.get(replicaId)))
-        this.#refusedUntilMs.delete(replicaId)
+        this.#backoffUntilMs.delete(replicaId)
     }
     this.#brokers = brokers
   }
@@ -47,8 +47,8 @@ export class JoinEligibility {
     return broker !== undefined && !broker.fenced && !broker.shuttingDown
   }
 
-  refused(replicaId: NodeId, nowMs: number): void {
-    this.#refusedUntilMs.set(replicaId, nowMs + ISR_BACKOFF_MS)
+  onRejected(replicaId: NodeId, nowMs: number): void {
+    this.#backoffUntilMs.set(replicaId, nowMs + ISR_BACKOFF_MS)
   }
 
   /**
@@ -65,8 +65,8 @@ export class JoinEligibility {
     if (follower.logStartOffset < leader.logStartOffset) return false
     if (!this.isActive(follower.replicaId)) return false
     if (this.brokerEpochOf(follower.replicaId) !== follower.brokerEpoch) return false
-    const refusedUntilMs = this.#refusedUntilMs.get(follower.replicaId)
-    return refusedUntilMs === undefined || nowMs >= refusedUntilMs
+    const backoffUntilMs = this.#backoffUntilMs.get(follower.replicaId)
+    return backoffUntilMs === undefined || nowMs >= backoffUntilMs
   }
 }
 

@@ -228,12 +228,12 @@ export class PartitionFollower {
    * Handles a high watermark notification from the leader. It is sent only once and can overtake the fetch response that confirms
    * that the logs match, so the value is kept until `matchesLeader` is true.
    */
-  highWatermarkNoted(note: {
+  highWatermarkNoted(update: {
     readonly leaderEpoch: LeaderEpoch
     readonly highWatermark: Offset
   }): FollowerUpdate {
-    if (note.leaderEpoch === this.leaderEpoch)
-      this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, note.highWatermark)
+    if (update.leaderEpoch === this.leaderEpoch)
+      this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, update.highWatermark)
     return this.#raiseHighWatermark()
   }
 

@@ -15,7 +15,7 @@ import {
 } from './fetch-check.ts'
 import { FollowerProgress, UNKNOWN } from './follower-progress.ts'
 import { HighWatermark } from './high-watermark.ts'
-import { InSyncSet } from './in-sync-set.ts'
+import { IsrManager } from './in-sync-set.ts'
 import type { IsrAnswer, IsrCommit, IsrProposal, IsrState } from './isr.ts'
 import type { BrokerStates } from './join-eligibility.ts'
 import type {
@@ -36,7 +36,7 @@ export class PartitionLeader {
   readonly #highWatermark: HighWatermark
   /** The other replicas, in assignment order. */
   readonly #followers: readonly FollowerProgress[]
-  readonly #inSync: InSyncSet
+  readonly #isrManager: IsrManager
   /** As configured; `#minIsr` is the effective value. */
   #minInsyncReplicas: number
   #flushMessages: number
@@ -61,7 +61,7 @@ export class PartitionLeader {
       .filter((id) => id !== brokerId)
       .map((id) => new FollowerProgress(id, isr.includes(id) ? nowMs : Number.NEGATIVE_INFINITY))
     this.#setObservers(options.observers ?? [])
-    this.#inSync = new InSyncSet(options, this.#followers)
+    this.#isrManager = new IsrManager(options, this.#followers)
     this.#minInsyncReplicas = options.minInsyncReplicas
     this.#flushMessages = options.flushMessages
     for (const follower of this.#followers) follower.setCountsWritten(this.#countsWritten)
@@ -87,7 +87,7 @@ export class PartitionLeader {
 
   /** The committed ISR and the pending change, if any. */
   get isr(): IsrState {
-    return this.#inSync.state
+    return this.#isrManager.state
   }
 
   /** The time of the latest event. */
@@ -107,7 +107,7 @@ export class PartitionLeader {
    * Whether records of earlier epochs that this log lacks are permanently lost: every replica that could win a clean election has
    * truncated to match this log.
    */
-  get isPastFinal(): boolean {
+  get areOldEpochsFinal(): boolean {
     if (!this.isSettled || this.isBelowMinIsr) return false
     return this.isr.maximalIsr.every((id) => this.#followerOf(id)?.logEndOffset !== UNKNOWN)
   }
@@ -116,7 +116,7 @@ export class PartitionLeader {
   written(logEndOffset: Offset, nowMs: number): LeaderUpdate {
     assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
     this.#advanceTime(nowMs)
-    for (const follower of this.#followers) follower.leaderAppends(this)
+    for (const follower of this.#followers) follower.beforeLeaderAppend(this)
     this.#logEndOffset = logEndOffset
     return this.#update(null)
   }
@@ -147,24 +147,26 @@ export class PartitionLeader {
     // As in Kafka: a replica may learn of its assignment before the leader does, and must retry.
     if (follower === null) return { kind: 'error', code: 'UNKNOWN_LEADER_EPOCH' }
     if (fetch.brokerEpoch < follower.brokerEpoch) return { kind: 'error', code: 'STALE_BROKER_EPOCH' }
-    follower.seenInBrokerEpoch(fetch.brokerEpoch)
+    follower.updateBrokerEpoch(fetch.brokerEpoch)
     follower.isDamaged = fetch.isDamaged ?? false
     const check = checkFetchPosition(fetch, this)
     if (check.kind !== 'valid') return check
     this.#advanceTime(fetch.nowMs)
     follower.fetched(fetch, this)
-    return { kind: 'accepted', ...this.#update(this.#inSync.proposeJoin(follower, this)) }
+    return { kind: 'accepted', ...this.#update(this.#isrManager.proposeExpand(follower, this)) }
   }
 
   /** Handles a follower's flush notification. Ignored if its leader epoch or broker epoch is not current. */
-  followerFlushed(note: FollowerFlush): LeaderUpdate {
-    const follower = this.#followerOf(note.replicaId)
-    const counts =
-      follower !== null && note.leaderEpoch === this.leaderEpoch && note.brokerEpoch === follower.brokerEpoch
-    if (!counts) return this.#update(null)
-    this.#advanceTime(note.nowMs)
-    follower.flushed(note.flushedOffset, this)
-    return this.#update(this.#inSync.proposeJoin(follower, this))
+  followerFlushed(flush: FollowerFlush): LeaderUpdate {
+    const follower = this.#followerOf(flush.replicaId)
+    const isCurrent =
+      follower !== null &&
+      flush.leaderEpoch === this.leaderEpoch &&
+      flush.brokerEpoch === follower.brokerEpoch
+    if (!isCurrent) return this.#update(null)
+    this.#advanceTime(flush.nowMs)
+    follower.flushed(flush.flushedOffset, this)
+    return this.#update(this.#isrManager.proposeExpand(follower, this))
   }
 
   /**
@@ -176,23 +178,23 @@ export class PartitionLeader {
     const { leaderEpoch, observers } = commit
     // Update observers first: a promotion can raise the effective min.insync.replicas, which the next commit must respect.
     if (observers !== undefined && leaderEpoch === this.leaderEpoch) this.#setObservers(observers)
-    this.#inSync.committed(commit, this.#nowMs)
-    return this.#updateThenJoin()
+    this.#isrManager.onCommitted(commit, this.#nowMs)
+    return this.#updateThenExpand()
   }
 
-  isrAnswered(answer: {
+  isrAnswered(response: {
     readonly proposal: IsrProposal
     readonly result: IsrAnswer
     readonly nowMs: number
   }): LeaderUpdate {
-    this.#advanceTime(answer.nowMs)
-    const outcome = this.#inSync.answered(answer, this.#nowMs)
+    this.#advanceTime(response.nowMs)
+    const outcome = this.#isrManager.onResponse(response, this.#nowMs)
     switch (outcome) {
       case 'committed':
       case 'rolled-back':
-        return this.#updateThenJoin()
+        return this.#updateThenExpand()
       case 'send-again':
-        return this.#update(answer.proposal)
+        return this.#update(response.proposal)
       case 'ignored':
       case 'awaiting-metadata':
         return this.#update(null)
@@ -202,8 +204,8 @@ export class PartitionLeader {
   }
 
   brokersChanged(brokers: BrokerStates): LeaderUpdate {
-    this.#inSync.brokersChanged(brokers)
-    return this.#update(this.#inSync.proposeAnyJoin(this))
+    this.#isrManager.brokersChanged(brokers)
+    return this.#update(this.#isrManager.proposeAnyExpand(this))
   }
 
   minInsyncReplicasChanged(minInsyncReplicas: number): LeaderUpdate {
@@ -214,7 +216,7 @@ export class PartitionLeader {
 
   /** The new replica.lag.time.max.ms applies from the next tick. */
   lagTimeMaxChanged(lagTimeMaxMs: number): void {
-    this.#inSync.lagTimeMaxChanged(lagTimeMaxMs)
+    this.#isrManager.lagTimeMaxChanged(lagTimeMaxMs)
   }
 
   /** Changing flush.messages never lowers the high watermark. */
@@ -232,8 +234,8 @@ export class PartitionLeader {
   tick(nowMs: number): LeaderUpdate {
     this.#advanceTime(nowMs)
     return this.#update(
-      this.#inSync.proposeShrink(this, this.#minIsr) ??
-        this.#inSync.proposeAnyJoin(this) ??
+      this.#isrManager.proposeShrink(this, this.#minIsr) ??
+        this.#isrManager.proposeAnyExpand(this) ??
         this.#proposeSynced(),
     )
   }
@@ -243,7 +245,7 @@ export class PartitionLeader {
    * or in flight.
    */
   get isAtRest(): boolean {
-    return this.#inSync.isAtRest(this, { mayBeUnsynced: this.#countsWritten })
+    return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#countsWritten })
   }
 
   /** Returns the error for a produce request, or null if it may be appended. acks=all (-1) requires min.insync.replicas. */
@@ -258,8 +260,8 @@ export class PartitionLeader {
 
   /** The followers that block commits: lagging ISR members and, below min.insync.replicas, the replicas that could rejoin. */
   get awaited(): readonly NodeId[] {
-    const missing = this.isBelowMinIsr ? this.#inSync.expected : []
-    return [...this.#inSync.awaited(this), ...missing].map(({ replicaId }) => replicaId)
+    const missing = this.isBelowMinIsr ? this.#isrManager.rejoinCandidates : []
+    return [...this.#isrManager.membersBehind(this), ...missing].map(({ replicaId }) => replicaId)
   }
 
   /** The follower's log start offset; UNKNOWN until it has fetched in this leader epoch and broker epoch. */
@@ -269,11 +271,11 @@ export class PartitionLeader {
 
   /** The replicas known to have all records below `endOffset`, starting with the leader. */
   holdersOf(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
-    const holders = [{ id: this.brokerId, flushed: this.#flushedOffset >= endOffset }]
+    const replicas = [{ id: this.brokerId, flushed: this.#flushedOffset >= endOffset }]
     for (const { replicaId, logEndOffset, flushedOffset } of this.#followers) {
-      if (logEndOffset >= endOffset) holders.push({ id: replicaId, flushed: flushedOffset >= endOffset })
+      if (logEndOffset >= endOffset) replicas.push({ id: replicaId, flushed: flushedOffset >= endOffset })
     }
-    return holders
+    return replicas
   }
 
   /** Describes all replicas, starting with the leader. */
@@ -294,7 +296,7 @@ export class PartitionLeader {
       countedOffset: follower.countedOffset,
       caughtUpAtMs: Number.isFinite(follower.caughtUpAtMs) ? follower.caughtUpAtMs : null,
       isObserver: follower.isObserver,
-      inIsr: this.#inSync.state.isr.includes(follower.replicaId),
+      inIsr: this.#isrManager.state.isr.includes(follower.replicaId),
     }))
     return [own, ...followers]
   }
@@ -302,7 +304,7 @@ export class PartitionLeader {
   /** Skipped below min.insync.replicas: the ELR members could then be elected too, and their fsync state is unknown. */
   #proposeSynced(): IsrProposal | null {
     if (this.#countsWritten || this.isBelowMinIsr) return null
-    return this.#inSync.proposeSynced(this, this.#flushedOffset)
+    return this.#isrManager.proposeSynced(this, this.#flushedOffset)
   }
 
   #followerOf(replicaId: NodeId): FollowerProgress | null {
@@ -328,7 +330,7 @@ export class PartitionLeader {
 
   /** Builds the result of an event. The high watermark advances last, because it depends on the resulting maximal ISR. */
   #update(isrProposal: IsrProposal | null): LeaderUpdate {
-    const highWatermarkAdvanced = !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#countedByAll())
+    const highWatermarkAdvanced = !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minCountedOffset())
     return { highWatermark: this.#highWatermark.offset, highWatermarkAdvanced, isrProposal }
   }
 
@@ -336,15 +338,15 @@ export class PartitionLeader {
    * After a possible ISR shrink, advances the high watermark before considering expansion. Otherwise a replica removed for lag
    * would rejoin immediately at the old high watermark and block it forever.
    */
-  #updateThenJoin(): LeaderUpdate {
+  #updateThenExpand(): LeaderUpdate {
     const { highWatermarkAdvanced } = this.#update(null)
-    const update = this.#update(this.#inSync.proposeAnyJoin(this))
+    const update = this.#update(this.#isrManager.proposeAnyExpand(this))
     return highWatermarkAdvanced ? { ...update, highWatermarkAdvanced } : update
   }
 
   /** Whether the ISR is too small to commit records. Replicas that leave it then remain eligible leaders (KIP-966). */
   get isBelowMinIsr(): boolean {
-    return this.#inSync.state.isr.length < this.#minIsr
+    return this.#isrManager.state.isr.length < this.#minIsr
   }
 
   /** min.insync.replicas, capped at the number of non-observer replicas. */
@@ -355,10 +357,10 @@ export class PartitionLeader {
   }
 
   /** The lowest counted offset of the replicas that a record must reach before it is committed. */
-  #countedByAll(): Offset {
+  #minCountedOffset(): Offset {
     let lowest = this.#countedOffset
     for (const follower of this.#followers) {
-      if (follower.countedOffset < lowest && this.#inSync.mustHold(follower, this))
+      if (follower.countedOffset < lowest && this.#isrManager.isRequiredForCommit(follower, this))
         lowest = follower.countedOffset
     }
     return lowest

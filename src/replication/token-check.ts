@@ -13,7 +13,7 @@ export interface TokenReplica extends LogBounds {
   readonly highWatermark: Offset
   readonly leaderEpoch: LeaderEpoch
   /** null on a follower. */
-  readonly leader: { readonly isPastFinal: boolean } | null
+  readonly leader: { readonly areOldEpochsFinal: boolean } | null
 }
 
 /** @param mark the offset after the record, and its leader epoch (-1 if it was deleted before the token was created). */
@@ -30,5 +30,5 @@ export function checkToken(mark: EpochPosition, replica: TokenReplica): TokenVer
   if (isCommitted || (leaderEpoch >= 0 && epochs.epochAt(highWatermark - 1) > leaderEpoch)) return 'lost'
   if (leader === null) return 'behind'
   if (leaderEpoch === replica.leaderEpoch) return 'unwritten'
-  return leader.isPastFinal ? 'lost' : 'behind'
+  return leader.areOldEpochsFinal ? 'lost' : 'behind'
 }

@@ -1,5 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { FetchSession, newsOf } from '../../src/replication/fetch-session.ts'
+import {
+  FetchSession,
+  newsOf,
+  type SentOffsets,
+  type SessionPartition,
+} from '../../src/replication/fetch-session.ts'
+
+type Expected = Partial<SessionPartition<string>>
 
 const source = {}
 
@@ -64,7 +71,7 @@ describe('FetchSession', () => {
     look(session)
     const told = { highWatermark: 3, logStartOffset: 1 }
     session.answered('a', { told, ends: false })
-    expect(session.get('a')).toMatchObject({ isWatched: true, isAnswered: true, told })
+    expect(session.get('a')).toMatchObject({ isWatched: true, isAnswered: true, told } satisfies Expected)
     session.moved('a')
     expect(look(session)).toEqual(['a'])
   })
@@ -74,7 +81,7 @@ describe('FetchSession', () => {
     const told = { highWatermark: 3, logStartOffset: 1 }
     session.answered('a', { told, ends: true })
     session.state('a', { statement: 'further', source })
-    expect(session.get('a')).toMatchObject({ told, isAnswered: false })
+    expect(session.get('a')).toMatchObject({ told, isAnswered: false } satisfies Expected)
     session.state('a', { statement: 'further', source: {} })
     expect(session.get('a')!.told).toBeNull()
   })
@@ -108,16 +115,15 @@ describe('FetchSession', () => {
 
 describe('newsOf', () => {
   const told = { highWatermark: 5, logStartOffset: 2 }
-  it.each([
+  it.each<[string, Parameters<typeof newsOf>[0], SentOffsets, boolean, boolean]>([
     ['never answered', { isAnswered: false, told }, told, true, false],
     ['nothing told by this leader', { isAnswered: true, told: null }, told, true, true],
     ['nothing new', { isAnswered: true, told }, told, false, false],
     ['a new high watermark', { isAnswered: true, told }, { ...told, highWatermark: 6 }, false, true],
     ['a new log start', { isAnswered: true, told }, { ...told, logStartOffset: 3 }, true, false],
-  ] as const)(
-    '%s -> told in an answer, noted or neither',
-    (_, partition, bounds, isOpen, isHighWatermarkNew) => {
-      expect(newsOf(partition, bounds)).toEqual({ isOpen, isHighWatermarkNew })
-    },
-  )
+  ])('%s -> told in an answer, noted or neither', (_, partition, bounds, isOpen, isHighWatermarkNew) => {
+    expect(newsOf(partition, bounds)).toEqual({ isOpen, isHighWatermarkNew } satisfies ReturnType<
+      typeof newsOf
+    >)
+  })
 })

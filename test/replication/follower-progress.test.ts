@@ -19,12 +19,12 @@ describe('FollowerProgress', () => {
 
   it('seenInBrokerEpoch: a newer run -> offsets unknown again; the same or an older one -> no change', () => {
     const progress = new FollowerProgress(2, never)
-    progress.seenInBrokerEpoch(5)
+    progress.updateBrokerEpoch(5)
     progress.fetched({ fetchOffset: 8, flushedOffset: 8 }, { logEndOffset: 10, nowMs: 1 })
-    progress.seenInBrokerEpoch(5)
-    progress.seenInBrokerEpoch(4)
+    progress.updateBrokerEpoch(5)
+    progress.updateBrokerEpoch(4)
     expect(progress).toMatchObject({ brokerEpoch: 5, countedOffset: 8 })
-    progress.seenInBrokerEpoch(6)
+    progress.updateBrokerEpoch(6)
     expect(progress).toMatchObject({ brokerEpoch: 6, countedOffset: -1, logEndOffset: -1, flushedOffset: -1 })
   })
 
@@ -60,11 +60,11 @@ describe('FollowerProgress', () => {
   it('leaderAppends: had all until now -> lags from now on; was behind -> no change', () => {
     const idle = new FollowerProgress(2, 0)
     idle.fetched({ fetchOffset: 5, flushedOffset: 5 }, { logEndOffset: 5, nowMs: 10 })
-    idle.leaderAppends({ logEndOffset: 5, nowMs: 90_000 })
+    idle.beforeLeaderAppend({ logEndOffset: 5, nowMs: 90_000 })
     expect(idle.caughtUpAtMs).toBe(90_000)
     const behind = new FollowerProgress(3, 0)
     behind.fetched({ fetchOffset: 4, flushedOffset: 4 }, { logEndOffset: 5, nowMs: 10 })
-    behind.leaderAppends({ logEndOffset: 5, nowMs: 90_000 })
+    behind.beforeLeaderAppend({ logEndOffset: 5, nowMs: 90_000 })
     expect(behind.caughtUpAtMs).toBe(0)
   })
 })

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../src/base/assert.ts'
 import { ERRORS, type ErrorName } from '../../src/model/error-codes.ts'
 import {
-  type AnswerOutcome,
-  adoptAnswer,
-  adoptCommitted,
+  applyCommitted,
+  applyResponse,
   committedIsr,
   type IsrAnswer,
   type IsrProposal,
   type IsrState,
   propose,
+  type ResponseOutcome,
 } from '../../src/replication/isr.ts'
 
 function proposalOf(change: IsrProposal['change'], ids: readonly number[]): IsrProposal {
@@ -59,7 +59,7 @@ describe('answers to a pending proposal', () => {
   type After = 'same' | 'before the proposal' | 'as answered'
   interface Row {
     readonly answer: IsrAnswer
-    readonly outcome: AnswerOutcome
+    readonly outcome: ResponseOutcome
     readonly after: After
     readonly name: string
   }
@@ -80,7 +80,7 @@ describe('answers to a pending proposal', () => {
 
   it.each(table)('REP-21: $kind: $name -> $outcome, state $after', ({ kind, answer, outcome, after }) => {
     const { state, proposal } = states[kind]!
-    const result = adoptAnswer(state, { proposal, result: answer })
+    const result = applyResponse(state, { proposal, result: answer })
     expect(result.outcome).toBe(outcome)
     if (after === 'same') expect(result.state).toBe(state)
     if (after === 'before the proposal') expect(result.state).toEqual(committed)
@@ -90,7 +90,7 @@ describe('answers to a pending proposal', () => {
   })
 
   it.each(rows)('REP-21: committed: late $name -> ignored', ({ answer }) => {
-    expect(adoptAnswer(committed, { proposal: expansion, result: answer })).toEqual({
+    expect(applyResponse(committed, { proposal: expansion, result: answer })).toEqual({
       state: committed,
       outcome: 'ignored',
     })
@@ -98,14 +98,14 @@ describe('answers to a pending proposal', () => {
 
   it.each(rows)('REP-21: pending: $name to an equal but earlier proposal -> ignored', ({ answer }) => {
     const earlier = proposalOf('expand', [1, 2, 3])
-    expect(adoptAnswer(expanding, { proposal: earlier, result: answer }).outcome).toBe('ignored')
+    expect(applyResponse(expanding, { proposal: earlier, result: answer }).outcome).toBe('ignored')
   })
 })
 
 describe('REP-21: every error there is', () => {
   // An unforeseen error must never undo a proposal that may have been committed.
   it.each(Object.keys(ERRORS) as ErrorName[])('%s -> undone only if it surely was not done', (code) => {
-    const { outcome } = adoptAnswer(expanding, { proposal: expansion, result: { kind: 'error', code } })
+    const { outcome } = applyResponse(expanding, { proposal: expansion, result: { kind: 'error', code } })
     const undone = ['INELIGIBLE_REPLICA', 'OPERATION_NOT_ATTEMPTED'].includes(code)
     expect(outcome === 'rolled-back').toBe(undone)
     expect(['rolled-back', 'awaiting-metadata', 'send-again']).toContain(outcome)
@@ -125,7 +125,7 @@ describe('committed states from metadata', () => {
   it.each(table)('REP-21: $kind at 7: partition epoch $partitionEpoch -> wins: $wins', (row) => {
     const { state } = states[row.kind]!
     const { partitionEpoch } = row
-    const after = adoptCommitted(state, { leaderEpoch: 4, partitionEpoch, isr: [2, 3] })
+    const after = applyCommitted(state, { leaderEpoch: 4, partitionEpoch, isr: [2, 3] })
     if (row.wins) expect(after).toEqual(committedIsr(partitionEpoch, [2, 3]))
     else expect(after).toBe(state)
   })

@@ -24,7 +24,7 @@ describe('checkToken at a follower, a new leader, and a leader whose past is fin
     ['without an epoch, committed', -1, 25, 'met met met'],
     ['without an epoch, beyond the end', -1, 31, 'behind behind lost'],
   ])('%s', (_, leaderEpoch, offset, expected) => {
-    const leaders = [null, { isPastFinal: false }, { isPastFinal: true }]
+    const leaders = [null, { areOldEpochsFinal: false }, { areOldEpochsFinal: true }]
     expect(leaders.map((leader) => checkToken({ leaderEpoch, offset }, { ...LOG, leader })).join(' ')).toBe(
       expected,
     )
