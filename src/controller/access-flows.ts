@@ -32,37 +32,39 @@ export interface AccessFlowsOptions {
   readonly rules: Enforcement
 }
 
-interface Timed {
+interface WithTimeout {
   readonly timeoutMs: number
 }
 
 export function addAccessHandlers(router: Pick<Router, 'handle'>, options: AccessFlowsOptions): void {
   const pages = new Pages()
   router.handle(describeUsers, async ({ body }) => {
-    const { entries, next } = pages.of((await read(options, body)).users, body.after)
+    const { entries, next } = pages.of((await readImage(options, body)).users, body.after)
     return { body: { entries: entries.map(listingOf), next } }
   })
   router.handle(describeAcls, async ({ body }) => ({
-    body: pages.of((await read(options, body)).acls, body.after, aclMatcher(body.filter)),
+    body: pages.of((await readImage(options, body)).acls, body.after, aclMatcher(body.filter)),
   }))
   router.handle(describeQuotas, async ({ body }) => {
-    const page = pages.of((await read(options, body)).quotas, body.after, quotaMatcher(body.filter))
+    const page = pages.of((await readImage(options, body)).quotas, body.after, quotaMatcher(body.filter))
     const entries = page.entries.map(({ entity, values }) => ({ entity, values: listedQuotaValues(values) }))
     return { body: { ...page, entries } }
   })
-  router.handle(alterUser, ({ body }) => change(options, body, (context) => decideAlterUser(context, body)))
+  router.handle(alterUser, ({ body }) =>
+    commitChange(options, body, (context) => decideAlterUser(context, body)),
+  )
   router.handle(createAcls, ({ body }) =>
-    change(options, body, (context) => decideCreateAcls(context, body.acls)),
+    commitChange(options, body, (context) => decideCreateAcls(context, body.acls)),
   )
   router.handle(deleteAcls, ({ body }) =>
-    change(options, body, (context) => decideDeleteAcls(context, body.filters)),
+    commitChange(options, body, (context) => decideDeleteAcls(context, body.filters)),
   )
   router.handle(alterQuotas, ({ body }) =>
-    change(options, body, (context) => decideAlterQuotas(context, body)),
+    commitChange(options, body, (context) => decideAlterQuotas(context, body)),
   )
 }
 
-function read({ controller }: AccessFlowsOptions, { timeoutMs }: Timed): Promise<AccessImage> {
+function readImage({ controller }: AccessFlowsOptions, { timeoutMs }: WithTimeout): Promise<AccessImage> {
   return controller().run(({ image }) => ({ records: [], response: image }), timeoutMs)
 }
 
@@ -70,9 +72,9 @@ function read({ controller }: AccessFlowsOptions, { timeoutMs }: Timed): Promise
  * Commits a change and responds once the unfenced brokers have applied it. Clients treat failed authentication as fatal, so a new
  * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
-async function change<Response extends AccessChanged>(
+async function commitChange<Response extends AccessChanged>(
   { controller: current, clock, rules }: AccessFlowsOptions,
-  { timeoutMs }: Timed,
+  { timeoutMs }: WithTimeout,
   decide: (context: AccessContext) => Decision<Response>,
 ): Promise<{ readonly body: Response }> {
   const controller = current()

@@ -38,7 +38,7 @@ export interface AdminFlowsOptions {
   readonly log: Log
 }
 
-type Answer<A> = Promise<{ readonly body: ResponseOf<A> }>
+type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 
 export class AdminFlows {
   readonly #options: AdminFlowsOptions
@@ -47,7 +47,7 @@ export class AdminFlows {
     this.#options = options
   }
 
-  async createTopic({ body: request }: Call<typeof createTopic>): Answer<typeof createTopic> {
+  async createTopic({ body: request }: Call<typeof createTopic>): Reply<typeof createTopic> {
     const { controller, random, awaited } = this.#options
     const body = await controller.runOnce(
       (context) => decideCreateTopic({ ...context, random, awaited: awaited(context.image) }, request),
@@ -58,7 +58,7 @@ export class AdminFlows {
 
   async createOffsetsTopic({
     body: request,
-  }: Call<typeof createOffsetsTopic>): Answer<typeof createOffsetsTopic> {
+  }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
     const { controller, random, awaited } = this.#options
     const body = await controller.run(
       (context) => decideOffsetsTopic({ ...context, random, awaited: awaited(context.image) }, request),
@@ -67,7 +67,7 @@ export class AdminFlows {
     return { body }
   }
 
-  async createPartitions({ body: request }: Call<typeof createPartitions>): Answer<typeof createPartitions> {
+  async createPartitions({ body: request }: Call<typeof createPartitions>): Reply<typeof createPartitions> {
     const { controller, random, awaited } = this.#options
     const body = await controller.runOnce(
       (context) => decideCreatePartitions({ ...context, random, awaited: awaited(context.image) }, request),
@@ -76,7 +76,7 @@ export class AdminFlows {
     return { body }
   }
 
-  async changeTopic({ body: request }: Call<typeof changeTopic>): Answer<typeof changeTopic> {
+  async changeTopic({ body: request }: Call<typeof changeTopic>): Reply<typeof changeTopic> {
     const { controller, random, awaited } = this.#options
     const body = await controller.runOnce(
       (context) => decideChangeTopic({ ...context, random, awaited: awaited(context.image) }, request),
@@ -85,14 +85,14 @@ export class AdminFlows {
     return { body }
   }
 
-  async deleteTopic({ body: request }: Call<typeof deleteTopic>): Answer<typeof deleteTopic> {
+  async deleteTopic({ body: request }: Call<typeof deleteTopic>): Reply<typeof deleteTopic> {
     const { controller } = this.#options
     return {
       body: await controller.runOnce((context) => decideDeleteTopic(context, request), request.timeoutMs),
     }
   }
 
-  async electLeaders({ body: request }: Call<typeof electLeaders>): Answer<typeof electLeaders> {
+  async electLeaders({ body: request }: Call<typeof electLeaders>): Reply<typeof electLeaders> {
     const { controller, log } = this.#options
     const { metadataOffset, partitions } = await controller.runOnce(
       (context) => decideElectLeaders(context, request),
@@ -101,11 +101,11 @@ export class AdminFlows {
     for (const { partition, leader, unclean } of partitions) {
       if (unclean) log.warn('unclean-election', { topic: request.topic, partition, leader })
     }
-    const answers = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
-    return { body: { metadataOffset, partitions: answers } }
+    const results = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
+    return { body: { metadataOffset, partitions: results } }
   }
 
-  async alterConfigs({ body: request }: Call<typeof alterConfigs>): Answer<typeof alterConfigs> {
+  async alterConfigs({ body: request }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
     const { resource, name, changes, validateOnly, timeoutMs } = request
     const body = await this.#options.controller.runOnce(
       (context) =>
@@ -119,7 +119,7 @@ export class AdminFlows {
 
   async changeReplicaRole({
     body: request,
-  }: Call<typeof changeReplicaRole>): Answer<typeof changeReplicaRole> {
+  }: Call<typeof changeReplicaRole>): Reply<typeof changeReplicaRole> {
     const { controller } = this.#options
     return {
       body: await controller.runOnce((context) => decideReplicaRole(context, request), request.timeoutMs),
@@ -128,18 +128,18 @@ export class AdminFlows {
 
   async alterPartitionReassignments({
     body: request,
-  }: Call<typeof alterPartitionReassignments>): Answer<typeof alterPartitionReassignments> {
+  }: Call<typeof alterPartitionReassignments>): Reply<typeof alterPartitionReassignments> {
     const { metadataOffset, partitions } = await this.#options.controller.runOnce(
       (context) => decideReassign(context, request.partitions),
       request.timeoutMs,
     )
-    const answers = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
-    return { body: { metadataOffset, partitions: answers } }
+    const results = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
+    return { body: { metadataOffset, partitions: results } }
   }
 
   async listPartitionReassignments({
     body: request,
-  }: Call<typeof listPartitionReassignments>): Answer<typeof listPartitionReassignments> {
+  }: Call<typeof listPartitionReassignments>): Reply<typeof listPartitionReassignments> {
     const body = await this.#options.controller.run(({ image }) => {
       const all = [...reassignmentsOf(image)]
       const partitions = all.slice(0, PARTITIONS_PER_REQUEST_MAX)
@@ -153,7 +153,7 @@ export class AdminFlows {
 
   async cordonBroker({
     body: { timeoutMs, ...request },
-  }: Call<typeof cordonBroker>): Answer<typeof cordonBroker> {
+  }: Call<typeof cordonBroker>): Reply<typeof cordonBroker> {
     const { controller, log } = this.#options
     const body = await controller.runOnce((context) => decideCordonBroker(context, request), timeoutMs)
     log.info(request.cordoned ? 'broker-cordoned' : 'broker-uncordoned', { brokerId: request.brokerId })
@@ -162,13 +162,13 @@ export class AdminFlows {
 
   async unregisterBroker({
     body: { brokerId, timeoutMs },
-  }: Call<typeof unregisterBroker>): Answer<typeof unregisterBroker> {
+  }: Call<typeof unregisterBroker>): Reply<typeof unregisterBroker> {
     const { controller, log } = this.#options
     const body = await controller.runOnce(
       (context) =>
         decideUnregisterBroker(context, {
           brokerId,
-          contactOf: (run) => controller.sessions?.contactOf(run) ?? 'unknown',
+          contactOf: (id) => controller.sessions?.contactState(id) ?? 'unknown',
         }),
       timeoutMs,
     )

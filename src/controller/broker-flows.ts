@@ -31,7 +31,7 @@ export interface BrokerFlowsOptions {
   readonly log: Log
 }
 
-type Answer<A> = Promise<{ readonly body: ResponseOf<A> }>
+type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 
 export class BrokerFlows {
   readonly #options: BrokerFlowsOptions
@@ -42,8 +42,8 @@ export class BrokerFlows {
     this.#options = options
   }
 
-  async registerBroker({ body, connection }: Call<typeof registerBroker>): Answer<typeof registerBroker> {
-    const identity = identityOf(connection)
+  async registerBroker({ body, connection }: Call<typeof registerBroker>): Reply<typeof registerBroker> {
+    const identity = peerIdentity(connection)
     const { nodeId, incarnationId } = identity
     if (body.incarnationId !== incarnationId) {
       throw new VltavaError(
@@ -52,8 +52,9 @@ export class BrokerFlows {
       )
     }
     const { controller, log } = this.#options
-    controller.sessions?.noteContact(identity, connection)
-    const isRunning = (run: IncarnationId): boolean => controller.sessions?.isHeard(run) ?? false
+    controller.sessions?.recordContact(identity, connection)
+    const isRunning = (incarnation: IncarnationId): boolean =>
+      controller.sessions?.isAlive(incarnation) ?? false
     const response = await controller.run((context) =>
       decideRegisterBroker(context, { ...body, brokerId: nodeId, isRunning }),
     )
@@ -65,13 +66,13 @@ export class BrokerFlows {
     return { body: response }
   }
 
-  async brokerHeartbeat({ body, connection }: Call<typeof brokerHeartbeat>): Answer<typeof brokerHeartbeat> {
+  async brokerHeartbeat({ body, connection }: Call<typeof brokerHeartbeat>): Reply<typeof brokerHeartbeat> {
     const { controller } = this.#options
-    const identity = identityOf(connection)
+    const identity = peerIdentity(connection)
     const { nodeId: brokerId } = identity
     const { sessions } = controller
     // Renew the session synchronously, so that liveness does not depend on commit latency.
-    sessions?.noteContact(identity, connection)
+    sessions?.recordContact(identity, connection)
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
     const appliedByOthers = sessions?.appliedByOthers(brokerId) ?? 0
     const decide: Decide<HeartbeatAnswer> = (context) => {
@@ -85,30 +86,30 @@ export class BrokerFlows {
     return { body: await controller.run(decide) }
   }
 
-  async alterPartition({ body, connection }: Call<typeof alterPartition>): Answer<typeof alterPartition> {
-    const { nodeId: brokerId } = identityOf(connection)
-    this.#checkOrder(brokerId, body)
-    const answers = await this.#options.controller.run((context) =>
+  async alterPartition({ body, connection }: Call<typeof alterPartition>): Reply<typeof alterPartition> {
+    const { nodeId: brokerId } = peerIdentity(connection)
+    this.#checkSequence(brokerId, body)
+    const results = await this.#options.controller.run((context) =>
       decideAlterPartition(context, { ...body, brokerId }),
     )
-    return { body: { partitions: answers.map(wireAnswerOf) } }
+    return { body: { partitions: results.map(toWirePartition) } }
   }
 
   async allocateProducerIds({
     connection,
-  }: Call<typeof allocateProducerIds>): Answer<typeof allocateProducerIds> {
-    const { nodeId } = identityOf(connection)
+  }: Call<typeof allocateProducerIds>): Reply<typeof allocateProducerIds> {
+    const { nodeId } = peerIdentity(connection)
     return { body: await this.#options.controller.run((context) => decideProducerIds(context, nodeId)) }
   }
 
-  async fetchMetadata(call: Call<typeof fetchMetadata>): Answer<typeof fetchMetadata> {
+  async fetchMetadata(call: Call<typeof fetchMetadata>): Reply<typeof fetchMetadata> {
     const { body, connection } = call
     const { controller, nodeId } = this.#options
     const { committedLog, activeTerm } = controller
     const { fromOffset } = body
     if (activeTerm === null) throw controller.notController()
-    controller.sessions?.noteContact(identityOf(connection), connection)
-    this.#checkReader(call)
+    controller.sessions?.recordContact(peerIdentity(connection), connection)
+    this.#checkMetadataVersion(call)
     if (fromOffset < 1 || fromOffset > committedLog.endOffset + 1) {
       throw new VltavaError(
         'OFFSET_OUT_OF_RANGE',
@@ -117,15 +118,15 @@ export class BrokerFlows {
     }
     await committedLog.waitFor(fromOffset, body.maxWaitMs)
     if (controller.activeTerm !== activeTerm) throw controller.notController()
-    this.#checkReader(call)
-    const isGone = fromOffset < committedLog.startOffset
+    this.#checkMetadataVersion(call)
+    const isCompacted = fromOffset < committedLog.startOffset
     return {
       body: {
         controllerId: nodeId,
         controllerTerm: activeTerm,
         committedOffset: committedLog.endOffset,
-        entries: isGone ? [] : committedLog.read(body),
-        snapshot: isGone ? wireSnapshotOf(committedLog.snapshot!) : null,
+        entries: isCompacted ? [] : committedLog.read(body),
+        snapshot: isCompacted ? toWireSnapshot(committedLog.snapshot!) : null,
       },
     }
   }
@@ -137,8 +138,8 @@ export class BrokerFlows {
     const { body, connection } = call
     const { controller } = this.#options
     if (controller.activeTerm === null) throw controller.notController()
-    controller.sessions?.noteContact(identityOf(connection), connection)
-    this.#checkReader(call)
+    controller.sessions?.recordContact(peerIdentity(connection), connection)
+    this.#checkMetadataVersion(call)
     const { snapshot } = controller.committedLog
     const { metadataOffset, term, position, maxBytes } = body
     if (snapshot === null || snapshot.index !== metadataOffset || snapshot.term !== term) {
@@ -159,7 +160,7 @@ export class BrokerFlows {
    * Rejects a delayed AlterPartition request that arrives after its retry. If the retry was rejected, the leader has stopped
    * waiting for the proposed replica, so the old request could add a replica that lacks committed records to the ISR.
    */
-  #checkOrder(brokerId: NodeId, { brokerEpoch, sequence }: RequestOf<typeof alterPartition>): void {
+  #checkSequence(brokerId: NodeId, { brokerEpoch, sequence }: RequestOf<typeof alterPartition>): void {
     if (this.#options.controller.image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
     const newest = this.#isrRequests.get(brokerId)
     if (newest?.brokerEpoch === brokerEpoch && sequence < newest.sequence) {
@@ -173,19 +174,22 @@ export class BrokerFlows {
    * Rejects a caller that cannot read the current metadata version, since unknown records would crash it. The API version of
    * these requests is the caller's metadata version.
    */
-  #checkReader({ connection, apiVersion }: Call<typeof fetchMetadata> | Call<typeof fetchSnapshot>): void {
-    const { nodeId } = identityOf(connection)
+  #checkMetadataVersion({
+    connection,
+    apiVersion,
+  }: Call<typeof fetchMetadata> | Call<typeof fetchSnapshot>): void {
+    const { nodeId } = peerIdentity(connection)
     checkReads(this.#options.controller, { nodeId, metadataVersion: apiVersion })
   }
 }
 
 /** Defense in depth: the API table already restricts these requests to authenticated peers (SEC-31). */
-export function identityOf({ identity }: Connection): PeerIdentity {
+export function peerIdentity({ identity }: Connection): PeerIdentity {
   if (identity !== null) return identity
   throw new VltavaError('CLUSTER_AUTHORIZATION_FAILED')
 }
 
-function wireSnapshotOf({
+function toWireSnapshot({
   index,
   term,
   data,
@@ -193,12 +197,14 @@ function wireSnapshotOf({
   return { metadataOffset: index, term, sizeBytes: data.length }
 }
 
-function wireAnswerOf(answer: AlterPartitionAnswer): ResponseOf<typeof alterPartition>['partitions'][number] {
-  if (answer.error !== null) {
-    const { code, detail } = answer.error
+function toWirePartition(
+  result: AlterPartitionAnswer,
+): ResponseOf<typeof alterPartition>['partitions'][number] {
+  if (result.error !== null) {
+    const { code, detail } = result.error
     const none = { leader: null, leaderEpoch: 0, partitionEpoch: 0, isr: [], synced: false }
     return { error: wireError(code, detail), ...none }
   }
-  const { leader, leaderEpoch, partitionEpoch, isr, synced } = answer.partition
+  const { leader, leaderEpoch, partitionEpoch, isr, synced } = result.partition
   return { error: null, leader, leaderEpoch, partitionEpoch, isr, synced }
 }

@@ -28,7 +28,7 @@ export interface BrokerSessionsOptions {
 /** The time and connection (possibly closed since) of a broker incarnation's last request. */
 interface Contact {
   connection: Connection
-  heardAtMs: number
+  lastRequestAtMs: number
   /** The incarnation's open connections. There are several while it switches between a direct connection and a relay. */
   readonly open: Set<Connection>
 }
@@ -45,7 +45,7 @@ export class BrokerSessions {
   readonly #contacts = new Map<IncarnationId, Contact>()
   /** All registered brokers, fenced ones included. */
   #registered: ClusterImage['brokers'] = new Map()
-  #watched = new Map<NodeId, BrokerImage>()
+  #unfenced = new Map<NodeId, BrokerImage>()
   readonly #startedAtMs: number
   #timer: Timer | null = null
   #stopped = false
@@ -58,10 +58,10 @@ export class BrokerSessions {
     this.#options = options
     this.#liveness = new BrokerLiveness(options.settings)
     this.#applied = new ThresholdWaiters(options.clock)
-    this.follow(image)
+    this.onImage(image)
     const nowMs = options.clock.monotonicMs()
     this.#startedAtMs = nowMs
-    for (const broker of this.#watched.values()) {
+    for (const broker of this.#unfenced.values()) {
       if (options.isLinkDown(broker)) this.#liveness.linkClosed(broker.brokerId, nowMs)
     }
     this.#schedule()
@@ -74,73 +74,73 @@ export class BrokerSessions {
   }
 
   /** Updates the sessions from a new image. A new broker epoch starts with a full session timeout. */
-  follow(image: ClusterImage): void {
-    const watched = new Map<NodeId, BrokerImage>()
+  onImage(image: ClusterImage): void {
+    const unfenced = new Map<NodeId, BrokerImage>()
     for (const broker of image.brokers.values()) {
       if (broker.fenced) continue
-      watched.set(broker.brokerId, broker)
-      if (this.#watched.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) this.#track(broker)
+      unfenced.set(broker.brokerId, broker)
+      if (this.#unfenced.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) this.#track(broker)
     }
-    for (const brokerId of this.#watched.keys()) {
-      if (watched.has(brokerId)) continue
+    for (const brokerId of this.#unfenced.keys()) {
+      if (unfenced.has(brokerId)) continue
       this.#liveness.forget(brokerId)
       this.conditions.forget(brokerId)
     }
-    this.#watched = watched
-    this.#forgetEarlierRuns(image)
+    this.#unfenced = unfenced
+    this.#forgetOldIncarnations(image)
     this.#registered = image.brokers
     this.#applied.reached(this.appliedByOthers(null))
     this.#schedule()
   }
 
   /** Records that a request from this broker incarnation arrived on the connection. */
-  noteContact(run: PeerIdentity, connection: Connection): void {
-    const { nodeId, incarnationId } = run
-    const heardAtMs = this.#options.clock.monotonicMs()
+  recordContact(peer: PeerIdentity, connection: Connection): void {
+    const { nodeId, incarnationId } = peer
+    const lastRequestAtMs = this.#options.clock.monotonicMs()
     const known = this.#contacts.get(incarnationId)
-    const contact = known ?? { connection, heardAtMs, open: new Set<Connection>() }
-    contact.heardAtMs = heardAtMs
+    const contact = known ?? { connection, lastRequestAtMs, open: new Set<Connection>() }
+    contact.lastRequestAtMs = lastRequestAtMs
     if (known?.connection === connection) return
     contact.connection = connection
     this.#contacts.set(incarnationId, contact)
-    if (this.#watched.get(nodeId)?.incarnationId === incarnationId) this.#liveness.linkRestored(nodeId)
+    if (this.#unfenced.get(nodeId)?.incarnationId === incarnationId) this.#liveness.linkRestored(nodeId)
     if (contact.open.has(connection)) return
     contact.open.add(connection)
     connection.onClose(() => {
       contact.open.delete(connection)
       if (this.#stopped || this.#contacts.get(incarnationId)?.connection !== connection) return
       if (this.#registered.get(nodeId)?.incarnationId !== incarnationId) this.#contacts.delete(incarnationId)
-      if (this.#watched.get(nodeId)?.incarnationId !== incarnationId) return
+      if (this.#unfenced.get(nodeId)?.incarnationId !== incarnationId) return
       this.#liveness.linkClosed(nodeId, this.#options.clock.monotonicMs())
       this.#schedule()
-      for (const other of contact.open) this.#probe(run, other)
+      for (const other of contact.open) this.#probe(peer, other)
     })
   }
 
   /** Whether the incarnation, fenced or not, sent a request within the session timeout on a connection that is still open. */
-  isHeard(incarnationId: IncarnationId): boolean {
+  isAlive(incarnationId: IncarnationId): boolean {
     const contact = this.#contacts.get(incarnationId)
     if (contact === undefined || !contact.connection.isOpen) return false
     const { clock, settings } = this.#options
-    return clock.monotonicMs() - contact.heardAtMs < settings.sessionTimeoutMs
+    return clock.monotonicMs() - contact.lastRequestAtMs < settings.sessionTimeoutMs
   }
 
   /** Like `isAlive`, but a silent incarnation is `unknown` until this controller has been active for one session timeout. */
-  contactOf(incarnationId: IncarnationId): RunContact {
-    if (this.isHeard(incarnationId)) return 'heard'
+  contactState(incarnationId: IncarnationId): RunContact {
+    if (this.isAlive(incarnationId)) return 'heard'
     const { clock, settings } = this.#options
     return clock.monotonicMs() - this.#startedAtMs < settings.sessionTimeoutMs ? 'unknown' : 'silent'
   }
 
   /** Renews the session of a broker. Heartbeats of earlier broker epochs are ignored. */
   heartbeat(
-    run: { readonly brokerId: NodeId; readonly brokerEpoch: number },
+    broker: { readonly brokerId: NodeId; readonly brokerEpoch: number },
     report: BrokerCondition & { readonly metadataOffset: MetadataOffset },
   ): void {
-    if (this.#watched.get(run.brokerId)?.brokerEpoch !== run.brokerEpoch) return
-    this.#liveness.heartbeat(run, this.#options.clock.monotonicMs())
-    this.#liveness.applied(run.brokerId, report.metadataOffset)
-    this.conditions.report(run.brokerId, report)
+    if (this.#unfenced.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
+    this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
+    this.#liveness.applied(broker.brokerId, report.metadataOffset)
+    this.conditions.report(broker.brokerId, report)
     this.#applied.reached(this.appliedByOthers(null))
   }
 
@@ -152,7 +152,7 @@ export class BrokerSessions {
   /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
   appliedByOthers(brokerId: NodeId | null): MetadataOffset {
     let lowest = Number.POSITIVE_INFINITY
-    for (const other of this.#watched.keys()) {
+    for (const other of this.#unfenced.keys()) {
       if (other !== brokerId) lowest = Math.min(lowest, this.#liveness.appliedOffset(other))
     }
     return lowest
@@ -162,11 +162,11 @@ export class BrokerSessions {
    * Checks whether the broker is alive on another connection: a recovering link may deliver old requests and then close while the
    * broker still uses a relay. An open socket may belong to a dead broker, so only a response cancels the grace period.
    */
-  #probe(run: PeerIdentity, connection: Connection): void {
+  #probe(peer: PeerIdentity, connection: Connection): void {
     const timeoutMs = this.#options.settings.sessionTimeoutMs
     connection.request(describeReplicas, { partitions: [] }, { timeoutMs }).then(
       () => {
-        if (!this.#stopped && connection.isOpen) this.noteContact(run, connection)
+        if (!this.#stopped && connection.isOpen) this.recordContact(peer, connection)
       },
       () => {},
     )
@@ -182,7 +182,7 @@ export class BrokerSessions {
   }
 
   /** Drops the contacts of replaced incarnations. One with an open connection is dropped when that closes. */
-  #forgetEarlierRuns(image: ClusterImage): void {
+  #forgetOldIncarnations(image: ClusterImage): void {
     for (const { brokerId, incarnationId } of this.#registered.values()) {
       if (image.brokers.get(brokerId)?.incarnationId === incarnationId) continue
       if (this.#contacts.get(incarnationId)?.connection.isOpen === false) this.#contacts.delete(incarnationId)
@@ -195,31 +195,31 @@ export class BrokerSessions {
     const dueAtMs = this.#liveness.nextDueAtMs()
     if (dueAtMs === null || this.#stopped) return
     const { clock } = this.#options
-    this.#timer = setTimerAfterIo(clock, dueAtMs - clock.monotonicMs(), () => this.#fenceDue())
+    this.#timer = setTimerAfterIo(clock, dueAtMs - clock.monotonicMs(), () => this.#fenceExpired())
   }
 
-  #fenceDue(): void {
+  #fenceExpired(): void {
     this.#timer = null
     for (const due of this.#liveness.due(this.#options.clock.monotonicMs())) {
       // Stop tracking the broker, so that it is not fenced twice concurrently.
       this.#liveness.forget(due.brokerId)
-      const retry = (): void => this.#tryAgain(due)
-      this.#options.fence(due).then((done) => (done ? this.#watchAgain(due) : retry()), retry)
+      const retry = (): void => this.#retryFencing(due)
+      this.#options.fence(due).then((done) => (done ? this.#trackAgain(due) : retry()), retry)
     }
     this.#schedule()
   }
 
   /** If the broker was unfenced again in the same commit, no image showed it as fenced, and it needs a new session. */
-  #watchAgain({ brokerId }: DueBroker): void {
-    const broker = this.#watched.get(brokerId)
+  #trackAgain({ brokerId }: DueBroker): void {
+    const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
     this.#track(broker)
     this.#schedule()
   }
 
   /** Retries a failed fencing after the disconnect grace period, but no sooner than RETRY_PAUSE_MIN_MS. */
-  #tryAgain({ brokerId, brokerEpoch }: DueBroker): void {
-    const broker = this.#watched.get(brokerId)
+  #retryFencing({ brokerId, brokerEpoch }: DueBroker): void {
+    const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)

@@ -36,7 +36,7 @@ import type {
   ControllerEnvironment,
   ControllerSettings,
 } from './controller-environment.ts'
-import { privateOnceUsersExist } from './credential-secrecy.ts'
+import { restrictWhenUsersExist } from './credential-secrecy.ts'
 import { ClusterFormation } from './formation.ts'
 import type { Formation, Membership } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
@@ -139,7 +139,7 @@ export class ControllerNode {
     const membership = await this.#formation.load()
     this.#isLoaded = true
     if (membership !== null) {
-      await this.#enter(membership)
+      await this.#joinQuorum(membership)
       return
     }
     this.#forming = this.#form().catch((error: unknown) => {
@@ -157,35 +157,37 @@ export class ControllerNode {
 
   addHandlers(router: Pick<Router, 'handle'>): void {
     this.#addQuorumHandlers(router)
-    addAccessHandlers(router, { ...this.#options, controller: () => this.#member().controller })
-    router.handle(registerBroker, (call) => this.#member().brokers.registerBroker(call))
-    router.handle(brokerHeartbeat, (call) => this.#member().brokers.brokerHeartbeat(call))
-    router.handle(alterPartition, (call) => this.#member().brokers.alterPartition(call))
-    router.handle(allocateProducerIds, (call) => this.#member().brokers.allocateProducerIds(call))
-    router.handle(fetchMetadata, (call) => this.#member().brokers.fetchMetadata(call))
-    router.handle(fetchSnapshot, (call) => this.#member().brokers.fetchSnapshot(call))
-    router.handle(createTopic, (call) => this.#member().admin.createTopic(call))
-    router.handle(createOffsetsTopic, (call) => this.#member().admin.createOffsetsTopic(call))
-    router.handle(createPartitions, (call) => this.#member().admin.createPartitions(call))
-    router.handle(changeTopic, (call) => this.#member().admin.changeTopic(call))
-    router.handle(deleteTopic, (call) => this.#member().admin.deleteTopic(call))
-    router.handle(alterConfigs, (call) => this.#member().admin.alterConfigs(call))
-    router.handle(electLeaders, (call) => this.#member().admin.electLeaders(call))
-    router.handle(changeReplicaRole, (call) => this.#member().admin.changeReplicaRole(call))
+    addAccessHandlers(router, { ...this.#options, controller: () => this.#requireVoter().controller })
+    router.handle(registerBroker, (call) => this.#requireVoter().brokers.registerBroker(call))
+    router.handle(brokerHeartbeat, (call) => this.#requireVoter().brokers.brokerHeartbeat(call))
+    router.handle(alterPartition, (call) => this.#requireVoter().brokers.alterPartition(call))
+    router.handle(allocateProducerIds, (call) => this.#requireVoter().brokers.allocateProducerIds(call))
+    router.handle(fetchMetadata, (call) => this.#requireVoter().brokers.fetchMetadata(call))
+    router.handle(fetchSnapshot, (call) => this.#requireVoter().brokers.fetchSnapshot(call))
+    router.handle(createTopic, (call) => this.#requireVoter().admin.createTopic(call))
+    router.handle(createOffsetsTopic, (call) => this.#requireVoter().admin.createOffsetsTopic(call))
+    router.handle(createPartitions, (call) => this.#requireVoter().admin.createPartitions(call))
+    router.handle(changeTopic, (call) => this.#requireVoter().admin.changeTopic(call))
+    router.handle(deleteTopic, (call) => this.#requireVoter().admin.deleteTopic(call))
+    router.handle(alterConfigs, (call) => this.#requireVoter().admin.alterConfigs(call))
+    router.handle(electLeaders, (call) => this.#requireVoter().admin.electLeaders(call))
+    router.handle(changeReplicaRole, (call) => this.#requireVoter().admin.changeReplicaRole(call))
     router.handle(alterPartitionReassignments, (call) =>
-      this.#member().admin.alterPartitionReassignments(call),
+      this.#requireVoter().admin.alterPartitionReassignments(call),
     )
-    router.handle(listPartitionReassignments, (call) => this.#member().admin.listPartitionReassignments(call))
-    router.handle(readMetadataLog, (call) => this.#member().admin.readMetadataLog(call))
-    router.handle(cordonBroker, (call) => this.#member().admin.cordonBroker(call))
-    router.handle(unregisterBroker, (call) => this.#member().admin.unregisterBroker(call))
+    router.handle(listPartitionReassignments, (call) =>
+      this.#requireVoter().admin.listPartitionReassignments(call),
+    )
+    router.handle(readMetadataLog, (call) => this.#requireVoter().admin.readMetadataLog(call))
+    router.handle(cordonBroker, (call) => this.#requireVoter().admin.cordonBroker(call))
+    router.handle(unregisterBroker, (call) => this.#requireVoter().admin.unregisterBroker(call))
   }
 
   #addQuorumHandlers(router: Pick<Router, 'handle'>): void {
-    router.handle(describeQuorum, (call) => this.#member().quorum.describe(call))
-    router.handle(addVoter, (call) => this.#member().quorum.addVoter(call))
-    router.handle(removeVoter, (call) => this.#member().quorum.removeVoter(call))
-    router.handle(transferController, (call) => this.#member().quorum.transfer(call))
+    router.handle(describeQuorum, (call) => this.#requireVoter().quorum.describe(call))
+    router.handle(addVoter, (call) => this.#requireVoter().quorum.addVoter(call))
+    router.handle(removeVoter, (call) => this.#requireVoter().quorum.removeVoter(call))
+    router.handle(transferController, (call) => this.#requireVoter().quorum.transfer(call))
     router.handle(raftMessage, (call) => this.#voter?.quorum.raftMessage(call) ?? null)
     router.handle(findController, () => ({
       body: {
@@ -194,11 +196,11 @@ export class ControllerNode {
         wallMs: Math.max(0, this.#options.clock.wallMs()),
       },
     }))
-    router.handle(quorumProbe, () => ({ body: this.#answerProbe() }))
+    router.handle(quorumProbe, () => ({ body: this.#handleProbe() }))
   }
 
   /** @throws VltavaError NOT_CONTROLLER if this node is not a running member of the quorum */
-  #member(): Voter {
+  #requireVoter(): Voter {
     if (this.#voter !== null && !this.#stopped) return this.#voter
     const why = this.#stopped
       ? 'is stopping'
@@ -208,18 +210,18 @@ export class ControllerNode {
     throw new VltavaError('NOT_CONTROLLER', `Node ${this.#options.nodeId} ${why}.`)
   }
 
-  #answerProbe(): ResponseOf<typeof quorumProbe> {
+  #handleProbe(): ResponseOf<typeof quorumProbe> {
     // Until the data directory is loaded, this node would wrongly look empty.
     if (!this.#isLoaded) throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
-    return this.#formation.answer()
+    return this.#formation.probeResponse()
   }
 
   async #form(): Promise<void> {
     const membership = await this.#formation.run()
-    if (membership !== null) await this.#enter(membership)
+    if (membership !== null) await this.#joinQuorum(membership)
   }
 
-  async #enter({ formation, takesPart }: Membership): Promise<void> {
+  async #joinQuorum({ formation, takesPart }: Membership): Promise<void> {
     if (takesPart) {
       const { directory, settings } = this.#options
       const snapshotFiles = new SnapshotFiles({ ...this.#options, path: metadataPathOf(directory) })
@@ -251,12 +253,12 @@ export class ControllerNode {
       incarnationId,
       directoryId: directory.directoryId,
       url,
-      listed: voters.map((listed) => listed.nodeId),
+      configuredVoters: voters.map((listed) => listed.nodeId),
       settings,
       connectPeer,
       ...parts,
     })
-    voter.controller.onImage(privateOnceUsersExist(this.#options, metadataPathOf(directory)))
+    voter.controller.onImage(restrictWhenUsersExist(this.#options, metadataPathOf(directory)))
     voter.controller.onImage((image) => {
       directory.noteMetadataVersion(image.metadataVersion)
       for (const listener of [...this.#imageListeners]) listener(image)

@@ -27,9 +27,9 @@ import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 import { PendingCommands } from './pending-commands.ts'
 import type { RaftDriver, StateMachine } from './raft-driver.ts'
 import type { RaftPeers } from './raft-peers.ts'
-import { refusalOf } from './refusals.ts'
+import { proposalError } from './refusals.ts'
 import type { LoadedSnapshot, SnapshotFiles } from './snapshot-files.ts'
-import { SnapshotMaker } from './snapshot-maker.ts'
+import { SnapshotGenerator } from './snapshot-maker.ts'
 
 export interface ControllerOptions {
   readonly environment: ControllerEnvironment
@@ -60,7 +60,7 @@ export class Controller implements StateMachine {
   readonly committedLog: CommittedLog
   readonly #options: ControllerOptions
   readonly #driver: () => RaftDriver
-  readonly #maker: SnapshotMaker
+  readonly #snapshotGenerator: SnapshotGenerator
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #image: ClusterImage = EMPTY_IMAGE
   #active: ActiveTerm | null = null
@@ -75,11 +75,11 @@ export class Controller implements StateMachine {
       this.committedLog.restore(options.loaded.snapshot)
       this.#checkCluster()
     }
-    this.#maker = new SnapshotMaker({
+    this.#snapshotGenerator = new SnapshotGenerator({
       ...options.environment,
       ...options.settings,
       files: options.snapshotFiles,
-      onMade: (snapshot) => {
+      onWritten: (snapshot) => {
         const lastDropped = driver().compact(snapshot)
         if (lastDropped !== null) this.committedLog.compact(snapshot, lastDropped)
       },
@@ -93,12 +93,12 @@ export class Controller implements StateMachine {
 
   /** The metadata version that a node must support to read the log, including uncommitted records. */
   get metadataVersion(): number {
-    return this.#newestImage.metadataVersion
+    return this.#latestImage.metadataVersion
   }
 
   /** The nodes that cannot read metadata of this version. */
   nodesBelow(version: number): readonly NodeId[] {
-    return nodesBelow(this.#newestImage, version, this.#otherMembers())
+    return nodesBelow(this.#latestImage, version, this.#otherMembers())
   }
 
   /** A node's URL from its voter entry, falling back to its broker registration. */
@@ -129,7 +129,7 @@ export class Controller implements StateMachine {
     this.#image = decodeSnapshot(snapshot, environment.cpu)
     if (snapshot.voters !== undefined) assertSameVoters(this.#image, snapshot.voters)
     this.committedLog.restore(snapshot)
-    this.#maker.restartInterval()
+    this.#snapshotGenerator.restartInterval()
     environment.log.info('metadata-snapshot-installed', { index: snapshot.index, term: snapshot.term })
     this.#publishImage()
   }
@@ -142,11 +142,11 @@ export class Controller implements StateMachine {
       if (entry.voters !== undefined) assertSameVoters(this.#image, entry.voters)
     }
     this.#checkCluster()
-    this.#maker.makeIfDue(entries, { image: this.#image, term: entries.at(-1)!.term })
+    this.#snapshotGenerator.maybeSnapshot(entries, { image: this.#image, term: entries.at(-1)!.term })
     const active = this.#active
     if (active !== null) {
       for (const { index, term } of entries) active.pending.settleUpTo(index, term)
-      active.sessions.follow(this.#image)
+      active.sessions.onImage(this.#image)
     }
     this.#publishImage()
   }
@@ -170,7 +170,7 @@ export class Controller implements StateMachine {
     const { speculative, pending } = active
     let outcome: Decision<Response> | VltavaError
     try {
-      const context = this.#contextOf(speculative)
+      const context = this.#decisionContext(speculative)
       const decision = decide(context)
       outcome = { ...decision, records: readableRecords(decision.records, context.nodesBelow) }
     } catch (thrown) {
@@ -219,11 +219,11 @@ export class Controller implements StateMachine {
   async stop(): Promise<void> {
     if (this.#active !== null) this.#stepDown()
     this.#imageListeners.clear()
-    await this.#maker.stop()
+    await this.#snapshotGenerator.stop()
   }
 
   /** The speculative image on the active controller, otherwise the committed one. */
-  get #newestImage(): ClusterImage {
+  get #latestImage(): ClusterImage {
     return this.#active?.speculative.image ?? this.#image
   }
 
@@ -240,7 +240,7 @@ export class Controller implements StateMachine {
     this.#checkCluster()
     this.committedLog.wakeAll()
     for (const listener of [...this.#imageListeners]) listener(this.#image)
-    this.#active?.balancer.follow(this.#image)
+    this.#active?.balancer.onImage(this.#image)
   }
 
   #checkCluster(): void {
@@ -252,7 +252,7 @@ export class Controller implements StateMachine {
     )
   }
 
-  #contextOf(speculative: SpeculativeImage): DecisionContext {
+  #decisionContext(speculative: SpeculativeImage): DecisionContext {
     const { image, nextOffset } = speculative
     return {
       image,
@@ -277,7 +277,7 @@ export class Controller implements StateMachine {
     const preview = speculative.preview(records)
     const result = this.#driver().propose(data, voterChange)
     if (result.kind === 'not-leader') throw this.notController()
-    if (result.kind !== 'accepted') throw refusalOf(result)
+    if (result.kind !== 'accepted') throw proposalError(result)
     assertNext({ offset: speculative.nextOffset, term }, result)
     speculative.accept(preview)
   }

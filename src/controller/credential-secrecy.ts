@@ -10,11 +10,11 @@ const NONE = new Uint8Array(0)
 export function withoutCredentials(entry: Uint8Array | null): Uint8Array | null {
   const records = entry === null ? [] : decodeWire(metadataBatchSchema, entry)
   return records.some(({ type }) => type === 'user-changed')
-    ? encodeWire(metadataBatchSchema, records.map(masked))
+    ? encodeWire(metadataBatchSchema, records.map(redact))
     : entry
 }
 
-function masked(record: MetadataRecord): MetadataRecord {
+function redact(record: MetadataRecord): MetadataRecord {
   if (record.type !== 'user-changed') return record
   const credentials = record.credentials.map(({ mechanism, iterations }) => ({
     mechanism,
@@ -30,14 +30,14 @@ function masked(record: MetadataRecord): MetadataRecord {
  * Returns an image listener that makes the directory owner-only once the cluster has users. Until then the permissions stay,
  * since backups may run under another account. Some mounts do not support chmod, so a failure is only logged.
  */
-export function privateOnceUsersExist(
+export function restrictWhenUsersExist(
   { fileSystem, log }: Pick<ControllerEnvironment, 'fileSystem' | 'log'>,
   path: string,
 ): (image: Pick<ClusterImage, 'users'>) => void {
-  let isTried = false
+  let isAttempted = false
   return ({ users }) => {
-    if (isTried || users.size === 0) return
-    isTried = true
+    if (isAttempted || users.size === 0) return
+    isAttempted = true
     fileSystem.makePrivate?.(path).catch((error: unknown) => {
       log.warn('metadata-not-private', {
         path,

@@ -42,11 +42,9 @@ export class FormationFile {
       case 'ok':
         return this.#parse(content.data)
       case 'newer':
-        throw this.#refusal(`has version ${content.version}, which a later release wrote; start that release`)
+        throw this.#error(`has version ${content.version}, which a later release wrote; start that release`)
       case 'damaged':
-        throw this.#refusal(
-          `is damaged (${content.reason}); restore it, or start with an empty data directory`,
-        )
+        throw this.#error(`is damaged (${content.reason}); restore it, or start with an empty data directory`)
     }
   }
 
@@ -63,18 +61,18 @@ export class FormationFile {
     >
     const { clusterId, voters, isVoter, takesPart } = fields
     if (typeof isVoter !== 'boolean' || typeof takesPart !== 'boolean' || !Array.isArray(voters))
-      throw this.#refusal('does not hold a formation')
+      throw this.#error('does not hold a formation')
     const wireVoters = voters.map((voter: unknown) => (isObject(voter) ? Object.values(voter) : null))
     try {
       const formation = formationSchema.decode([clusterId, wireVoters], 'formation')
       return { formation, isVoter, takesPart }
     } catch (error) {
       if (!(error instanceof SchemaError)) throw error
-      throw this.#refusal(`does not hold a formation (${error.message})`)
+      throw this.#error(`does not hold a formation (${error.message})`)
     }
   }
 
-  #refusal(problem: string): VltavaError {
+  #error(problem: string): VltavaError {
     return new VltavaError('STORAGE_ERROR', `${this.#file.path} ${problem}.`, {
       definite: true,
       retriable: false,

@@ -15,14 +15,14 @@ import { type Formation, FormationFile, type Membership } from './formation-file
 
 const PROBE_TIMEOUT_MS = 1_000
 /** Maximum backoff between probe rounds, and thus the bootstrap delay after the last node has started. */
-const PAUSE_MAX_MS = 500
+const BACKOFF_MAX_MS = 500
 /** Minimum interval between identical warnings. */
 const WARNING_INTERVAL_MS = 10_000
 const CLUSTER_ID_BYTES = 16
 
-type ProbeAnswer = ResponseOf<typeof quorumProbe>
+type ProbeResponse = ResponseOf<typeof quorumProbe>
 
-interface Answer extends ProbeAnswer {
+interface PeerResponse extends ProbeResponse {
   readonly nodeId: NodeId
 }
 
@@ -43,7 +43,7 @@ export class ClusterFormation {
   readonly #file: FormationFile
   readonly #sleeper: Sleeper
   #membership: Membership | null = null
-  #warned = { text: '', atMs: 0 }
+  #lastWarning = { text: '', atMs: 0 }
 
   constructor(options: FormationOptions) {
     this.#options = options
@@ -82,7 +82,7 @@ export class ClusterFormation {
       const membership = await this.#attempt()
       if (membership !== null) return membership
       const { random } = this.#options.environment
-      await this.#sleeper.sleep(backoffMs({ attempt, maxMs: PAUSE_MAX_MS, random }))
+      await this.#sleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
     }
     return null
   }
@@ -96,7 +96,7 @@ export class ClusterFormation {
    * @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory has a cluster id but no formation file; reporting it as empty
    * could bootstrap a second cluster
    */
-  answer(): ProbeAnswer {
+  probeResponse(): ProbeResponse {
     const { directory, voters } = this.#options
     if (this.#membership === null && directory.clusterId !== null) {
       throw new VltavaError(
@@ -111,16 +111,16 @@ export class ClusterFormation {
   async #attempt(): Promise<Membership | null> {
     const { voters, nodeId } = this.#options
     const others = voters.filter((voter) => voter !== nodeId)
-    const answers = (await Promise.all(others.map((other) => this.#probe(other)))).filter(
-      (answer) => answer !== null,
+    const responses = (await Promise.all(others.map((other) => this.#probe(other)))).filter(
+      (response) => response !== null,
     )
     if (this.#sleeper.isStopped) return null
-    const formed = answers.filter(({ formation }) => formation !== null)
+    const formed = responses.filter(({ formation }) => formation !== null)
     if (formed.length > 0) return await this.#join(formed)
-    return await this.#formNew(answers)
+    return await this.#formNew(responses)
   }
 
-  async #probe(nodeId: NodeId): Promise<Answer | null> {
+  async #probe(nodeId: NodeId): Promise<PeerResponse | null> {
     const { connectPeer, directory, voters, environment } = this.#options
     try {
       const connection = await connectPeer(nodeId)
@@ -135,10 +135,12 @@ export class ClusterFormation {
   }
 
   /** Joins an existing cluster: as an initial voter, as a learner, or outside the quorum if the Raft state was lost. */
-  async #join(answers: readonly Answer[]): Promise<Membership | null> {
+  async #join(responses: readonly PeerResponse[]): Promise<Membership | null> {
     const { nodeId, directory } = this.#options
-    const formation = answers[0]!.formation!
-    const clusters = new Map(answers.map((answer) => [answer.formation!.clusterId, `node ${answer.nodeId}`]))
+    const formation = responses[0]!.formation!
+    const clusters = new Map(
+      responses.map((response) => [response.formation!.clusterId, `node ${response.nodeId}`]),
+    )
     if (directory.clusterId !== null) clusters.set(directory.clusterId, 'this directory')
     if (clusters.size > 1) {
       const shown = [...clusters].map(([clusterId, member]) => `${member} belongs to ${clusterId}`).join(', ')
@@ -154,19 +156,19 @@ export class ClusterFormation {
     // A directory with a cluster id but no formation file has lost data. It may have been a voter, so its votes may be lost too.
     const takesPart = directory.clusterId === null
     const membership = { formation, isVoter: isListed && takesPart, takesPart }
-    if (!membership.isVoter) this.#warnThatItDoesNotVote(membership)
-    return await this.#settle(membership)
+    if (!membership.isVoter) this.#warnNotVoter(membership)
+    return await this.#persist(membership)
   }
 
   /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
-  async #formNew(answers: readonly Answer[]): Promise<Membership | null> {
+  async #formNew(responses: readonly PeerResponse[]): Promise<Membership | null> {
     const { voters, nodeId, directory, environment } = this.#options
-    const disagreeing = answers.find((answer) => !sameMembers(answer.voters, voters))
+    const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
     if (disagreeing !== undefined) {
       this.#warn(
         'voter-lists-differ',
-        `No cluster is formed: this node was told the voters ${sorted(voters)}, node ${disagreeing.nodeId} was told ` +
-          `${sorted(disagreeing.voters)}. Give all nodes the same list.`,
+        `No cluster is formed: this node was told the voters ${formatIds(voters)}, node ${disagreeing.nodeId} was told ` +
+          `${formatIds(disagreeing.voters)}. Give all nodes the same list.`,
       )
       return null
     }
@@ -177,8 +179,8 @@ export class ClusterFormation {
       )
       return null
     }
-    if (answers.length < voters.length - 1 || voters.some((voter) => voter < nodeId)) return null
-    const directories = new Map(answers.map((answer) => [answer.nodeId, answer.directoryId]))
+    if (responses.length < voters.length - 1 || voters.some((voter) => voter < nodeId)) return null
+    const directories = new Map(responses.map((response) => [response.nodeId, response.directoryId]))
     directories.set(nodeId, directory.directoryId)
     if (new Set(directories.values()).size < voters.length) {
       this.#warn(
@@ -193,10 +195,10 @@ export class ClusterFormation {
       clusterId: toBase64Url(clusterId),
       voters: voters.map((voter) => ({ nodeId: voter, directoryId: directories.get(voter)! })),
     }
-    return await this.#settle({ formation, isVoter: true, takesPart: true })
+    return await this.#persist({ formation, isVoter: true, takesPart: true })
   }
 
-  async #settle(membership: Membership): Promise<Membership> {
+  async #persist(membership: Membership): Promise<Membership> {
     // Write order: hard state, formation, cluster id. If a later file exists without an earlier one, data was lost.
     if (membership.takesPart) await this.#options.prepareToVote()
     await this.#file.write(membership)
@@ -216,7 +218,7 @@ export class ClusterFormation {
     this.#membership = membership
   }
 
-  #warnThatItDoesNotVote({ takesPart }: Membership): void {
+  #warnNotVoter({ takesPart }: Membership): void {
     const { environment, directory, nodeId } = this.#options
     environment.log.warn('not-a-voter', {
       directoryId: directory.directoryId,
@@ -231,12 +233,12 @@ export class ClusterFormation {
 
   #warn(event: string, reason: string): void {
     const nowMs = this.#options.environment.clock.monotonicMs()
-    if (this.#warned.text === reason && nowMs - this.#warned.atMs < WARNING_INTERVAL_MS) return
-    this.#warned = { text: reason, atMs: nowMs }
+    if (this.#lastWarning.text === reason && nowMs - this.#lastWarning.atMs < WARNING_INTERVAL_MS) return
+    this.#lastWarning = { text: reason, atMs: nowMs }
     this.#options.environment.log.warn(event, { reason })
   }
 }
 
-function sorted(voters: readonly NodeId[]): string {
+function formatIds(voters: readonly NodeId[]): string {
   return `[${voters.toSorted((a, b) => a - b).join(', ')}]`
 }

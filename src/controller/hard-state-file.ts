@@ -33,11 +33,11 @@ export class HardStateFile {
       case 'ok':
         return this.#parse(content.data)
       case 'absent':
-        throw this.#refusal('is missing')
+        throw this.#error('is missing')
       case 'newer':
-        throw this.#refusal(`has version ${content.version}, which a later release wrote`)
+        throw this.#error(`has version ${content.version}, which a later release wrote`)
       case 'damaged':
-        throw this.#refusal(`is damaged: ${content.reason}`)
+        throw this.#error(`is damaged: ${content.reason}`)
     }
   }
 
@@ -51,10 +51,10 @@ export class HardStateFile {
       const { term, votedFor } = data as { readonly term?: unknown; readonly votedFor?: unknown }
       if (isCount(term) && (votedFor === null || isCount(votedFor))) return { term, votedFor }
     }
-    throw this.#refusal('does not hold a term and a vote')
+    throw this.#error('does not hold a term and a vote')
   }
 
-  #refusal(problem: string): VltavaError {
+  #error(problem: string): VltavaError {
     const detail =
       `${this.#file.path} ${problem}. Without it this node could vote twice in one term, so it does not start. ` +
       'Restore the file, or start with an empty data directory: the node then comes back without a vote.'

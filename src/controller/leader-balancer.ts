@@ -6,11 +6,11 @@ import { hasLeadershipsToReturn } from '../metadata/decisions/decide-elect-leade
 import type { ControllerSettings } from './controller-environment.ts'
 
 /** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */
-const QUIET_MS = 5_000
+const DEBOUNCE_MS = 5_000
 /** The debounce delay while some broker is down, as during a rolling restart. */
-const QUIET_WITHOUT_ALL_MS = 30_000
+const DEBOUNCE_DEGRADED_MS = 30_000
 /** Maximum debounce delay. The delay doubles after each rebalance, in case a broker is flapping. */
-const QUIET_MAX_MS = 60_000
+const DEBOUNCE_MAX_MS = 60_000
 
 export interface LeaderBalancerOptions {
   readonly clock: Clock
@@ -25,29 +25,29 @@ export class LeaderBalancer {
   #image: ClusterImage
   #timer: Timer | null = null
   #intervalMs = 0
-  #quietTimer: Timer | null = null
-  #quietMs = QUIET_MS
+  #debounceTimer: Timer | null = null
+  #debounceMs = DEBOUNCE_MS
 
   /** The first rebalance is delayed, because a new active controller has few heartbeats from its brokers yet. */
   constructor(options: LeaderBalancerOptions, image: ClusterImage) {
     this.#options = options
     this.#image = image
     this.#schedule()
-    this.#waitForQuiet()
+    this.#debounce()
   }
 
   /** Call with each committed image. Restarts the timers if the interval or a broker changed. */
-  follow(image: ClusterImage): void {
+  onImage(image: ClusterImage): void {
     const { brokers } = this.#image
     this.#image = image
-    const isOtherInterval = this.#options.settings.balanceIntervalMs !== this.#intervalMs
-    if (isOtherInterval) this.#schedule()
-    if (isOtherInterval || image.brokers !== brokers) this.#waitForQuiet()
+    const intervalChanged = this.#options.settings.balanceIntervalMs !== this.#intervalMs
+    if (intervalChanged) this.#schedule()
+    if (intervalChanged || image.brokers !== brokers) this.#debounce()
   }
 
   stop(): void {
     this.#timer?.cancel()
-    this.#quietTimer?.cancel()
+    this.#debounceTimer?.cancel()
   }
 
   #schedule(): void {
@@ -56,22 +56,22 @@ export class LeaderBalancer {
     this.#intervalMs = settings.balanceIntervalMs
     if (this.#intervalMs === 0) return
     this.#timer = clock.setTimer(this.#intervalMs, () => {
-      this.#quietMs = QUIET_MS
+      this.#debounceMs = DEBOUNCE_MS
       this.#schedule()
       balance()
     })
   }
 
-  #waitForQuiet(): void {
-    this.#quietTimer?.cancel()
+  #debounce(): void {
+    this.#debounceTimer?.cancel()
     if (this.#intervalMs === 0) return
-    const isComplete = [...this.#image.brokers.values()].every(isActive)
-    const pauseMs = Math.max(this.#quietMs, isComplete ? QUIET_MS : QUIET_WITHOUT_ALL_MS)
-    this.#quietTimer = this.#options.clock.setTimer(pauseMs, () => {
+    const allActive = [...this.#image.brokers.values()].every(isActive)
+    const pauseMs = Math.max(this.#debounceMs, allActive ? DEBOUNCE_MS : DEBOUNCE_DEGRADED_MS)
+    this.#debounceTimer = this.#options.clock.setTimer(pauseMs, () => {
       if (!hasLeadershipsToReturn(this.#image)) return
-      this.#quietMs = Math.min(this.#quietMs * 2, QUIET_MAX_MS)
+      this.#debounceMs = Math.min(this.#debounceMs * 2, DEBOUNCE_MAX_MS)
       // Check again later for preferred replicas that are not in the ISR yet.
-      this.#waitForQuiet()
+      this.#debounce()
       this.#options.balance()
     })
   }

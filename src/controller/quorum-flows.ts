@@ -13,11 +13,11 @@ import type { raftMessage } from '../protocol/quorum.ts'
 import type { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
 import { type Message, raftMessageSchema } from '../raft/messages.ts'
 import { SchemaError } from '../schema/schema.ts'
-import { identityOf } from './broker-flows.ts'
+import { peerIdentity } from './broker-flows.ts'
 import type { Controller } from './controller.ts'
 import type { RaftDriver } from './raft-driver.ts'
 import type { RaftPeers } from './raft-peers.ts'
-import { transferRefusalOf } from './refusals.ts'
+import { transferError } from './refusals.ts'
 
 /** Polling interval while waiting for a leadership transfer. */
 const TRANSFER_POLL_MS = 5
@@ -33,7 +33,7 @@ export interface QuorumFlowsOptions {
   readonly log: Log
 }
 
-type Answer<A> = Promise<{ readonly body: ResponseOf<A> }>
+type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 type Member = ResponseOf<typeof describeQuorum>['members'][number]
 
 export class QuorumFlows {
@@ -51,10 +51,10 @@ export class QuorumFlows {
   }
 
   /** A linearizable read: the response reflects everything committed before the request arrived (RAFT-31). */
-  async describe({ body }: Call<typeof describeQuorum>): Answer<typeof describeQuorum> {
+  async describe({ body }: Call<typeof describeQuorum>): Reply<typeof describeQuorum> {
     const { controller, driver, nodeId } = this.#options
-    this.#demandActive()
-    await driver.confirmNewest(body.timeoutMs)
+    this.#requireActive()
+    await driver.readBarrier(body.timeoutMs)
     const { term } = driver
     return {
       body: {
@@ -68,8 +68,8 @@ export class QuorumFlows {
     }
   }
 
-  async addVoter({ body }: Call<typeof addVoter>): Answer<typeof addVoter> {
-    this.#demandActive()
+  async addVoter({ body }: Call<typeof addVoter>): Reply<typeof addVoter> {
+    this.#requireActive()
     const { driver, peers } = this.#options
     const { nodeId } = body
     const directoryId = body.directoryId ?? driver.followers.find(({ id }) => id === nodeId)?.directoryId
@@ -83,8 +83,8 @@ export class QuorumFlows {
     return await this.#change('add', { ...body, directoryId, url: peers.urlOf(nodeId) })
   }
 
-  async removeVoter({ body }: Call<typeof removeVoter>): Answer<typeof removeVoter> {
-    this.#demandActive()
+  async removeVoter({ body }: Call<typeof removeVoter>): Reply<typeof removeVoter> {
+    this.#requireActive()
     const { nodeId } = body
     const { voters } = this.#options.controller.image
     const directoryId = body.directoryId ?? voters.find((voter) => voter.nodeId === nodeId)?.directoryId
@@ -94,17 +94,17 @@ export class QuorumFlows {
     return await this.#change('remove', { ...body, directoryId, url: null })
   }
 
-  async transfer({ body }: Call<typeof transferController>): Answer<typeof transferController> {
+  async transfer({ body }: Call<typeof transferController>): Reply<typeof transferController> {
     const { controller, driver, clock, log } = this.#options
-    this.#demandActive()
+    this.#requireActive()
     const { nodeId, timeoutMs } = body
     const result = driver.transferLeadership(nodeId)
     if (result.kind === 'not-leader') throw controller.notController()
-    if (result.kind === 'refused') throw transferRefusalOf(result, nodeId)
+    if (result.kind === 'refused') throw transferError(result, nodeId)
     log.info('controller-transfer', { to: nodeId, term: driver.term })
     const deadlineMs = clock.monotonicMs() + timeoutMs
     while (driver.leader !== nodeId) {
-      if (driver.isLeader && driver.transferringTo !== nodeId) throw gaveUp(nodeId)
+      if (driver.isLeader && driver.transferringTo !== nodeId) throw transferAborted(nodeId)
       if (clock.monotonicMs() >= deadlineMs) {
         throw new VltavaError('REQUEST_TIMED_OUT', `Node ${nodeId} did not lead within ${timeoutMs} ms.`)
       }
@@ -120,7 +120,7 @@ export class QuorumFlows {
    */
   raftMessage({ body, connection }: Call<typeof raftMessage>): null {
     const { nodeId, driver, peers, log } = this.#options
-    const sender = identityOf(connection).nodeId
+    const sender = peerIdentity(connection).nodeId
     const message = decodeMessage(body.message)
     if (message.from !== sender || message.to !== nodeId) {
       const { type, from, to } = message
@@ -130,7 +130,7 @@ export class QuorumFlows {
         `Node ${sender} sent a message from ${from} to ${to} to ${nodeId}.`,
       )
     }
-    if (body.url !== null) peers.noteUrl(sender, body.url)
+    if (body.url !== null) peers.recordUrl(sender, body.url)
     driver.step({ ...message, directoryId: body.directoryId })
     return null
   }
@@ -177,16 +177,16 @@ export class QuorumFlows {
         isCaughtUp: follower.isCaughtUp,
       }),
     )
-    const heard = [own, ...followers]
-    const unheard = controller.image.voters
-      .filter((voter) => !heard.some((member) => member.directoryId === voter.directoryId))
+    const known = [own, ...followers]
+    const missing = controller.image.voters
+      .filter((voter) => !known.some((member) => member.directoryId === voter.directoryId))
       .map((voter): Member => ({ ...voter, isVoter: true, endOffset: 0, silentMs: null, isCaughtUp: false }))
-    return [...heard, ...unheard]
+    return [...known, ...missing]
       .toSorted((a, b) => Number(b.isVoter) - Number(a.isVoter) || a.nodeId - b.nodeId)
       .slice(0, QUORUM_MEMBERS_MAX)
   }
 
-  #demandActive(): void {
+  #requireActive(): void {
     const { controller } = this.#options
     if (controller.activeTerm === null) throw controller.notController()
   }
@@ -208,7 +208,7 @@ function decodeMessage(wire: unknown): Message {
   }
 }
 
-function gaveUp(nodeId: NodeId): VltavaError {
+function transferAborted(nodeId: NodeId): VltavaError {
   return new VltavaError(
     'REQUEST_TIMED_OUT',
     `Node ${nodeId} did not take over in time, so this controller goes on. See with "vltava quorum describe" whether it answers ` +

@@ -62,7 +62,7 @@ export interface RaftDriverOptions {
   readonly clock: Clock
   readonly log: Log
   readonly process: Process
-  readonly peers: Pick<RaftPeers, 'send' | 'follow'>
+  readonly peers: Pick<RaftPeers, 'send' | 'setVoters'>
   readonly stateMachine: StateMachine
   /** A leader steps down when one write to its own disk takes this long. */
   readonly diskStallMs: number
@@ -87,13 +87,13 @@ export class RaftDriver {
   /** When the in-flight write started. */
   #writingSinceMs = 0
   /** Whether the last write failed and is being retried. */
-  #isStuck = false
+  #isWriteFailing = false
   readonly #sleeper: Sleeper
   readonly #reads: PendingReads
   #flushing = false
   #stopped = false
   /** The voter set last passed to RaftPeers. */
-  #followedVoters: VoterSet | null = null
+  #lastVoterSet: VoterSet | null = null
   /** Fires when the Raft node's next tick is due. */
   readonly #wakeTimer: WakeTimer
   /** The tick scheduled to run after pending socket input; null if none. */
@@ -161,15 +161,15 @@ export class RaftDriver {
   }
 
   step(message: Received): void {
-    this.#act(() => this.#node.step(message, this.#nowMs()))
+    this.#drive(() => this.#node.step(message, this.#nowMs()))
   }
 
   linkOpened(peer: number): void {
-    this.#act(() => this.#node.linkOpened(peer, this.#nowMs()))
+    this.#drive(() => this.#node.linkOpened(peer, this.#nowMs()))
   }
 
   linkClosed(peer: number): void {
-    this.#act(() => this.#node.linkClosed(peer, this.#nowMs()))
+    this.#drive(() => this.#node.linkClosed(peer, this.#nowMs()))
   }
 
   /**
@@ -197,7 +197,7 @@ export class RaftDriver {
    * Linearizable read barrier: resolves once the state machine has applied everything committed before this call.
    * @throws VltavaError NOT_CONTROLLER, REQUEST_TIMED_OUT, SERVER_BUSY
    */
-  async confirmNewest(timeoutMs: number): Promise<void> {
+  async readBarrier(timeoutMs: number): Promise<void> {
     if (this.#stopped) throw new VltavaError('NOT_CONTROLLER', 'This node is stopping.')
     const result = this.#node.readIndex(this.#nowMs())
     if (result.kind === 'not-leader') throw new VltavaError('NOT_CONTROLLER')
@@ -224,7 +224,8 @@ export class RaftDriver {
     if (this.#flushing || this.#stopped) return
     this.#flushing = true
     try {
-      for (let ready = this.#node.ready(); ready !== null; ready = this.#node.ready()) this.#carryOut(ready)
+      for (let ready = this.#node.ready(); ready !== null; ready = this.#node.ready())
+        this.#processReady(ready)
     } catch (error) {
       this.#fail('the metadata log contradicts itself', error)
     } finally {
@@ -234,12 +235,12 @@ export class RaftDriver {
     if (this.#stopped) return
     if (this.#nextTick === null) this.#wakeTimer.arm(this.#node.dueMs)
     this.#options.stateMachine.updateRole()
-    this.#followVoters()
+    this.#updatePeers()
   }
 
   /** Hands leadership to the most up-to-date voter and stops applying entries. Resolves after the in-flight write. */
   async stop(): Promise<void> {
-    this.#act(() => this.#node.resign(this.#nowMs()))
+    this.#drive(() => this.#node.resign(this.#nowMs()))
     this.#stopped = true
     this.#reads.failAll()
     this.#cancelTick()
@@ -247,14 +248,14 @@ export class RaftDriver {
     await this.#writing
   }
 
-  #followVoters(): void {
+  #updatePeers(): void {
     const { voterSet } = this.#node
-    if (this.#followedVoters === voterSet) return
-    this.#followedVoters = voterSet
-    this.#options.peers.follow(voterSet.ids)
+    if (this.#lastVoterSet === voterSet) return
+    this.#lastVoterSet = voterSet
+    this.#options.peers.setVoters(voterSet.ids)
   }
 
-  #act(change: () => void): void {
+  #drive(change: () => void): void {
     if (this.#stopped) return
     try {
       change()
@@ -268,7 +269,7 @@ export class RaftDriver {
 
   #tick(): void {
     this.#nextTick = null
-    this.#act(() => {
+    this.#drive(() => {
       if (this.#writing !== null && this.#nowMs() - this.#writingSinceMs >= this.#options.diskStallMs) {
         this.#resignForDisk()
       }
@@ -289,7 +290,7 @@ export class RaftDriver {
     this.#node.resign(this.#nowMs())
   }
 
-  #carryOut(ready: Ready): void {
+  #processReady(ready: Ready): void {
     const { peers, stateMachine } = this.#options
     for (const message of ready.messages) peers.send(message)
     if (ready.persistToken !== null || ready.messagesAfterPersist.length > 0) {
@@ -321,13 +322,13 @@ export class RaftDriver {
         }
         this.#unwritten.unshift(withoutMessages(readys))
         this.#mustCompact ||= mustCompact
-        this.#becomeStuck(error)
+        this.#onWriteFailed(error)
         await this.#sleeper.sleep(WRITE_RETRY_MS)
         continue
       }
       if (this.#stopped) return
-      this.#isStuck = false
-      this.#confirmWritten(readys)
+      this.#isWriteFailing = false
+      this.#onPersisted(readys)
       if (mustCompact && !(await this.#compactStore())) return
     }
     this.#writing = null
@@ -355,10 +356,10 @@ export class RaftDriver {
    * Handles a transient write failure. Until a write succeeds, this node neither votes nor acknowledges entries, and a leader
    * resigns immediately. The process keeps running, since a restart would not help.
    */
-  #becomeStuck(error: unknown): void {
-    if (this.#node.role === 'leader') this.#act(() => this.#node.resign(this.#nowMs()))
-    if (this.#isStuck) return
-    this.#isStuck = true
+  #onWriteFailed(error: unknown): void {
+    if (this.#node.role === 'leader') this.#drive(() => this.#node.resign(this.#nowMs()))
+    if (this.#isWriteFailing) return
+    this.#isWriteFailing = true
     this.#options.log.error('metadata-log-stuck', {
       error,
       advice:
@@ -367,13 +368,13 @@ export class RaftDriver {
   }
 
   /** Sends the messages that waited for these writes, and reports the completion to the Raft node. */
-  #confirmWritten(readys: readonly Ready[]): void {
+  #onPersisted(readys: readonly Ready[]): void {
     const token = lastTokenOf(readys)
     for (const { messagesAfterPersist } of readys) {
       for (const message of messagesAfterPersist) this.#options.peers.send(message)
     }
     // The last token covers the earlier ones, since it refers to the end of the whole log.
-    if (token !== null) this.#act(() => this.#node.persisted(token, this.#nowMs()))
+    if (token !== null) this.#drive(() => this.#node.persisted(token, this.#nowMs()))
   }
 
   #fail(reason: string, error: unknown): void {

@@ -75,9 +75,10 @@ export class RaftLogStore implements RaftStore {
     const log = await directory.openMetadataLog({ settings: { ...METADATA_LOG_SETTINGS, segmentBytes } })
     this.#log = log
     const baseIndex = loaded?.snapshot.index ?? 0
-    if (log.logStartOffset > baseIndex) throw this.#gap(log.logStartOffset, baseIndex)
+    if (log.logStartOffset > baseIndex) throw this.#gapError(log.logStartOffset, baseIndex)
     // The node crashed after storing the leader's snapshot but before deleting the old log.
-    if (loaded !== null && !holds(log, loaded.snapshot)) await log.truncateFullyAndStartAt(baseIndex)
+    if (loaded !== null && !continuesSnapshot(log, loaded.snapshot))
+      await log.truncateFullyAndStartAt(baseIndex)
     return { hardState, loaded, entries: await this.#readEntries(log, baseIndex) }
   }
 
@@ -91,14 +92,14 @@ export class RaftLogStore implements RaftStore {
       // Validate the snapshot while the old log still exists. If it is corrupt, the node fails and refetches it after a restart.
       decodeSnapshot(snapshot, this.#options.environment.cpu)
       await this.#options.snapshots.write(snapshot, [snapshot.data])
-      await this.#opened().truncateFullyAndStartAt(snapshot.index)
+      await this.#requireLog().truncateFullyAndStartAt(snapshot.index)
     }
     if (entries.length === 0) return
-    const log = this.#opened()
+    const log = this.#requireLog()
     const startOffset = entries[0]!.index - 1
     if (startOffset < log.logEndOffset) await log.truncateTo(startOffset)
     assert(log.logEndOffset === startOffset, `entry ${startOffset + 1} leaves a gap in the metadata log`)
-    const { written } = log.appendAsFollower(concatBytes(entries.map((entry) => this.#batchOf(entry))))
+    const { written } = log.appendAsFollower(concatBytes(entries.map((entry) => this.#encodeEntry(entry))))
     await written
     await log.flush()
   }
@@ -106,10 +107,10 @@ export class RaftLogStore implements RaftStore {
   /** Deletes all but the two latest snapshots, and the segments that neither needs. Must not run concurrently with `persist`. */
   async compact(): Promise<void> {
     const index = await this.#options.snapshots.removeOld()
-    await this.#opened().trimSegmentsTo(index)
+    await this.#requireLog().trimSegmentsTo(index)
   }
 
-  #gap(logStart: number, snapshotIndex: number): VltavaError {
+  #gapError(logStart: number, snapshotIndex: number): VltavaError {
     const detail =
       `The metadata log begins behind offset ${logStart}, but ` +
       (snapshotIndex === 0
@@ -120,12 +121,12 @@ export class RaftLogStore implements RaftStore {
     return new VltavaError('STORAGE_ERROR', detail, { definite: true, retriable: false })
   }
 
-  #opened(): PartitionLog {
+  #requireLog(): PartitionLog {
     assert(this.#log !== null, 'the metadata log is not open')
     return this.#log
   }
 
-  #batchOf({ index, term, data, voters }: Entry): Uint8Array {
+  #encodeEntry({ index, term, data, voters }: Entry): Uint8Array {
     const { cpu, clock } = this.#options.environment
     const builder = new BatchBuilder({
       cpu,
@@ -144,13 +145,13 @@ export class RaftLogStore implements RaftStore {
       const range = { offset, endOffset: log.logEndOffset, maxBytes: READ_BYTES }
       const parts = await log.read({ ...range, atLeastOneBatch: true })
       for (const bytes of parts) {
-        forEachBatch(bytes, (position) => entries.push(this.#entryOf(bytes, position)))
+        forEachBatch(bytes, (position) => entries.push(this.#decodeEntry(bytes, position)))
       }
     }
     return entries
   }
 
-  #entryOf(bytes: Uint8Array, position: number): Entry {
+  #decodeEntry(bytes: Uint8Array, position: number): Entry {
     const { cpu } = this.#options.environment
     const sizeBytes = validateBatch(bytes, position, {
       cpu,
@@ -174,7 +175,7 @@ export function segmentBytesFor(bytesBetweenSnapshots: number): number {
 }
 
 /** Whether the log contains the snapshot's last entry or starts right after it. */
-function holds(log: PartitionLog, { index, term }: Snapshot): boolean {
+function continuesSnapshot(log: PartitionLog, { index, term }: Snapshot): boolean {
   if (log.logStartOffset === index) return true
   return index <= log.logEndOffset && log.epochs.epochAt(index - 1) === term
 }

@@ -16,7 +16,7 @@ const BUFFERED_MAX_BYTES = 16 * 1024 * 1024
 /** Maximum number of peer connections and of advertised URLs; far above any real quorum size. */
 const LINKS_MAX = 64
 /** These messages carry the sender's URL, because the receiver may not know it yet. */
-const INTRODUCTIONS: ReadonlySet<Message['type']> = new Set(['join', 'pre-vote', 'vote'])
+const MESSAGES_WITH_URL: ReadonlySet<Message['type']> = new Set(['join', 'pre-vote', 'vote'])
 /** Messages that deliver metadata or its commit index, and so require a compatible metadata version. */
 const LOG_MESSAGES: ReadonlySet<Message['type']> = new Set(['append', 'heartbeat', 'snapshot'])
 
@@ -61,7 +61,7 @@ export class RaftPeers {
   /** The voters and contacts, which are reconnected whenever their connection closes. */
   #permanent: ReadonlySet<NodeId> = new Set()
   /** The URLs that peers advertised in their Raft messages. */
-  readonly #toldUrls = new Map<NodeId, string>()
+  readonly #advertisedUrls = new Map<NodeId, string>()
   #stopped = false
 
   constructor(options: RaftPeersOptions) {
@@ -69,25 +69,25 @@ export class RaftPeers {
   }
 
   start(): void {
-    this.follow(this.#options.voterIds)
+    this.setVoters(this.#options.voterIds)
   }
 
   /** Maintains connections to these voters and to the contacts. Other connections are not reopened once they close. */
-  follow(voterIds: readonly NodeId[]): void {
+  setVoters(voterIds: readonly NodeId[]): void {
     const { contacts, nodeId: own } = this.#options
     this.#permanent = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
     if (this.#stopped) return
     for (const nodeId of this.#permanent) if (!this.#links.has(nodeId)) this.#open(nodeId)
   }
 
-  noteUrl(nodeId: NodeId, url: string): void {
-    if (!this.#toldUrls.has(nodeId) && this.#toldUrls.size >= LINKS_MAX) return
-    this.#toldUrls.set(nodeId, url)
+  recordUrl(nodeId: NodeId, url: string): void {
+    if (!this.#advertisedUrls.has(nodeId) && this.#advertisedUrls.size >= LINKS_MAX) return
+    this.#advertisedUrls.set(nodeId, url)
   }
 
   /** The URL that the node last advertised, else the one in the metadata; null means to use the configured address. */
   urlOf(nodeId: NodeId): string | null {
-    return this.#toldUrls.get(nodeId) ?? this.#options.urlInMetadata(nodeId)
+    return this.#advertisedUrls.get(nodeId) ?? this.#options.urlInMetadata(nodeId)
   }
 
   /** The highest metadata version that the node supports; null before the first connection to it. */
@@ -199,7 +199,7 @@ export class RaftPeers {
       connection.notify(raftMessage, {
         message: raftMessageSchema.encode(message),
         directoryId,
-        url: INTRODUCTIONS.has(message.type) ? url : null,
+        url: MESSAGES_WITH_URL.has(message.type) ? url : null,
       })
     } catch (thrown) {
       const { code, message: reason } = toVltavaError(thrown)

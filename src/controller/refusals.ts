@@ -2,9 +2,9 @@
 import { VltavaError } from '../model/errors.ts'
 import type { TransferResult, VoterChangeRejection, VoterChangeResult } from '../raft/types.ts'
 
-type Refused = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
+type Rejected = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
 
-export function refusalOf(result: Refused): VltavaError {
+export function proposalError(result: Rejected): VltavaError {
   switch (result.kind) {
     case 'overloaded':
       return new VltavaError('SERVER_BUSY', 'Too many metadata changes wait for a majority of the voters.')
@@ -14,11 +14,11 @@ export function refusalOf(result: Refused): VltavaError {
         `Leadership of the quorum is moving to node ${result.to}; try again.`,
       )
     case 'refused':
-      return changeRefusalOf(result.reason)
+      return voterChangeError(result.reason)
   }
 }
 
-function changeRefusalOf(reason: VoterChangeRejection): VltavaError {
+function voterChangeError(reason: VoterChangeRejection): VltavaError {
   switch (reason) {
     case 'term-not-committed':
     case 'change-pending':
@@ -49,7 +49,7 @@ function changeRefusalOf(reason: VoterChangeRejection): VltavaError {
   }
 }
 
-export function transferRefusalOf(
+export function transferError(
   result: Extract<TransferResult, { readonly kind: 'refused' }>,
   nodeId: number,
 ): VltavaError {

@@ -15,8 +15,8 @@ import { type FileSystem, joinPath } from '../storage/files/file-system.ts'
 import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 
 const NAME = /^(\d{20})-(\d{10,16})\.checkpoint$/
-const UNFINISHED = /^\d{20}-\d{10,16}\.checkpoint\.part$/
-const KEPT = 2
+const TEMP_NAME = /^\d{20}-\d{10,16}\.checkpoint\.part$/
+const SNAPSHOTS_KEPT = 2
 
 export interface SnapshotId {
   readonly index: number
@@ -61,7 +61,7 @@ export class SnapshotFiles {
    */
   async loadNewest(): Promise<LoadedSnapshot | null> {
     const { cpu, log, fileSystem, path } = this.#options
-    await this.#removeUnfinished()
+    await this.#removeTempFiles()
     for (const id of await this.list()) {
       const data = await readSmallFile(fileSystem, this.#pathOf(id))
       if (data === null) continue
@@ -88,10 +88,10 @@ export class SnapshotFiles {
    */
   async write(id: SnapshotId, parts: Iterable<Uint8Array>): Promise<Uint8Array> {
     const { fileSystem, path } = this.#options
-    const unfinished = `${this.#pathOf(id)}.part`
+    const tempPath = `${this.#pathOf(id)}.part`
     const written: Uint8Array[] = []
     let sizeBytes = 0
-    const handle = await fileSystem.open(unfinished, 'create')
+    const handle = await fileSystem.open(tempPath, 'create')
     try {
       for (const part of parts) {
         if (sizeBytes + part.length > SNAPSHOT_MAX_BYTES) {
@@ -110,7 +110,7 @@ export class SnapshotFiles {
     } finally {
       await handle.close()
     }
-    await fileSystem.rename(unfinished, this.#pathOf(id))
+    await fileSystem.rename(tempPath, this.#pathOf(id))
     await fileSystem.syncDirectory(path)
     return concatBytes(written)
   }
@@ -122,16 +122,16 @@ export class SnapshotFiles {
   async removeOld(): Promise<number> {
     const { fileSystem, path } = this.#options
     const ids = await this.list()
-    const old = ids.slice(KEPT)
+    const old = ids.slice(SNAPSHOTS_KEPT)
     for (const id of old) await removeIfPresent(fileSystem, this.#pathOf(id))
     if (old.length > 0) await fileSystem.syncDirectory(path)
-    return ids[KEPT - 1]?.index ?? 0
+    return ids[SNAPSHOTS_KEPT - 1]?.index ?? 0
   }
 
-  async #removeUnfinished(): Promise<void> {
+  async #removeTempFiles(): Promise<void> {
     const { fileSystem, path } = this.#options
     for (const { name } of await fileSystem.list(path)) {
-      if (UNFINISHED.test(name)) await removeIfPresent(fileSystem, joinPath(path, name))
+      if (TEMP_NAME.test(name)) await removeIfPresent(fileSystem, joinPath(path, name))
     }
   }
 

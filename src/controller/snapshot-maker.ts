@@ -12,7 +12,7 @@ import type { SnapshotFiles } from './snapshot-files.ts'
 /** Added to each entry's size, so that empty entries count too. */
 const ENTRY_OVERHEAD_BYTES = 24
 
-export interface SnapshotMakerOptions {
+export interface SnapshotGeneratorOptions {
   readonly clock: Clock
   readonly cpu: Cpu
   readonly log: Log
@@ -23,18 +23,18 @@ export interface SnapshotMakerOptions {
   /** A snapshot is due at the first commit after this interval; 0 disables the time trigger. */
   readonly snapshotIntervalMs: number
   /** Called once a snapshot is durable. */
-  readonly onMade: (snapshot: Snapshot) => void
+  readonly onWritten: (snapshot: Snapshot) => void
 }
 
-export class SnapshotMaker {
-  readonly #options: SnapshotMakerOptions
+export class SnapshotGenerator {
+  readonly #options: SnapshotGeneratorOptions
   /** Bytes committed since the last snapshot started. */
   #bytes = 0
   #lastAtMs: number
   #making: Promise<void> | null = null
   #stopped = false
 
-  constructor(options: SnapshotMakerOptions) {
+  constructor(options: SnapshotGeneratorOptions) {
     this.#options = options
     this.#lastAtMs = options.clock.monotonicMs()
   }
@@ -43,7 +43,7 @@ export class SnapshotMaker {
    * Counts committed entries and starts a snapshot if one is due.
    * @param state the state after applying `entries`
    */
-  makeIfDue(entries: readonly Entry[], state: SnapshotState): void {
+  maybeSnapshot(entries: readonly Entry[], state: SnapshotState): void {
     for (const { data } of entries) this.#bytes += ENTRY_OVERHEAD_BYTES + (data?.length ?? 0)
     const { clock, bytesBetweenSnapshots, snapshotIntervalMs } = this.#options
     const nowMs = clock.monotonicMs()
@@ -70,7 +70,7 @@ export class SnapshotMaker {
   }
 
   async #make(state: SnapshotState): Promise<void> {
-    const { clock, cpu, files, log, process, onMade } = this.#options
+    const { clock, cpu, files, log, process, onWritten: onMade } = this.#options
     const id = { index: state.image.metadataOffset, term: state.term }
     try {
       const data = await files.write(id, encodeSnapshot(state, { cpu, wallMs: clock.wallMs() }))

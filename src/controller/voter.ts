@@ -31,7 +31,7 @@ export interface VoterOptions {
   /** This node's advertised URL; null if the other nodes have it in their configuration. */
   readonly url: string | null
   /** The controllers in controller.quorum.voters, including this node. */
-  readonly listed: readonly NodeId[]
+  readonly configuredVoters: readonly NodeId[]
   readonly formation: Formation
   readonly connectPeer: ConnectPeer
   readonly store: RaftStore
@@ -50,7 +50,7 @@ export class Voter {
   constructor(options: VoterOptions) {
     const { environment, settings, nodeId, directoryId, url, stored } = options
     const { clock, random, log } = environment
-    const config = raftConfigOf(settings)
+    const config = toRaftConfig(settings)
     const peers = new RaftPeers({
       environment,
       nodeId,
@@ -58,7 +58,7 @@ export class Voter {
       url,
       connectPeer: options.connectPeer,
       voterIds: voterIdsOf(options.formation),
-      contacts: options.listed,
+      contacts: options.configuredVoters,
       urlInMetadata: (id) => this.controller.urlOf(id),
       metadataVersion: () => this.controller.metadataVersion,
       onLinkOpened: (peer) => this.driver.linkOpened(peer),
@@ -71,7 +71,7 @@ export class Voter {
     )
     this.driver = new RaftDriver({
       ...environment,
-      node: raftNodeOf(options, config),
+      node: createRaftNode(options, config),
       store: options.store,
       peers,
       stateMachine: this.controller,
@@ -105,8 +105,8 @@ export class Voter {
   }
 }
 
-function raftNodeOf(options: VoterOptions, config: RaftConfig): RaftNode {
-  const { environment, nodeId, directoryId, listed, formation, stored } = options
+function createRaftNode(options: VoterOptions, config: RaftConfig): RaftNode {
+  const { environment, nodeId, directoryId, configuredVoters: listed, formation, stored } = options
   return new RaftNode({
     id: nodeId,
     directoryId,
@@ -121,7 +121,7 @@ function raftNodeOf(options: VoterOptions, config: RaftConfig): RaftNode {
   })
 }
 
-function raftConfigOf(settings: ControllerSettings): RaftConfig {
+function toRaftConfig(settings: ControllerSettings): RaftConfig {
   const { electionTimeoutMs, quorumHeartbeatIntervalMs, bytesBetweenSnapshots } = settings
   return {
     ...RAFT_DEFAULTS,

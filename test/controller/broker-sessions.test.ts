@@ -48,7 +48,7 @@ class FakeLink {
 const heartbeatAt = (metadataOffset: number) => ({ metadataOffset, unreachable: [], diskFull: false })
 
 function hear(sessions: BrokerSessions, link: FakeLink): void {
-  sessions.noteContact(link.identity, link.connection)
+  sessions.recordContact(link.identity, link.connection)
 }
 
 function sessionsOf(
@@ -152,7 +152,7 @@ describe('the sessions of brokers', () => {
     hear(sessions, link)
     link.close()
     clock.advance(100)
-    sessions.follow(withFencing(waiting, 3, { fenced: false }))
+    sessions.onImage(withFencing(waiting, 3, { fenced: false }))
     clock.advance(250)
     expect(fenced).toEqual(['3 link-closed at 350'])
   })
@@ -161,7 +161,7 @@ describe('the sessions of brokers', () => {
     const clock = new ManualClock()
     const { sessions } = sessionsOf(clock, registered(clusterOf([1]), 3))
     const link = new FakeLink(3)
-    const isHeard = (run = 1): boolean => sessions.isHeard(incarnation(3, run))
+    const isHeard = (run = 1): boolean => sessions.isAlive(incarnation(3, run))
     expect(isHeard()).toBe(false)
     hear(sessions, link)
     const dead = new FakeLink(3, 2)
@@ -185,7 +185,7 @@ describe('the sessions of brokers', () => {
     const clock = new ManualClock()
     const { sessions } = sessionsOf(clock, registered(clusterOf([1]), 3))
     const link = new FakeLink(3)
-    const contact = () => sessions.contactOf(incarnation(3))
+    const contact = () => sessions.contactState(incarnation(3))
     clock.advance(2_999)
     expect(contact()).toBe('unknown')
     hear(sessions, link)
@@ -203,7 +203,7 @@ describe('the sessions of brokers', () => {
   it('a broker that the image shows fenced is not watched any more', () => {
     const clock = new ManualClock()
     const { sessions, fenced } = sessionsOf(clock, image)
-    sessions.follow(withFencing(image, 1, { fenced: true }))
+    sessions.onImage(withFencing(image, 1, { fenced: true }))
     clock.advance(10_000)
     expect(fenced).toEqual(['2 heartbeat-missed at 3000'])
   })
@@ -215,7 +215,7 @@ describe('the sessions of brokers', () => {
     const { sessions, fenced } = sessionsOf(clock, oneBroker, {
       fence: () => {
         if (++attempts === 1) return Promise.resolve(false)
-        sessions.follow(withFencing(oneBroker, 1, { fenced: true }))
+        sessions.onImage(withFencing(oneBroker, 1, { fenced: true }))
         return Promise.resolve(true)
       },
     })
@@ -235,7 +235,7 @@ describe('the sessions of brokers', () => {
     const { sessions, fenced } = sessionsOf(clock, oneBroker, {
       // Both changes are committed at once.
       fence: () => {
-        sessions.follow(oneBroker)
+        sessions.onImage(oneBroker)
         return Promise.resolve(true)
       },
     })

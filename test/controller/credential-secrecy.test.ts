@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { silentLog } from '../../src/base/log.ts'
-import { privateOnceUsersExist } from '../../src/controller/credential-secrecy.ts'
+import { restrictWhenUsersExist } from '../../src/controller/credential-secrecy.ts'
 import { alterUser } from '../../src/protocol/security/access-admin.ts'
 import { createNodeEnvironment } from '../../src/server/node-environment.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
@@ -32,7 +32,7 @@ describe('the directory of the metadata', () => {
   it('no user -> untouched; a mount without modes -> one warning', async () => {
     const [makePrivate, warn] = [vi.fn(() => Promise.reject(new Error('EPERM'))), vi.fn()]
     const fileSystem = Object.assign(new MemoryFileSystem(), { makePrivate })
-    const follow = privateOnceUsersExist({ fileSystem, log: { ...silentLog, warn } }, '/metadata')
+    const follow = restrictWhenUsersExist({ fileSystem, log: { ...silentLog, warn } }, '/metadata')
     follow({ users: new Map() })
     expect(makePrivate).not.toHaveBeenCalled()
     for (const name of ['a', 'b']) follow({ users: new Map([[name, userChange(name)]]) })

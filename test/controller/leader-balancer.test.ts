@@ -35,7 +35,7 @@ describe('LeaderBalancer: now and then', () => {
     const settings = { balanceIntervalMs: 1_000 }
     const options = { clock, settings, balance: () => checks++ }
     const balancer = new LeaderBalancer(options, EMPTY_IMAGE)
-    const settingsChanged = (): void => balancer.follow(EMPTY_IMAGE)
+    const settingsChanged = (): void => balancer.onImage(EMPTY_IMAGE)
     clock.advance(900)
     settingsChanged()
     clock.advance(100)
@@ -77,13 +77,13 @@ describe('LeaderBalancer: after brokers came back', () => {
       checks.push(clock.monotonicMs() / 1_000)
       if (!isEven) return
       image = withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3] }])
-      balancer.follow(image)
+      balancer.onImage(image)
     }
     const settings = { balanceIntervalMs: intervalMs }
     const balancer = new LeaderBalancer({ clock, settings, balance }, image)
     const show = (change: (image: ClusterImage) => ClusterImage): void => {
       image = change(image)
-      balancer.follow(image)
+      balancer.onImage(image)
     }
     const balanceWorks = (): void => {
       isEven = true

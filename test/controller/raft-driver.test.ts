@@ -94,7 +94,7 @@ function driverOf(options: DriverFixtureOptions & { readonly clock?: Clock }): F
     process,
     log: silentLog,
     diskStallMs: 5_000,
-    peers: { send: (message) => sent.push(message), follow: () => {} },
+    peers: { send: (message) => sent.push(message), setVoters: () => {} },
     stateMachine: {
       restore: (snapshot) => restored.push(snapshot),
       apply: (entries) => committed.push(...entries),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
-import { SnapshotMaker } from '../../src/controller/snapshot-maker.ts'
+import { SnapshotGenerator } from '../../src/controller/snapshot-maker.ts'
 import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
 import type { Snapshot } from '../../src/raft/types.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
@@ -18,7 +18,7 @@ describe('snapshot maker', () => {
       const log = new RecordingLog()
       const process = new MemoryProcess()
       const made: Snapshot[] = []
-      const maker = new SnapshotMaker({
+      const maker = new SnapshotGenerator({
         clock: new ManualClock(),
         cpu,
         log,
@@ -26,10 +26,10 @@ describe('snapshot maker', () => {
         files: new SnapshotFiles({ fileSystem, cpu, log, path: '/metadata' }),
         bytesBetweenSnapshots: 1,
         snapshotIntervalMs: 0,
-        onMade: (snapshot) => made.push(snapshot),
+        onWritten: (snapshot) => made.push(snapshot),
       })
       const commit = async (): Promise<void> => {
-        maker.makeIfDue([{ index: 1, term: 1, data: null }], { image: EMPTY_IMAGE, term: 1 })
+        maker.maybeSnapshot([{ index: 1, term: 1, data: null }], { image: EMPTY_IMAGE, term: 1 })
         for (let i = 0; i < 100; i++) await Promise.resolve()
       }
       fileSystem[limit] = 0
