@@ -4,7 +4,7 @@ import { printableLine } from '../base/printable.ts'
 import type { TopicListing } from '../client/admin/admin.ts'
 import type { Client } from '../client/client.ts'
 import type { MetadataRecord } from '../metadata/metadata-records.ts'
-import { type PartitionBefore, PartitionStory, type StoryEvent } from '../metadata/partition-story.ts'
+import { type HistoryEvent, type PartitionBefore, PartitionStory } from '../metadata/partition-story.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
@@ -68,7 +68,7 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
 }
 
 /** Formats one event: "2026-11-28T04:10:11.123Z  #17  Broker 2 leads ...  (node 1: no heartbeat ...)". */
-export function lineOf({ observedAtMs, metadataOffset, what, why, observerId }: StoryEvent): string {
+export function lineOf({ observedAtMs, metadataOffset, what, why, observerId }: HistoryEvent): string {
   const time = observedAtMs === null ? '-'.padEnd(24) : new Date(observedAtMs).toISOString()
   const seen = observerId === null ? '' : `  (node ${observerId}: ${why === '' ? 'no more is known' : why})`
   return printableLine(`${time}  #${metadataOffset}  ${what}${seen}`)

@@ -2,11 +2,11 @@
 import type { Clock } from '../base/clock.ts'
 import type { AccessImage } from '../metadata/cluster-image.ts'
 import type { Decision } from '../metadata/decisions/decision.ts'
-import type { AccessChanged, AccessContext, Enforcement } from '../metadata/security/access-decision.ts'
+import type { AccessChanged, AccessContext, AuthorizerConfig } from '../metadata/security/access-decision.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../metadata/security/decide-quotas.ts'
 import { decideAlterUser } from '../metadata/security/decide-user.ts'
-import { Pages } from '../metadata/security/pages.ts'
+import { Paginator } from '../metadata/security/pages.ts'
 import { aclMatcher } from '../model/acl-filter.ts'
 import { listedQuotaValues, quotaMatcher } from '../model/quotas.ts'
 import { listingOf } from '../model/users.ts'
@@ -29,7 +29,7 @@ export interface AccessFlowsOptions {
   /** @throws VltavaError NOT_CONTROLLER */
   readonly controller: () => Controller
   readonly clock: Clock
-  readonly rules: Enforcement
+  readonly rules: AuthorizerConfig
 }
 
 interface WithTimeout {
@@ -37,16 +37,16 @@ interface WithTimeout {
 }
 
 export function addAccessHandlers(router: Pick<Router, 'handle'>, options: AccessFlowsOptions): void {
-  const pages = new Pages()
+  const pages = new Paginator()
   router.handle(describeUsers, async ({ body }) => {
-    const { entries, next } = pages.of((await readImage(options, body)).users, body.after)
+    const { entries, next } = pages.page((await readImage(options, body)).users, body.after)
     return { body: { entries: entries.map(listingOf), next } }
   })
   router.handle(describeAcls, async ({ body }) => ({
-    body: pages.of((await readImage(options, body)).acls, body.after, aclMatcher(body.filter)),
+    body: pages.page((await readImage(options, body)).acls, body.after, aclMatcher(body.filter)),
   }))
   router.handle(describeQuotas, async ({ body }) => {
-    const page = pages.of((await readImage(options, body)).quotas, body.after, quotaMatcher(body.filter))
+    const page = pages.page((await readImage(options, body)).quotas, body.after, quotaMatcher(body.filter))
     const entries = page.entries.map(({ entity, values }) => ({ entity, values: listedQuotaValues(values) }))
     return { body: { ...page, entries } }
   })
@@ -79,7 +79,7 @@ async function commitChange<Response extends AccessChanged>(
 ): Promise<{ readonly body: Response }> {
   const controller = current()
   const deadlineMs = clock.monotonicMs() + timeoutMs
-  const body = await controller.runOnce((context) => decide({ ...context, rules }), timeoutMs)
+  const body = await controller.runOnce((context) => decide({ ...context, authorizer: rules }), timeoutMs)
   // The change is committed. Wait at most half the remaining time, so that a slow broker cannot cause a request timeout.
   const waitMs = Math.min(APPLIED_WAIT_MS, Math.max(0, deadlineMs - clock.monotonicMs()) / 2)
   await controller.sessions?.whenApplied(body.metadataOffset, waitMs)

@@ -168,7 +168,7 @@ export class AdminFlows {
       (context) =>
         decideUnregisterBroker(context, {
           brokerId,
-          contactOf: (id) => controller.sessions?.contactState(id) ?? 'unknown',
+          contactState: (id) => controller.sessions?.contactState(id) ?? 'unknown',
         }),
       timeoutMs,
     )

@@ -1,13 +1,13 @@
 // The active controller's handlers for broker requests. The broker id comes from the authenticated connection (SEC-33).
 import type { Log } from '../base/log.ts'
 import {
-  type AlterPartitionAnswer,
+  type AlterPartitionResult,
   decideAlterPartition,
 } from '../metadata/decisions/decide-alter-partition.ts'
-import { decideHeartbeat, type HeartbeatAnswer } from '../metadata/decisions/decide-heartbeat.ts'
+import { decideHeartbeat, type HeartbeatResponse } from '../metadata/decisions/decide-heartbeat.ts'
 import { decideProducerIds } from '../metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../metadata/decisions/decide-register-broker.ts'
-import { checkReads } from '../metadata/readable-records.ts'
+import { checkMetadataVersion } from '../metadata/readable-records.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { BrokerEpoch, IncarnationId, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
@@ -75,7 +75,7 @@ export class BrokerFlows {
     sessions?.recordContact(identity, connection)
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
     const appliedByOthers = sessions?.appliedByOthers(brokerId) ?? 0
-    const decide: Decide<HeartbeatAnswer> = (context) => {
+    const decide: Decide<HeartbeatResponse> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
       // A heartbeat may report conditions that require a leader change. If it produces records itself, that waits for the next
       // one.
@@ -179,7 +179,7 @@ export class BrokerFlows {
     apiVersion,
   }: Call<typeof fetchMetadata> | Call<typeof fetchSnapshot>): void {
     const { nodeId } = peerIdentity(connection)
-    checkReads(this.#options.controller, { nodeId, metadataVersion: apiVersion })
+    checkMetadataVersion(this.#options.controller, { nodeId, metadataVersion: apiVersion })
   }
 }
 
@@ -198,7 +198,7 @@ function toWireSnapshot({
 }
 
 function toWirePartition(
-  result: AlterPartitionAnswer,
+  result: AlterPartitionResult,
 ): ResponseOf<typeof alterPartition>['partitions'][number] {
   if (result.error !== null) {
     const { code, detail } = result.error

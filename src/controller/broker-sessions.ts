@@ -4,11 +4,11 @@
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
-import { type BrokerCondition, BrokerConditions } from '../metadata/broker-conditions.ts'
-import { BrokerLiveness, type DueBroker, type LivenessSettings } from '../metadata/broker-liveness.ts'
+import { BrokerHealth, type HealthReport } from '../metadata/broker-conditions.ts'
+import { BrokerLiveness, type ExpiredBroker, type LivenessSettings } from '../metadata/broker-liveness.ts'
 import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
-import type { RunContact } from '../metadata/decisions/decide-broker-removal.ts'
-import { HandOvers } from '../metadata/decisions/decide-hand-over.ts'
+import type { ContactState } from '../metadata/decisions/decide-broker-removal.ts'
+import { LeaderHandover } from '../metadata/decisions/decide-hand-over.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
 import { describeReplicas } from '../protocol/describe-replicas.ts'
@@ -22,7 +22,7 @@ export interface BrokerSessionsOptions {
   /** Whether this node's connection to that broker incarnation closed or was refused. */
   readonly isLinkDown: (broker: BrokerImage) => boolean
   /** Resolves to true once the broker is fenced or no longer needs to be. Never rejects. */
-  readonly fence: (due: DueBroker) => Promise<boolean>
+  readonly fence: (due: ExpiredBroker) => Promise<boolean>
 }
 
 /** The time and connection (possibly closed since) of a broker incarnation's last request. */
@@ -35,9 +35,9 @@ interface Contact {
 
 export class BrokerSessions {
   /** The connectivity and disk state that unfenced brokers reported. */
-  readonly conditions = new BrokerConditions()
-  /** Finds the partitions that need a new leader because of `conditions`. */
-  readonly handOvers = new HandOvers(this.conditions)
+  readonly health = new BrokerHealth()
+  /** Finds the partitions that need a new leader because of `health`. */
+  readonly handOvers = new LeaderHandover(this.health)
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
   readonly #applied: ThresholdWaiters
@@ -84,7 +84,7 @@ export class BrokerSessions {
     for (const brokerId of this.#unfenced.keys()) {
       if (unfenced.has(brokerId)) continue
       this.#liveness.forget(brokerId)
-      this.conditions.forget(brokerId)
+      this.health.forget(brokerId)
     }
     this.#unfenced = unfenced
     this.#forgetOldIncarnations(image)
@@ -126,7 +126,7 @@ export class BrokerSessions {
   }
 
   /** Like `isAlive`, but a silent incarnation is `unknown` until this controller has been active for one session timeout. */
-  contactState(incarnationId: IncarnationId): RunContact {
+  contactState(incarnationId: IncarnationId): ContactState {
     if (this.isAlive(incarnationId)) return 'heard'
     const { clock, settings } = this.#options
     return clock.monotonicMs() - this.#startedAtMs < settings.sessionTimeoutMs ? 'unknown' : 'silent'
@@ -135,12 +135,12 @@ export class BrokerSessions {
   /** Renews the session of a broker. Heartbeats of earlier broker epochs are ignored. */
   heartbeat(
     broker: { readonly brokerId: NodeId; readonly brokerEpoch: number },
-    report: BrokerCondition & { readonly metadataOffset: MetadataOffset },
+    report: HealthReport & { readonly metadataOffset: MetadataOffset },
   ): void {
     if (this.#unfenced.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
     this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
     this.#liveness.applied(broker.brokerId, report.metadataOffset)
-    this.conditions.report(broker.brokerId, report)
+    this.health.report(broker.brokerId, report)
     this.#applied.reached(this.appliedByOthers(null))
   }
 
@@ -175,7 +175,7 @@ export class BrokerSessions {
   #track(broker: BrokerImage): void {
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)
-    this.conditions.forget(broker.brokerId)
+    this.health.forget(broker.brokerId)
     // The connection may have closed before the broker was tracked.
     const isClosed = this.#contacts.get(broker.incarnationId)?.connection.isOpen === false
     if (isClosed) this.#liveness.linkClosed(broker.brokerId, nowMs)
@@ -200,7 +200,7 @@ export class BrokerSessions {
 
   #fenceExpired(): void {
     this.#timer = null
-    for (const due of this.#liveness.due(this.#options.clock.monotonicMs())) {
+    for (const due of this.#liveness.expired(this.#options.clock.monotonicMs())) {
       // Stop tracking the broker, so that it is not fenced twice concurrently.
       this.#liveness.forget(due.brokerId)
       const retry = (): void => this.#retryFencing(due)
@@ -210,7 +210,7 @@ export class BrokerSessions {
   }
 
   /** If the broker was unfenced again in the same commit, no image showed it as fenced, and it needs a new session. */
-  #trackAgain({ brokerId }: DueBroker): void {
+  #trackAgain({ brokerId }: ExpiredBroker): void {
     const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
     this.#track(broker)
@@ -218,7 +218,7 @@ export class BrokerSessions {
   }
 
   /** Retries a failed fencing after the disconnect grace period, but no sooner than RETRY_PAUSE_MIN_MS. */
-  #retryFencing({ brokerId, brokerEpoch }: DueBroker): void {
+  #retryFencing({ brokerId, brokerEpoch }: ExpiredBroker): void {
     const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return
     const nowMs = this.#options.clock.monotonicMs()

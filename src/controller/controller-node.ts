@@ -3,7 +3,7 @@
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
-import type { Enforcement } from '../metadata/security/access-decision.ts'
+import type { AuthorizerConfig } from '../metadata/security/access-decision.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
 import { METADATA_LOG_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
@@ -54,7 +54,7 @@ export interface ControllerNodeOptions extends ControllerEnvironment {
   readonly directory: ControllerDirectory
   readonly connectPeer: ConnectPeer
   readonly settings: ControllerSettings
-  readonly rules: Enforcement
+  readonly rules: AuthorizerConfig
 }
 
 export class ControllerNode {

@@ -1,7 +1,7 @@
 // The metadata state machine. Every quorum member maintains the committed image. The quorum leader is the active controller: it
 // runs commands against the speculative image, proposes their records, and responds once they are committed.
 import { assert } from '../base/assert.ts'
-import type { DueBroker } from '../metadata/broker-liveness.ts'
+import type { ExpiredBroker } from '../metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
 import { decidePreferredLeaders } from '../metadata/decisions/decide-elect-leader.ts'
 import { decideFenceBroker } from '../metadata/decisions/decide-fence-broker.ts'
@@ -9,7 +9,7 @@ import { decideFormCluster, type Formation } from '../metadata/decisions/decide-
 import type { Decision, DecisionContext } from '../metadata/decisions/decision.ts'
 import { applyBatch } from '../metadata/image-apply.ts'
 import { metadataBatchSchema } from '../metadata/metadata-records.ts'
-import { nodesBelow, type QuorumMember, readableRecords } from '../metadata/readable-records.ts'
+import { downgradeRecords, nodesBelow, type QuorumMember } from '../metadata/readable-records.ts'
 import { SpeculativeImage } from '../metadata/speculative-image.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
@@ -172,7 +172,7 @@ export class Controller implements StateMachine {
     try {
       const context = this.#decisionContext(speculative)
       const decision = decide(context)
-      outcome = { ...decision, records: readableRecords(decision.records, context.nodesBelow) }
+      outcome = { ...decision, records: downgradeRecords(decision.records, context.nodesBelow) }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
       outcome = thrown
@@ -260,7 +260,7 @@ export class Controller implements StateMachine {
       observerId: this.#options.nodeId,
       wallMs: this.#options.environment.clock.wallMs(),
       nodesBelow: (version) => this.nodesBelow(version),
-      replicasMax: this.sessions?.conditions.replicasMax,
+      replicasMax: this.sessions?.health.replicasMax,
     }
   }
 
@@ -314,9 +314,9 @@ export class Controller implements StateMachine {
     }
   }
 
-  #newBalancer({ conditions }: BrokerSessions): LeaderBalancer {
+  #newBalancer({ health }: BrokerSessions): LeaderBalancer {
     const { environment, settings } = this.#options
-    const decide: Decide<null> = (context) => decidePreferredLeaders(context, conditions)
+    const decide: Decide<null> = (context) => decidePreferredLeaders(context, health)
     const balance = (): void => {
       this.#runInternal('balance-leaders', decide).catch(this.#fail)
     }
@@ -333,7 +333,7 @@ export class Controller implements StateMachine {
     this.committedLog.wakeAll()
   }
 
-  async #fence(due: DueBroker): Promise<boolean> {
+  async #fence(due: ExpiredBroker): Promise<boolean> {
     const { brokerId, brokerEpoch, evidence, detail } = due
     this.#options.environment.log.warn('broker-fenced', { brokerId, brokerEpoch, evidence, detail })
     return await this.#runInternal('fence-broker', (context) => decideFenceBroker(context, due))

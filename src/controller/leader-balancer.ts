@@ -2,7 +2,7 @@
 // never get its leaderships back.
 import type { Clock, Timer } from '../base/clock.ts'
 import { type ClusterImage, isActive } from '../metadata/cluster-image.ts'
-import { hasLeadershipsToReturn } from '../metadata/decisions/decide-elect-leader.ts'
+import { hasLeaderImbalance } from '../metadata/decisions/decide-elect-leader.ts'
 import type { ControllerSettings } from './controller-environment.ts'
 
 /** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */
@@ -68,7 +68,7 @@ export class LeaderBalancer {
     const allActive = [...this.#image.brokers.values()].every(isActive)
     const pauseMs = Math.max(this.#debounceMs, allActive ? DEBOUNCE_MS : DEBOUNCE_DEGRADED_MS)
     this.#debounceTimer = this.#options.clock.setTimer(pauseMs, () => {
-      if (!hasLeadershipsToReturn(this.#image)) return
+      if (!hasLeaderImbalance(this.#image)) return
       this.#debounceMs = Math.min(this.#debounceMs * 2, DEBOUNCE_MAX_MS)
       // Check again later for preferred replicas that are not in the ISR yet.
       this.#debounce()

@@ -18,7 +18,7 @@ export class AccessDraft {
     switch (record.type) {
       case 'user-changed': {
         const { name } = record
-        const credentials = record.credentials.map(copied)
+        const credentials = record.credentials.map(copyCredential)
         this.#users.push([name, credentials.length === 0 ? null : { name, credentials }])
         return
       }
@@ -57,7 +57,7 @@ export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generato
 }
 
 /** Copies the byte fields: decoded bytes are views, which would pin a whole message or snapshot in memory. */
-function copied({ salt, storedKey, serverKey, ...rest }: ScramCredential): ScramCredential {
+function copyCredential({ salt, storedKey, serverKey, ...rest }: ScramCredential): ScramCredential {
   return {
     ...rest,
     salt: new Uint8Array(salt),

@@ -2,7 +2,7 @@
 // new controller rebuilds it from the first heartbeats.
 import type { NodeId } from '../model/ids.ts'
 
-export interface BrokerCondition {
+export interface HealthReport {
   /** The brokers that this broker cannot reach. */
   readonly unreachable: readonly NodeId[]
   readonly diskFull: boolean
@@ -10,15 +10,15 @@ export interface BrokerCondition {
   readonly replicasMax?: number | undefined
 }
 
-export class BrokerConditions {
-  readonly #conditions = new Map<NodeId, BrokerCondition>()
+export class BrokerHealth {
+  readonly #reports = new Map<NodeId, HealthReport>()
   readonly #impaired = new Set<NodeId>()
   /** Kept for fenced brokers too, since they can still be assigned replicas. */
   readonly #replicasMax = new Map<NodeId, number>()
   #revision = 0
 
   /** Whether no broker reports an unreachable peer or a full disk. */
-  get areAllWell(): boolean {
+  get allHealthy(): boolean {
     return this.#impaired.size === 0
   }
 
@@ -31,42 +31,42 @@ export class BrokerConditions {
     return this.#replicasMax
   }
 
-  report(brokerId: NodeId, { unreachable, diskFull, replicasMax }: BrokerCondition): void {
+  report(brokerId: NodeId, { unreachable, diskFull, replicasMax }: HealthReport): void {
     if (replicasMax !== undefined) this.#replicasMax.set(brokerId, replicasMax)
-    const before = this.#conditions.get(brokerId)
+    const before = this.#reports.get(brokerId)
     if (before?.diskFull === diskFull && isSameList(before.unreachable, unreachable)) return
     this.#revision++
-    this.#conditions.set(brokerId, { unreachable, diskFull })
+    this.#reports.set(brokerId, { unreachable, diskFull })
     if (unreachable.length > 0 || diskFull) this.#impaired.add(brokerId)
     else this.#impaired.delete(brokerId)
   }
 
   /** Call when a broker is fenced or re-registers. */
   forget(brokerId: NodeId): void {
-    if (this.#conditions.delete(brokerId)) this.#revision++
+    if (this.#reports.delete(brokerId)) this.#revision++
     this.#impaired.delete(brokerId)
   }
 
   isKnown(brokerId: NodeId): boolean {
-    return this.#conditions.has(brokerId)
+    return this.#reports.has(brokerId)
   }
 
   isFull(brokerId: NodeId): boolean {
-    return this.#conditions.get(brokerId)?.diskFull ?? false
+    return this.#reports.get(brokerId)?.diskFull ?? false
   }
 
   /** Whether both brokers report each other as unreachable. A one-sided report may just mean that the reporter stalled. */
   isLinkLost(a: NodeId, b: NodeId): boolean {
-    return this.#misses(a, b) && this.#misses(b, a)
+    return this.#cannotReach(a, b) && this.#cannotReach(b, a)
   }
 
   /** Whether at least one of the two brokers reports the other as unreachable. */
-  isLinkDoubtful(a: NodeId, b: NodeId): boolean {
-    return this.#misses(a, b) || this.#misses(b, a)
+  isLinkSuspect(a: NodeId, b: NodeId): boolean {
+    return this.#cannotReach(a, b) || this.#cannotReach(b, a)
   }
 
-  #misses(a: NodeId, b: NodeId): boolean {
-    return this.#conditions.get(a)?.unreachable.includes(b) ?? false
+  #cannotReach(a: NodeId, b: NodeId): boolean {
+    return this.#reports.get(a)?.unreachable.includes(b) ?? false
   }
 }
 

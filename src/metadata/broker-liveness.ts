@@ -11,7 +11,7 @@ export interface LivenessSettings {
   readonly disconnectGraceMs: number
 }
 
-export interface DueBroker {
+export interface ExpiredBroker {
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
   readonly evidence: 'heartbeat-missed' | 'link-closed'
@@ -20,7 +20,7 @@ export interface DueBroker {
 
 interface Session {
   readonly brokerEpoch: BrokerEpoch
-  heardAtMs: number
+  lastHeartbeatMs: number
   linkClosedAtMs: number | null
   appliedOffset: MetadataOffset
 }
@@ -36,10 +36,10 @@ export class BrokerLiveness {
   }
 
   /** Starts a new session, when a broker registers or the controller becomes active. */
-  track(run: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
-    this.#sessions.set(run.brokerId, {
-      brokerEpoch: run.brokerEpoch,
-      heardAtMs: nowMs,
+  track(broker: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
+    this.#sessions.set(broker.brokerId, {
+      brokerEpoch: broker.brokerEpoch,
+      lastHeartbeatMs: nowMs,
       linkClosedAtMs: null,
       appliedOffset: 0,
     })
@@ -55,10 +55,10 @@ export class BrokerLiveness {
   }
 
   /** Renews the session. Ignores a heartbeat with a different broker epoch. */
-  heartbeat(run: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
-    const session = this.#sessions.get(run.brokerId)
-    if (session?.brokerEpoch !== run.brokerEpoch) return
-    session.heardAtMs = nowMs
+  heartbeat(broker: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
+    const session = this.#sessions.get(broker.brokerId)
+    if (session?.brokerEpoch !== broker.brokerEpoch) return
+    session.lastHeartbeatMs = nowMs
     session.linkClosedAtMs = null
   }
 
@@ -87,22 +87,22 @@ export class BrokerLiveness {
   }
 
   /** The brokers whose session or grace period has expired. They are returned until they heartbeat or are forgotten. */
-  due(nowMs: number): readonly DueBroker[] {
-    const due: DueBroker[] = []
+  expired(nowMs: number): readonly ExpiredBroker[] {
+    const expired: ExpiredBroker[] = []
     for (const [brokerId, session] of this.#sessions) {
       if (nowMs < this.#dueAtMs(session)) continue
-      const { brokerEpoch, heardAtMs, linkClosedAtMs } = session
-      const silent = nowMs - heardAtMs >= this.#settings.sessionTimeoutMs
-      due.push({
+      const { brokerEpoch, lastHeartbeatMs, linkClosedAtMs } = session
+      const silent = nowMs - lastHeartbeatMs >= this.#settings.sessionTimeoutMs
+      expired.push({
         brokerId,
         brokerEpoch,
         evidence: silent ? 'heartbeat-missed' : 'link-closed',
         detail: silent
-          ? `no heartbeat of broker ${brokerId} for ${Math.round(nowMs - heardAtMs)} ms`
+          ? `no heartbeat of broker ${brokerId} for ${Math.round(nowMs - lastHeartbeatMs)} ms`
           : `the link of broker ${brokerId} closed ${Math.round(nowMs - linkClosedAtMs!)} ms ago and did not come back`,
       })
     }
-    return due
+    return expired
   }
 
   /** The earliest time at which a session or grace period expires; null if no broker is tracked. */
@@ -115,8 +115,8 @@ export class BrokerLiveness {
     return next
   }
 
-  #dueAtMs({ heardAtMs, linkClosedAtMs }: Session): number {
-    const sessionEndMs = heardAtMs + this.#settings.sessionTimeoutMs
+  #dueAtMs({ lastHeartbeatMs, linkClosedAtMs }: Session): number {
+    const sessionEndMs = lastHeartbeatMs + this.#settings.sessionTimeoutMs
     if (linkClosedAtMs === null) return sessionEndMs
     return Math.min(sessionEndMs, linkClosedAtMs + this.#settings.disconnectGraceMs)
   }

@@ -18,7 +18,7 @@ export function withTail(tails: readonly DroppedTail[], tail: DroppedTail): read
 }
 
 /** Keeps only the entries of ELR members: ISR members have caught up again, and other replicas cannot be elected. */
-export function tailsWithin(tails: readonly DroppedTail[], elr: readonly NodeId[]): readonly DroppedTail[] {
+export function tailsInElr(tails: readonly DroppedTail[], elr: readonly NodeId[]): readonly DroppedTail[] {
   return tails.filter(({ brokerId }) => elr.includes(brokerId))
 }
 
@@ -58,27 +58,27 @@ export interface ElrLeader {
  */
 export function electFromElr(election: ElrElection): ElrLeader | null {
   const { replicas, elr, tails, mayLead } = election
-  const isWhole = (brokerId: NodeId): boolean => !tails.some((tail) => tail.brokerId === brokerId)
-  const whole = elr.filter(isWhole)
-  const leader = replicas.find((brokerId) => whole.includes(brokerId) && mayLead(brokerId))
+  const isIntact = (brokerId: NodeId): boolean => !tails.some((tail) => tail.brokerId === brokerId)
+  const intact = elr.filter(isIntact)
+  const leader = replicas.find((brokerId) => intact.includes(brokerId) && mayLead(brokerId))
   if (leader !== undefined) return { leader, longest: null }
-  if (whole.length > 0) return null
-  const longest = longestOf(tailsWithin(tails, elr)).filter(({ brokerId }) => mayLead(brokerId))
-  const found = inOrder(longest, replicas)
+  if (intact.length > 0) return null
+  const longest = longestOf(tailsInElr(tails, elr)).filter(({ brokerId }) => mayLead(brokerId))
+  const found = firstByPreference(longest, replicas)
   return found === undefined ? null : { leader: found.brokerId, longest: found }
 }
 
 /** The ELR members that a leaderless partition is waiting for: those with intact logs, otherwise those with the longest log. */
-export function awaitedOf({ elr, tails }: Pick<ElrElection, 'elr' | 'tails'>): readonly NodeId[] {
-  const dropped = tailsWithin(tails, elr)
-  const whole = elr.filter((brokerId) => !dropped.some((tail) => tail.brokerId === brokerId))
-  return whole.length > 0 ? whole : longestOf(dropped).map(({ brokerId }) => brokerId)
+export function awaitedReplicas({ elr, tails }: Pick<ElrElection, 'elr' | 'tails'>): readonly NodeId[] {
+  const dropped = tailsInElr(tails, elr)
+  const intact = elr.filter((brokerId) => !dropped.some((tail) => tail.brokerId === brokerId))
+  return intact.length > 0 ? intact : longestOf(dropped).map(({ brokerId }) => brokerId)
 }
 
 /** The electable replica with the longest truncated log, if any. */
 export function longestAlive(election: ElrElection): NodeId | undefined {
-  const alive = tailsWithin(election.tails, election.elr).filter(({ brokerId }) => election.mayLead(brokerId))
-  return inOrder(longestOf(alive), election.replicas)?.brokerId
+  const alive = tailsInElr(election.tails, election.elr).filter(({ brokerId }) => election.mayLead(brokerId))
+  return firstByPreference(longestOf(alive), election.replicas)?.brokerId
 }
 
 function longestOf(tails: readonly DroppedTail[]): readonly DroppedTail[] {
@@ -96,7 +96,10 @@ function compare(a: DroppedTail, b: DroppedTail): number {
   return a.leaderEpoch - b.leaderEpoch || a.endOffset - b.endOffset
 }
 
-function inOrder(tails: readonly DroppedTail[], replicas: readonly NodeId[]): DroppedTail | undefined {
+function firstByPreference(
+  tails: readonly DroppedTail[],
+  replicas: readonly NodeId[],
+): DroppedTail | undefined {
   const first = replicas.find((replica) => tails.some(({ brokerId }) => brokerId === replica))
   return tails.find(({ brokerId }) => brokerId === first)
 }

@@ -4,7 +4,7 @@ import type { NodeId } from '../model/ids.ts'
 import { type PartitionImage, type TopicImage, votersOf } from './cluster-image.ts'
 import { effectiveMinInsyncReplicas, type TopicConfig, topicConfigOf } from './settings/topic-configs.ts'
 
-export interface Eligible {
+export interface ElrState {
   readonly elr: readonly NodeId[]
   readonly lastKnownElr: readonly NodeId[]
 }
@@ -32,14 +32,14 @@ export function minIsrsOf(topic: TopicImage): (partition: PartitionImage) => num
  * get new commits. Below it, a replica that leaves the ISR stays eligible.
  * @param change.distrusted replicas whose logs may lack committed records; they lose their eligibility
  */
-export function eligibleAfter(
+export function computeElr(
   partition: PartitionImage,
   change: {
     readonly isr: readonly NodeId[]
     readonly minIsr: number
     readonly distrusted: readonly NodeId[]
   },
-): Eligible {
+): ElrState {
   const { isr, minIsr, distrusted } = change
   if (isr.length >= minIsr) return { elr: [], lastKnownElr: [] }
   const wereEligible = (brokerId: NodeId): boolean =>

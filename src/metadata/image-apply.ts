@@ -28,8 +28,8 @@ export function applyBatch(
   for (const { topic, partitions } of draft.touched()) {
     assert(topic.partitions.length > 0, `topic ${topic.name} has no partitions`)
     for (const partition of partitions) {
-      assertMembersMayServe(draft, partition)
-      assertElrIsSound(topic, partition)
+      assertMembersActive(draft, partition)
+      assertValidElr(topic, partition)
     }
   }
   return draft.finish(metadataOffset)
@@ -37,7 +37,7 @@ export function applyBatch(
 
 /** Applies one record. Invariants that span a batch are checked by `applyBatch`. */
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
-  draft.needsVersion(versionNeeded(record))
+  draft.requireVersion(versionNeeded(record))
   switch (record.type) {
     case 'cluster-formed':
       assert(draft.clusterId === null, 'a cluster is formed once')
@@ -187,25 +187,25 @@ function applyPartitionCreated(draft: ImageDraft, record: MetadataRecordOf<'part
   assert(!hasDuplicates(replicas), `partition ${topicId}/${partition} names a replica twice`)
   const none = { leaderEpoch: 0, partitionEpoch: 0, elr: [], lastKnownElr: [], droppedTails: [] }
   const created = { partition, replicas, isr, leader, synced, observers, reassignment: null, ...none }
-  assertIsrIsSound(created)
+  assertValidIsr(created)
   draft.setPartition(topicId, created)
 }
 
 function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'partition-changed'>): void {
   const previous = draft.partition(record)
-  const what = `partition ${record.topicId}/${record.partition}`
-  assert(previous !== undefined, `${what} does not exist`)
+  const label = `partition ${record.topicId}/${record.partition}`
+  assert(previous !== undefined, `${label} does not exist`)
   assert(
     record.partitionEpoch === previous.partitionEpoch + 1,
-    `${what}: partition epoch ${record.partitionEpoch} does not follow ${previous.partitionEpoch}`,
+    `${label}: partition epoch ${record.partitionEpoch} does not follow ${previous.partitionEpoch}`,
   )
   assert(
     record.leaderEpoch === previous.leaderEpoch || record.leaderEpoch === previous.leaderEpoch + 1,
-    `${what}: leader epoch ${record.leaderEpoch} does not follow ${previous.leaderEpoch}`,
+    `${label}: leader epoch ${record.leaderEpoch} does not follow ${previous.leaderEpoch}`,
   )
   assert(
     record.leader === previous.leader || record.leaderEpoch > previous.leaderEpoch,
-    `${what}: the leader changes within leader epoch ${record.leaderEpoch}`,
+    `${label}: the leader changes within leader epoch ${record.leaderEpoch}`,
   )
   const { isr, leader, leaderEpoch, partitionEpoch, elr, lastKnownElr, synced, droppedTails } = record
   const { observers, reassignment } = record
@@ -216,14 +216,14 @@ function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'part
   assert(
     leaderEpoch > previous.leaderEpoch ||
       (record.replicas === null && (reassignment !== null || previous.reassignment === null)),
-    `${what}: the replicas change, or their move ends, within leader epoch ${leaderEpoch}`,
+    `${label}: the replicas change, or their move ends, within leader epoch ${leaderEpoch}`,
   )
-  assertReplicasAreSound(changed)
-  assertIsrIsSound(changed)
+  assertValidReplicas(changed)
+  assertValidIsr(changed)
   draft.setPartition(record.topicId, changed)
 }
 
-function assertReplicasAreSound({ partition, replicas, reassignment }: PartitionImage): void {
+function assertValidReplicas({ partition, replicas, reassignment }: PartitionImage): void {
   assert(replicas.length > 0, `partition ${partition} has no replicas`)
   assert(!hasDuplicates(replicas), `partition ${partition} names a replica twice`)
   if (reassignment === null) return
@@ -234,7 +234,7 @@ function assertReplicasAreSound({ partition, replicas, reassignment }: Partition
   )
 }
 
-function assertIsrIsSound({ partition, replicas, isr, leader }: PartitionImage): void {
+function assertValidIsr({ partition, replicas, isr, leader }: PartitionImage): void {
   assert(!hasDuplicates(isr), `the ISR of partition ${partition} names a replica twice`)
   assert(
     isr.every((brokerId) => replicas.includes(brokerId)),
@@ -247,7 +247,7 @@ function assertIsrIsSound({ partition, replicas, isr, leader }: PartitionImage):
 }
 
 /** Checks the invariants of the observers, the ELR, the last known ELR and the dropped tails. */
-function assertElrIsSound(
+function assertValidElr(
   topic: TopicImage,
   { partition, replicas, isr, elr, lastKnownElr, droppedTails, observers }: PartitionImage,
 ): void {
@@ -269,10 +269,10 @@ function assertElrIsSound(
     elr.length === 0 || isr.length < minIsrOf(topic, topic.partitions[partition]!),
     `partition ${partition} has the ELR ${elr.join(',')} beside a large enough ISR ${isr.join(',')}`,
   )
-  const cut = droppedTails.map(({ brokerId }) => brokerId)
+  const truncated = droppedTails.map(({ brokerId }) => brokerId)
   assert(
-    !hasDuplicates(cut) && cut.every((brokerId) => elr.includes(brokerId)),
-    `partition ${partition}: the tails of ${cut.join(',')} are not those of members of the ELR ${elr.join(',')}`,
+    !hasDuplicates(truncated) && truncated.every((brokerId) => elr.includes(brokerId)),
+    `partition ${partition}: the tails of ${truncated.join(',')} are not those of members of the ELR ${elr.join(',')}`,
   )
 }
 
@@ -280,7 +280,7 @@ function assertElrIsSound(
  * A fenced broker must not be a leader or ISR member; a broker in controlled shutdown may only be the last ISR member. Exception:
  * metadata logs that predate the ELR keep a fenced last member in the ISR of a leaderless partition.
  */
-function assertMembersMayServe(draft: ImageDraft, { partition, isr, elr, leader }: PartitionImage): void {
+function assertMembersActive(draft: ImageDraft, { partition, isr, elr, leader }: PartitionImage): void {
   assert(
     leader === null || draft.broker(leader)?.fenced === false,
     `the leader ${leader} of partition ${partition} is fenced or not registered`,

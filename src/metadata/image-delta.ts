@@ -39,7 +39,7 @@ export function deltaFor(brokerId: NodeId, before: ClusterImage, after: ClusterI
   const follow: PartitionDelta[] = []
   const stop: RemovedPartition[] = []
   const changed = changedPartitions(before, after)
-  const configuredTopics = changedConfigs(before, after)
+  const reconfiguredTopics = changedConfigs(before, after)
   for (const delta of changed) {
     if (delta.after.leader === brokerId) lead.push(delta)
     else if (delta.after.replicas.includes(brokerId)) follow.push(delta)
@@ -53,8 +53,8 @@ export function deltaFor(brokerId: NodeId, before: ClusterImage, after: ClusterI
     stop,
     deletedTopics: deletedTopics(before, after),
     changed,
-    configured: configuredTopics.flatMap((topic) => configuredPartitions(brokerId, before, topic)),
-    configuredTopics,
+    configured: reconfiguredTopics.flatMap((topic) => reconfiguredPartitions(brokerId, before, topic)),
+    configuredTopics: reconfiguredTopics,
     brokers: changedBrokers(before, after),
   }
 }
@@ -81,7 +81,7 @@ function changedConfigs(before: ClusterImage, after: ClusterImage): readonly Top
   })
 }
 
-function configuredPartitions(
+function reconfiguredPartitions(
   brokerId: NodeId,
   before: ClusterImage,
   topic: TopicImage,

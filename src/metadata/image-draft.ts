@@ -18,7 +18,7 @@ export class ImageDraft {
   #deletedTopics: Map<TopicId, MetadataOffset> | null = null
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
   /** The partition lists that this draft has already copied. */
-  readonly #ownPartitions = new Map<TopicId, PartitionImage[]>()
+  readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
   readonly #touched = new Map<TopicId, Set<number>>()
 
   constructor(base: ClusterImage) {
@@ -41,7 +41,7 @@ export class ImageDraft {
   }
 
   /** Raises the image's metadata version to the one that a record requires. */
-  needsVersion(metadataVersion: number): void {
+  requireVersion(metadataVersion: number): void {
     this.#header.metadataVersion = Math.max(this.#header.metadataVersion, metadataVersion)
   }
 
@@ -73,7 +73,7 @@ export class ImageDraft {
 
   addTopic(topic: Omit<TopicImage, 'partitions'>): void {
     const partitions: PartitionImage[] = []
-    this.#ownPartitions.set(topic.topicId, partitions)
+    this.#copiedPartitions.set(topic.topicId, partitions)
     this.#touched.set(topic.topicId, new Set())
     this.#writableTopics().set(topic.topicId, { ...topic, partitions })
     this.#writableTopicIds().set(topic.name, topic.topicId)
@@ -102,7 +102,7 @@ export class ImageDraft {
       const [oldest] = this.#deletedTopics.keys()
       this.#deletedTopics.delete(oldest!)
     }
-    this.#ownPartitions.delete(topic.topicId)
+    this.#copiedPartitions.delete(topic.topicId)
     this.#touched.delete(topic.topicId)
     this.#writableTopics().delete(topic.topicId)
     this.#writableTopicIds().delete(topic.name)
@@ -150,10 +150,10 @@ export class ImageDraft {
 
   #partitionsToChange(topic: TopicImage): PartitionImage[] {
     const { topicId } = topic
-    let partitions = this.#ownPartitions.get(topicId)
+    let partitions = this.#copiedPartitions.get(topicId)
     if (partitions === undefined) {
       partitions = [...topic.partitions]
-      this.#ownPartitions.set(topicId, partitions)
+      this.#copiedPartitions.set(topicId, partitions)
       this.#touched.set(topicId, new Set())
       this.#writableTopics().set(topicId, { ...topic, partitions })
     }

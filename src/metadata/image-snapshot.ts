@@ -16,14 +16,14 @@ import type { SnapshotRecord } from './snapshot-records.ts'
 /** The records of a snapshot, in order. The image must not be EMPTY_IMAGE. */
 export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> {
   let recordsCount = 0
-  for (const record of statesOf(image)) {
+  for (const record of stateRecords(image)) {
     recordsCount++
     yield record
   }
   yield { type: 'end', recordsCount }
 }
 
-function* statesOf(image: ClusterImage): Generator<SnapshotRecord> {
+function* stateRecords(image: ClusterImage): Generator<SnapshotRecord> {
   const { metadataOffset, clusterId, voters, metadataVersion } = image
   yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion }
   for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
@@ -51,12 +51,12 @@ function* statesOf(image: ClusterImage): Generator<SnapshotRecord> {
 
 /** @throws VltavaError CORRUPT_MESSAGE if the records are not a complete snapshot */
 export function imageOfRecords(records: Iterable<SnapshotRecord>): ClusterImage {
-  const assembly = new ImageAssembly()
-  for (const record of records) assembly.add(record)
-  return assembly.finish()
+  const builder = new ImageBuilder()
+  for (const record of records) builder.add(record)
+  return builder.finish()
 }
 
-class ImageAssembly {
+class ImageBuilder {
   #header: Extract<SnapshotRecord, { readonly type: 'snapshot' }> | null = null
   readonly #brokers = new Map<NodeId, BrokerImage>()
   readonly #topics = new Map<TopicId, TopicImage>()
@@ -70,8 +70,8 @@ class ImageAssembly {
   #hasEnded = false
 
   add(record: SnapshotRecord): void {
-    demand(!this.#hasEnded, 'has records behind its end')
-    demand((this.#header === null) === (record.type === 'snapshot'), 'does not begin with one header')
+    check(!this.#hasEnded, 'has records behind its end')
+    check((this.#header === null) === (record.type === 'snapshot'), 'does not begin with one header')
     switch (record.type) {
       case 'snapshot':
         this.#header = record
@@ -83,7 +83,7 @@ class ImageAssembly {
       }
       case 'topic': {
         const { topicId, name } = record
-        demand(!this.#topics.has(topicId) && !this.#topicIds.has(name), `has topic ${name} twice`)
+        check(!this.#topics.has(topicId) && !this.#topicIds.has(name), `has topic ${name} twice`)
         this.#partitions = []
         const configs = new Map(record.configs.map((config) => [config.name, config.value]))
         this.#topics.set(topicId, { topicId, name, configs, partitions: this.#partitions })
@@ -92,7 +92,7 @@ class ImageAssembly {
       }
       case 'partition': {
         const { type: _, ...partition } = record
-        demand(
+        check(
           this.#topics.size > 0 && partition.partition === this.#partitions.length,
           `has partition ${partition.partition} in the wrong place`,
         )
@@ -114,7 +114,7 @@ class ImageAssembly {
         this.#access.apply(record)
         break
       case 'end':
-        demand(record.recordsCount === this.#recordsCount, `lacks records: there are ${this.#recordsCount}`)
+        check(record.recordsCount === this.#recordsCount, `lacks records: there are ${this.#recordsCount}`)
         this.#hasEnded = true
         break
       default:
@@ -125,7 +125,7 @@ class ImageAssembly {
 
   finish(): ClusterImage {
     const header = this.#header
-    demand(header !== null && this.#hasEnded, 'has no end')
+    check(header !== null && this.#hasEnded, 'has no end')
     const { metadataOffset, clusterId, voters, metadataVersion } = header
     return {
       metadataOffset,
@@ -142,6 +142,6 @@ class ImageAssembly {
   }
 }
 
-function demand(holds: boolean, problem: string): asserts holds {
-  if (!holds) throw new VltavaError('CORRUPT_MESSAGE', `The metadata snapshot ${problem}.`)
+function check(isValid: boolean, problem: string): asserts isValid {
+  if (!isValid) throw new VltavaError('CORRUPT_MESSAGE', `The metadata snapshot ${problem}.`)
 }

@@ -14,9 +14,9 @@ import {
   electFromElr,
   longestAlive,
   sameTails,
-  tailsWithin,
+  tailsInElr,
 } from './dropped-tails.ts'
-import { eligibleAfter, minIsrOf } from './eligible-replicas.ts'
+import { computeElr, minIsrOf } from './eligible-replicas.ts'
 import type { Cause, MetadataRecordOf } from './metadata-records.ts'
 import { topicConfigOf } from './settings/topic-configs.ts'
 
@@ -49,7 +49,7 @@ export interface PartitionChange extends PartitionTarget {
   readonly cause: Cause
 }
 
-export function brokersOf(image: ClusterImage): BrokerView {
+export function brokerView(image: ClusterImage): BrokerView {
   return {
     serves: (brokerId) => isServing(image.brokers.get(brokerId)),
     mayLead: (brokerId) => isActive(image.brokers.get(brokerId)),
@@ -57,7 +57,7 @@ export function brokersOf(image: ClusterImage): BrokerView {
 }
 
 /** The image's broker states, with one broker overridden. */
-export function brokersWith(
+export function brokerViewWith(
   image: ClusterImage,
   changed: { readonly brokerId: NodeId; readonly serves: boolean; readonly mayLead: boolean },
 ): BrokerView {
@@ -85,32 +85,32 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   const minIsr = minIsrOf(topic, partition)
   const isr = partition.isr.filter((member) => brokers.serves(member) && !distrusted.includes(member))
   if (partition.leader !== null && isr.includes(partition.leader) && !handsOver) {
-    const eligible = eligibleAfter(partition, { isr, minIsr, distrusted })
-    return settledRecord(change, { leader: partition.leader, isr, ...eligible })
+    const eligible = computeElr(partition, { isr, minIsr, distrusted })
+    return changeAndComplete(change, { leader: partition.leader, isr, ...eligible })
   }
   const inIsr = replicas.find((brokerId) => isr.includes(brokerId) && brokers.mayLead(brokerId))
   if (inIsr !== undefined) {
-    const eligible = eligibleAfter(partition, { isr, minIsr, distrusted })
-    return settledRecord(change, { leader: inIsr, isr, ...eligible })
+    const eligible = computeElr(partition, { isr, minIsr, distrusted })
+    return changeAndComplete(change, { leader: inIsr, isr, ...eligible })
   }
-  const { elr, lastKnownElr } = eligibleAfter(partition, { isr: [], minIsr, distrusted })
+  const { elr, lastKnownElr } = computeElr(partition, { isr: [], minIsr, distrusted })
   const tails = change.droppedTails ?? partition.droppedTails
   const election: ElrElection = { replicas, elr, tails, mayLead: brokers.mayLead }
   const inElr = electFromElr(election)
   if (inElr !== null) {
     const cause = inElr.longest === null ? change.cause : longestLogCause(change.cause, inElr.longest, elr)
-    return soleLeader({ ...change, cause }, inElr.leader)
+    return electSoleLeader({ ...change, cause }, inElr.leader)
   }
-  const any = mayElectAny(change)
+  const any = allowsUnclean(change)
     ? (longestAlive(election) ??
       votersOf(partition).find((brokerId) => brokers.mayLead(brokerId) && !distrusted.includes(brokerId)))
     : undefined
   return any === undefined
-    ? recordOf(change, { leader: null, isr: [], elr, lastKnownElr })
-    : uncleanLeader(change, any)
+    ? changeRecord(change, { leader: null, isr: [], elr, lastKnownElr })
+    : electUnclean(change, any)
 }
 
-function mayElectAny({ topic, mayBeUnclean = true }: PartitionChange): boolean {
+function allowsUnclean({ topic, mayBeUnclean = true }: PartitionChange): boolean {
   return mayBeUnclean && topicConfigOf(topic.configs).uncleanLeaderElection
 }
 
@@ -124,18 +124,18 @@ function longestLogCause(cause: Cause, longest: DroppedTail, elr: readonly NodeI
   return { ...cause, kind: 'longest-log', detail: detail.slice(0, DETAIL_MAX_CHARACTERS) }
 }
 
-function settledRecord(change: PartitionChange, state: PartitionState): PartitionChanged | null {
-  return recordOf(change, completed(change, state))
+function changeAndComplete(change: PartitionChange, state: PartitionState): PartitionChanged | null {
+  return changeRecord(change, maybeCompleteReassignment(change, state))
 }
 
 /** Elects an ISR or ELR member as the leader and only member of the ISR. */
-function soleLeader(change: PartitionChange, leader: NodeId): PartitionChanged | null {
+function electSoleLeader(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
-  return settledRecord(change, {
+  return changeAndComplete(change, {
     leader,
     isr,
-    ...eligibleAfter(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted }),
+    ...computeElr(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted }),
   })
 }
 
@@ -143,14 +143,14 @@ function soleLeader(change: PartitionChange, leader: NodeId): PartitionChanged |
  * Elects a replica that may lack committed records. Its log becomes authoritative, so the other replicas lose their eligibility
  * and move to `lastKnownElr`. An elected observer becomes a voter.
  */
-export function uncleanLeader(
+export function electUnclean(
   change: PartitionTarget & { readonly cause: Cause },
   leader: NodeId,
 ): PartitionChanged | null {
   const { topic, partition, cause } = change
   const isr = [leader]
   const observers = partition.observers.filter((observer) => observer !== leader)
-  const { lastKnownElr } = eligibleAfter(partition, {
+  const { lastKnownElr } = computeElr(partition, {
     isr,
     minIsr: minIsrOf(topic, { ...partition, observers }),
     distrusted: partition.replicas,
@@ -163,7 +163,7 @@ export function uncleanLeader(
     kind: 'unclean-election',
     detail: detail.slice(0, DETAIL_MAX_CHARACTERS),
   }
-  return recordOf({ ...change, cause: unclean }, { leader, isr, elr: [], lastKnownElr, observers })
+  return changeRecord({ ...change, cause: unclean }, { leader, isr, elr: [], lastKnownElr, observers })
 }
 
 const DETAIL_MAX_CHARACTERS = 300
@@ -176,16 +176,16 @@ export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'la
  * Completes the reassignment if there is a leader and all target voters are in the ISR; otherwise returns `state`. A leader
  * outside the target is replaced by the first electable target voter. Observers are not waited for.
  */
-export function completed(
+export function maybeCompleteReassignment(
   { partition, brokers }: { readonly partition: PartitionImage; readonly brokers: BrokerView },
   state: PartitionState,
 ): PartitionState {
-  const { reassignment, leader: led, observers } = { ...partition, ...state }
-  if (reassignment === null || led === null) return state
+  const { reassignment, leader: current, observers } = { ...partition, ...state }
+  if (reassignment === null || current === null) return state
   const { target } = reassignment
   const voters = votersOf({ replicas: target, observers })
   if (!voters.every((brokerId) => state.isr.includes(brokerId))) return state
-  const leader = voters.includes(led) ? led : voters.find(brokers.mayLead)
+  const leader = voters.includes(current) ? current : voters.find(brokers.mayLead)
   if (leader === undefined) return state
   const isr = state.isr.filter((brokerId) => target.includes(brokerId))
   const kept = observers.filter((brokerId) => target.includes(brokerId))
@@ -194,14 +194,14 @@ export function completed(
 }
 
 /** Returns the record that moves a partition to `state`, or null if nothing changes. */
-export function recordOf(
+export function changeRecord(
   change: PartitionTarget & Pick<PartitionChange, 'cause' | 'droppedTails'>,
   state: PartitionState,
 ): PartitionChanged | null {
   const { partition } = change
   const { leader, isr, elr, lastKnownElr } = state
   const { synced, observers, replicas, reassignment } = { ...partition, ...state }
-  const droppedTails = tailsWithin(change.droppedTails ?? partition.droppedTails, elr)
+  const droppedTails = tailsInElr(change.droppedTails ?? partition.droppedTails, elr)
   const isSame =
     sameOrder(replicas, partition.replicas) &&
     reassignment === partition.reassignment &&
@@ -212,24 +212,24 @@ export function recordOf(
     sameMembers(lastKnownElr, partition.lastKnownElr) &&
     sameTails(droppedTails, partition.droppedTails) &&
     sameMembers(observers, partition.observers)
-  return isSame ? null : changedTo(change, state)
+  return isSame ? null : forcedChangeRecord(change, state)
 }
 
 /**
  * Returns the record that moves a partition to `state`, even if nothing changes. It always bumps the partition epoch, which
  * invalidates the leader's in-flight ISR proposals.
  */
-export function changedTo(
+export function forcedChangeRecord(
   change: PartitionTarget & Pick<PartitionChange, 'cause' | 'droppedTails'>,
   state: PartitionState,
 ): PartitionChanged {
   const { topic, partition, cause } = change
   const { leader, isr, elr, lastKnownElr } = state
   const { synced, observers, replicas, reassignment } = { ...partition, ...state }
-  const droppedTails = tailsWithin(change.droppedTails ?? partition.droppedTails, elr)
-  const movesReplicas = !sameOrder(replicas, partition.replicas)
-  const endsMove = partition.reassignment !== null && reassignment === null
-  const endsLeadership = leader !== partition.leader || movesReplicas || endsMove
+  const droppedTails = tailsInElr(change.droppedTails ?? partition.droppedTails, elr)
+  const changesReplicas = !sameOrder(replicas, partition.replicas)
+  const endsReassignment = partition.reassignment !== null && reassignment === null
+  const endsLeadership = leader !== partition.leader || changesReplicas || endsReassignment
   return {
     type: 'partition-changed',
     topicId: topic.topicId,
@@ -246,7 +246,7 @@ export function changedTo(
     synced,
     droppedTails,
     observers,
-    replicas: movesReplicas ? replicas : null,
+    replicas: changesReplicas ? replicas : null,
     reassignment,
   }
 }

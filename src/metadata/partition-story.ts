@@ -4,7 +4,7 @@ import type { Reassignment } from './cluster-image.ts'
 import type { Cause, MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { sameMembers } from './partition-change.ts'
 
-export interface StoryEvent {
+export interface HistoryEvent {
   readonly metadataOffset: MetadataOffset
   /** The observer's wall clock in Unix milliseconds; null if the record has no cause. */
   readonly observedAtMs: number | null
@@ -37,7 +37,7 @@ export interface PartitionBefore {
 
 export class PartitionStory {
   readonly #target: TopicPartition
-  readonly #events: StoryEvent[] = []
+  readonly #events: HistoryEvent[] = []
   #topicName: string
   #replicas: readonly NodeId[]
   /** Null until the first record for this partition. */
@@ -50,7 +50,7 @@ export class PartitionStory {
     this.#replicas = before?.replicas ?? []
   }
 
-  get events(): readonly StoryEvent[] {
+  get events(): readonly HistoryEvent[] {
     return this.#events
   }
 
@@ -126,7 +126,7 @@ export class PartitionStory {
     if (before === null) return firstSentences(record)
     const sentences = [
       ...replicaSentences(replicas, this.#replicas),
-      ...moveSentences(before.reassignment, record.reassignment),
+      ...reassignmentSentences(before.reassignment, record.reassignment),
       ...roleSentences(before.observers, record.observers, this.#replicas),
       ...leaderSentences(before, record),
       ...isrSentences(before.isr, record.isr),
@@ -157,7 +157,7 @@ function elrSentences(before: readonly NodeId[], after: readonly NodeId[]): read
   if (sameMembers(before, after)) return []
   return after.length === 0
     ? ['No other replica is eligible any more.']
-    : [`Outside of the in-sync set ${brokers(after)} may be elected as well.`]
+    : [`Outside of the in-sync set ${brokersText(after)} may be elected as well.`]
 }
 
 function replicaSentences(before: readonly NodeId[], after: readonly NodeId[]): readonly string[] {
@@ -165,15 +165,15 @@ function replicaSentences(before: readonly NodeId[], after: readonly NodeId[]): 
   const added = after.filter((id) => !before.includes(id))
   const removed = before.filter((id) => !after.includes(id))
   const changes = [
-    ...(added.length === 0 ? [] : [`${brokers(added)} joined the replicas`]),
-    ...(removed.length === 0 ? [] : [`${brokers(removed)} left the replicas`]),
+    ...(added.length === 0 ? [] : [`${brokersText(added)} joined the replicas`]),
+    ...(removed.length === 0 ? [] : [`${brokersText(removed)} left the replicas`]),
   ]
   return changes.length === 0
     ? [`The order of the replicas is ${listOf(after)} now.`]
-    : [`${capital(changes.join(' and '))}, which are ${listOf(after)} now.`]
+    : [`${capitalize(changes.join(' and '))}, which are ${listOf(after)} now.`]
 }
 
-function moveSentences(before: Reassignment | null, after: Reassignment | null): readonly string[] {
+function reassignmentSentences(before: Reassignment | null, after: Reassignment | null): readonly string[] {
   if (after === null) return before === null ? [] : ['The move of the replicas ended.']
   if (before !== null) return []
   return [`The replicas move from ${listOf(after.original)} to ${listOf(after.target)}.`]
@@ -220,10 +220,12 @@ function isrSentences(before: readonly NodeId[], after: readonly NodeId[]): read
   const left = before.filter((id) => !after.includes(id))
   if (joined.length === 0 && left.length === 0) return []
   const changes = [
-    ...(left.length === 0 ? [] : [`${brokers(left)} left the in-sync set`]),
-    ...(joined.length === 0 ? [] : [`${brokers(joined)} joined the in-sync set`]),
+    ...(left.length === 0 ? [] : [`${brokersText(left)} left the in-sync set`]),
+    ...(joined.length === 0 ? [] : [`${brokersText(joined)} joined the in-sync set`]),
   ]
-  return [`${capital(changes.join(' and '))}, which is ${after.length === 0 ? 'empty' : listOf(after)} now.`]
+  return [
+    `${capitalize(changes.join(' and '))}, which is ${after.length === 0 ? 'empty' : listOf(after)} now.`,
+  ]
 }
 
 export function fencing(record: MetadataRecordOf<'broker-fencing-changed'>): string {
@@ -233,7 +235,7 @@ export function fencing(record: MetadataRecordOf<'broker-fencing-changed'>): str
   return shuttingDown ? `Broker ${brokerId} asked for leave to stop.` : `Broker ${brokerId} was unfenced.`
 }
 
-function brokers(ids: readonly NodeId[]): string {
+function brokersText(ids: readonly NodeId[]): string {
   return `${ids.length === 1 ? 'broker' : 'brokers'} ${listOf(ids)}`
 }
 
@@ -241,6 +243,6 @@ function listOf(ids: readonly NodeId[]): string {
   return ids.join(', ')
 }
 
-function capital(text: string): string {
+function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1)
 }

@@ -10,7 +10,7 @@ type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
 /** A row of METADATA_FORMS, with its names type-checked against the record schemas. */
-export type FormOfRecords =
+export type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }
   | { readonly record: RecordType }
@@ -30,13 +30,13 @@ interface NewField {
 }
 
 /** METADATA_FORMS indexed by cause kind and record type. */
-export interface RecordForms {
+export interface FormatIndex {
   readonly causes: ReadonlyMap<Cause['kind'], NewCause>
   readonly records: ReadonlyMap<RecordType, number>
   readonly fields: ReadonlyMap<RecordType, readonly NewField[]>
 }
 
-export function recordFormsOf(table: readonly FormOfRecords[]): RecordForms {
+export function indexFormats(table: readonly FormatChange[]): FormatIndex {
   const causes = new Map<Cause['kind'], NewCause>()
   const records = new Map<RecordType, number>()
   const fields = new Map<RecordType, readonly NewField[]>()
@@ -49,16 +49,16 @@ export function recordFormsOf(table: readonly FormOfRecords[]): RecordForms {
   return { causes, records, fields }
 }
 
-const RECORD_FORMS: RecordForms = recordFormsOf(METADATA_FORMS satisfies readonly FormOfRecords[])
+const FORMAT_INDEX: FormatIndex = indexFormats(METADATA_FORMS satisfies readonly FormatChange[])
 
 /** The lowest metadata version that can read this record. */
-export function versionNeeded(record: MetadataRecord, forms = RECORD_FORMS): number {
-  const ofCause = 'cause' in record ? (forms.causes.get(record.cause.kind)?.version ?? 0) : 0
-  return Math.max(ofCause, shapeVersion(record, forms))
+export function versionNeeded(record: MetadataRecord, formats = FORMAT_INDEX): number {
+  const causeVersion = 'cause' in record ? (formats.causes.get(record.cause.kind)?.version ?? 0) : 0
+  return Math.max(causeVersion, shapeVersion(record, formats))
 }
 
 /** The metadata version required by the record's type and fields, ignoring its cause. */
-function shapeVersion(record: MetadataRecord, { records, fields }: RecordForms): number {
+function shapeVersion(record: MetadataRecord, { records, fields }: FormatIndex): number {
   let version = records.get(record.type) ?? 0
   for (const { field, without, version: since } of fields.get(record.type) ?? []) {
     if ((record as unknown as Record<string, unknown>)[field] !== without) version = Math.max(version, since)
@@ -70,17 +70,17 @@ function shapeVersion(record: MetadataRecord, { records, fields }: RecordForms):
  * Downgrades records so that every node can read them.
  * @throws VltavaError UNSUPPORTED_VERSION if a record has no older format
  */
-export function readableRecords(
+export function downgradeRecords(
   records: readonly MetadataRecord[],
   below: NodesBelow,
-  forms = RECORD_FORMS,
+  formats = FORMAT_INDEX,
 ): readonly MetadataRecord[] {
-  if (records.every((record) => versionNeeded(record, forms) === 0)) return records
+  if (records.every((record) => versionNeeded(record, formats) === 0)) return records
   return records.map((record) => {
-    const version = shapeVersion(record, forms)
-    const lacking = version === 0 ? [] : below(version)
-    if (lacking.length > 0) throw tooNew(record, lacking)
-    return 'cause' in record ? withKnownCause(record, below, forms) : record
+    const version = shapeVersion(record, formats)
+    const outdated = version === 0 ? [] : below(version)
+    if (outdated.length > 0) throw unsupportedVersion(record, outdated)
+    return 'cause' in record ? withKnownCause(record, below, formats) : record
   })
 }
 
@@ -88,15 +88,15 @@ export function readableRecords(
 export function recordsAt(
   version: number,
   records: readonly MetadataRecord[],
-  forms = RECORD_FORMS,
+  formats = FORMAT_INDEX,
 ): readonly MetadataRecord[] {
   const below: NodesBelow = (wanted) => (wanted > version ? [0] : [])
   return records
-    .filter(({ type }) => (forms.records.get(type) ?? 0) <= version)
-    .map((record) => ('cause' in record ? withKnownCause(record, below, forms) : record))
+    .filter(({ type }) => (formats.records.get(type) ?? 0) <= version)
+    .map((record) => ('cause' in record ? withKnownCause(record, below, formats) : record))
 }
 
-function withKnownCause(record: RecordWithCause, below: NodesBelow, { causes }: RecordForms): MetadataRecord {
+function withKnownCause(record: RecordWithCause, below: NodesBelow, { causes }: FormatIndex): MetadataRecord {
   let { kind } = record.cause
   for (let form = causes.get(kind); form !== undefined; form = causes.get(kind)) {
     if (below(form.version).length === 0) break
@@ -135,7 +135,7 @@ export function nodesBelow(
 }
 
 /** @throws VltavaError UNSUPPORTED_VERSION if the node does not support the log's metadata version */
-export function checkReads(
+export function checkMetadataVersion(
   image: Pick<ClusterImage, 'metadataVersion'>,
   node: { readonly nodeId: NodeId; readonly metadataVersion: number },
 ): void {
@@ -148,8 +148,8 @@ export function checkReads(
   )
 }
 
-function tooNew({ type }: MetadataRecord, lacking: readonly NodeId[]): VltavaError {
-  const nodes = `${lacking.length === 1 ? 'Node' : 'Nodes'} ${lacking.join(', ')}`
+function unsupportedVersion({ type }: MetadataRecord, outdated: readonly NodeId[]): VltavaError {
+  const nodes = `${outdated.length === 1 ? 'Node' : 'Nodes'} ${outdated.join(', ')}`
   return new VltavaError(
     'UNSUPPORTED_VERSION',
     `${nodes} cannot read the metadata of this change (${type}): upgrade them first. One that is gone for good holds back no ` +

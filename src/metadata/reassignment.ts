@@ -4,7 +4,7 @@ import type { NodeId, PartitionIndex, TopicName } from '../model/ids.ts'
 import type { ClusterImage, PartitionImage, Reassignment } from './cluster-image.ts'
 
 /** A partition with a reassignment in progress. */
-export interface MovingPartition extends Reassignment {
+export interface ReassigningPartition extends Reassignment {
   readonly topic: TopicName
   readonly partition: PartitionIndex
   readonly leader: NodeId | null
@@ -32,7 +32,7 @@ export function replicasDuring(original: readonly NodeId[], target: readonly Nod
   return [...original, ...target.filter((brokerId) => !original.includes(brokerId))]
 }
 
-export function* reassignmentsOf(image: ClusterImage): Iterable<MovingPartition> {
+export function* reassignmentsOf(image: ClusterImage): Iterable<ReassigningPartition> {
   for (const topic of image.topics.values()) {
     for (const { partition, leader, isr, observers, reassignment } of topic.partitions) {
       if (reassignment !== null)

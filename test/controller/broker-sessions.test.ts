@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/base/clock.ts'
 import { BrokerSessions } from '../../src/controller/broker-sessions.ts'
-import type { DueBroker, LivenessSettings } from '../../src/metadata/broker-liveness.ts'
+import type { ExpiredBroker, LivenessSettings } from '../../src/metadata/broker-liveness.ts'
 import type { BrokerImage, ClusterImage } from '../../src/metadata/cluster-image.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import type { Connection } from '../../src/net/connection.ts'
@@ -56,12 +56,12 @@ function sessionsOf(
   image: ClusterImage,
   options: {
     readonly isLinkDown?: (broker: BrokerImage) => boolean
-    readonly fence?: (due: DueBroker) => Promise<boolean>
+    readonly fence?: (due: ExpiredBroker) => Promise<boolean>
     readonly settings?: LivenessSettings
   } = {},
 ): { readonly sessions: BrokerSessions; readonly fenced: string[] } {
   const fenced: string[] = []
-  const fence = async (due: DueBroker): Promise<boolean> => {
+  const fence = async (due: ExpiredBroker): Promise<boolean> => {
     fenced.push(`${due.brokerId} ${due.evidence} at ${clock.monotonicMs()}`)
     return (await options.fence?.(due)) ?? true
   }

@@ -12,8 +12,8 @@ function tracked(): BrokerLiveness {
 function dueAt(liveness: BrokerLiveness): number | null {
   const dueAtMs = liveness.nextDueAtMs()
   if (dueAtMs !== null) {
-    expect(liveness.due(dueAtMs - 1)).toEqual([])
-    expect(liveness.due(dueAtMs)).toMatchObject([RUN])
+    expect(liveness.expired(dueAtMs - 1)).toEqual([])
+    expect(liveness.expired(dueAtMs)).toMatchObject([RUN])
   }
   return dueAtMs
 }
@@ -24,7 +24,7 @@ describe('the liveness of a broker', () => {
     expect(dueAt(liveness)).toBe(4_000)
     liveness.heartbeat(RUN, 2_500)
     expect(dueAt(liveness)).toBe(5_500)
-    expect(liveness.due(6_000)).toEqual([
+    expect(liveness.expired(6_000)).toEqual([
       { ...RUN, evidence: 'heartbeat-missed', detail: 'no heartbeat of broker 1 for 3500 ms' },
     ])
   })
@@ -34,7 +34,7 @@ describe('the liveness of a broker', () => {
     liveness.linkClosed(1, 1_100)
     liveness.linkClosed(1, 1_300)
     expect(dueAt(liveness)).toBe(1_350)
-    expect(liveness.due(1_400)).toEqual([
+    expect(liveness.expired(1_400)).toEqual([
       {
         ...RUN,
         evidence: 'link-closed',
@@ -67,7 +67,7 @@ describe('the liveness of a broker', () => {
     const liveness = tracked()
     liveness.linkClosed(1, 3_900)
     expect(dueAt(liveness)).toBe(4_000)
-    expect(liveness.due(4_200)).toMatchObject([{ evidence: 'heartbeat-missed' }])
+    expect(liveness.expired(4_200)).toMatchObject([{ evidence: 'heartbeat-missed' }])
   })
 
   it('events of brokers that are not tracked are ignored', () => {
@@ -94,7 +94,7 @@ describe('the liveness of a broker', () => {
     expect(liveness.nextDueAtMs()).toBe(3_500)
     liveness.linkClosed(1, 1_100)
     expect(liveness.nextDueAtMs()).toBe(1_350)
-    expect(liveness.due(9_000).map(({ brokerId }) => brokerId)).toEqual([1, 2])
+    expect(liveness.expired(9_000).map(({ brokerId }) => brokerId)).toEqual([1, 2])
   })
 
   it.each([

@@ -7,7 +7,7 @@ import {
   type PartitionImage,
 } from '../../src/metadata/cluster-image.ts'
 import type { Decision, DecisionContext } from '../../src/metadata/decisions/decision.ts'
-import { awaitedOf } from '../../src/metadata/dropped-tails.ts'
+import { awaitedReplicas } from '../../src/metadata/dropped-tails.ts'
 import { minIsrOf } from '../../src/metadata/eligible-replicas.ts'
 import { applyBatch } from '../../src/metadata/image-apply.ts'
 import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'
@@ -200,7 +200,7 @@ export function violations(image: ClusterImage): readonly string[] {
       // With another min.insync.replicas those who were eligible under the old one are not known any more.
       if (isr.length + elr.length === 0 && lastKnownElr.length === 0)
         broken('INV-12: no replica is eligible, and none is known that was')
-      const awaited = awaitedOf({ elr, tails: state.droppedTails })
+      const awaited = awaitedReplicas({ elr, tails: state.droppedTails })
       const electable = [...isr, ...awaited].filter((brokerId) => isActive(image.brokers.get(brokerId)))
       if (!state.droppedTails.every(({ brokerId }) => elr.includes(brokerId)))
         broken('a tail of a broker that is not in the ELR')

@@ -1,6 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { awaitedOf, type DroppedTail, electFromElr, longestAlive } from '../../src/metadata/dropped-tails.ts'
+import {
+  awaitedReplicas,
+  type DroppedTail,
+  electFromElr,
+  longestAlive,
+} from '../../src/metadata/dropped-tails.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 
 const seed = 30_301
@@ -62,10 +67,10 @@ describe('the election from logs that were cut off', () => {
         if (elected !== null) {
           expect(endOf(elected.leader)).toBeGreaterThanOrEqual(committed)
           expect(mayLead(elected.leader)).toBe(true)
-          expect(awaitedOf({ elr, tails })).toContain(elected.leader)
+          expect(awaitedReplicas({ elr, tails })).toContain(elected.leader)
         } else {
           // A replica is missing, and as soon as all are there, there is a leader.
-          expect(awaitedOf({ elr, tails }).some(mayLead)).toBe(false)
+          expect(awaitedReplicas({ elr, tails }).some(mayLead)).toBe(false)
           expect(electFromElr({ replicas: elr, elr, tails, mayLead: () => true })).not.toBeNull()
         }
       }),

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import { type ClusterImage, topicNamed } from '../../src/metadata/cluster-image.ts'
 import { decideOffsetsTopic } from '../../src/metadata/decisions/decide-offsets-topic.ts'
-import { checkReads, readableRecords } from '../../src/metadata/readable-records.ts'
+import { checkMetadataVersion, downgradeRecords } from '../../src/metadata/readable-records.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { clusterOf, contextOf, decided } from './cluster-fixture.ts'
 
@@ -27,6 +27,8 @@ it.each([
 
 it('the internal topic: a node of 0.1.0 -> holds it back, or is refused after it', () => {
   const image = clusterOf([1, 2, 3])
-  expect(() => readableRecords(decide(image).records, () => [3])).toThrow(/Node 3 .* upgrade/)
-  expect(() => checkReads(withGroups(image), { nodeId: 4, metadataVersion: 0 })).toThrow('Start node 4')
+  expect(() => downgradeRecords(decide(image).records, () => [3])).toThrow(/Node 3 .* upgrade/)
+  expect(() => checkMetadataVersion(withGroups(image), { nodeId: 4, metadataVersion: 0 })).toThrow(
+    'Start node 4',
+  )
 })

@@ -149,7 +149,7 @@ function decide(image: ClusterImage, command: Command): Decision<unknown> {
     case 'unregister':
       return decideUnregisterBroker(context, {
         brokerId: command.brokerId,
-        contactOf: () => (command.isRunning ? 'heard' : 'silent'),
+        contactState: () => (command.isRunning ? 'heard' : 'silent'),
       })
     case 'heartbeat':
       return decideBeat(image, command)

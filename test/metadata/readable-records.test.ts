@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { applyBatch } from '../../src/metadata/image-apply.ts'
 import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'
 import {
-  checkReads,
+  checkMetadataVersion,
+  downgradeRecords,
+  indexFormats,
   type NodesBelow,
   nodesBelow,
-  readableRecords,
-  recordFormsOf,
   recordsAt,
   versionNeeded,
 } from '../../src/metadata/readable-records.ts'
@@ -14,7 +14,7 @@ import { METADATA_FORMS, METADATA_VERSION } from '../../src/model/metadata-forms
 import { CAUSE, clusterOf, epochOf, registered } from './cluster-fixture.ts'
 
 /** As if these were new, in this order. */
-const FORMS = recordFormsOf([
+const FORMS = indexFormats([
   { cause: 'tail-dropped', before: 'unclean-restart' },
   { record: 'broker-cordon-changed' },
   { cause: 'longest-log', before: 'tail-dropped' },
@@ -31,7 +31,7 @@ function fencing(kind: Cause['kind'], shuttingDown = false): MetadataRecord {
 }
 
 function readable(records: readonly MetadataRecord[], below: NodesBelow): readonly MetadataRecord[] {
-  return readableRecords(records, below, FORMS)
+  return downgradeRecords(records, below, FORMS)
 }
 
 /** Node 1 reads everything, node 2 up to a version. */
@@ -101,10 +101,10 @@ describe('the nodes that cannot read a version', () => {
   it('the log holds that version already -> none, and an older node is refused', () => {
     const after = { ...mixed, metadataVersion: 1 }
     expect(nodesBelow(after, 1, [])).toEqual([])
-    expect(() => checkReads(after, { nodeId: 3, metadataVersion: 0 })).toThrow(
+    expect(() => checkMetadataVersion(after, { nodeId: 3, metadataVersion: 0 })).toThrow(
       expect.objectContaining({ code: 'UNSUPPORTED_VERSION', message: expect.stringContaining('Node 3') }),
     )
-    expect(() => checkReads(after, { nodeId: 3, metadataVersion: 1 })).not.toThrow()
+    expect(() => checkMetadataVersion(after, { nodeId: 3, metadataVersion: 1 })).not.toThrow()
   })
 })
 

@@ -2,8 +2,13 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
-import { checkedLiveName, checkedLiveValue } from '../settings/node-settings.ts'
-import { type ConfigChange, type ConfigsAltered, differenceOf, namedOnce } from './decide-alter-configs.ts'
+import { checkedDynamicName, checkedDynamicValue } from '../settings/node-settings.ts'
+import {
+  type ConfigChange,
+  type ConfigsAltered,
+  checkDistinctNames,
+  describeChanges,
+} from './decide-alter-configs.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface AlterBrokerConfigs {
@@ -19,15 +24,15 @@ export function decideAlterBrokerConfigs(
   request: AlterBrokerConfigs,
 ): Decision<ConfigsAltered> {
   const { image } = context
-  const brokerId = nodeNamed(image, request.name)
+  const brokerId = parseNodeId(image, request.name)
   const before = image.brokerConfigs.get(brokerId) ?? new Map<string, string>()
   const after = changedConfigs(before, request.changes)
-  const detail = differenceOf(before, after, 'what counts without it')
+  const detail = describeChanges(before, after, 'what counts without it')
   if (detail === '' || request.validateOnly) {
     return { records: [], response: { metadataOffset: image.metadataOffset } }
   }
-  const whose = brokerId === null ? 'all brokers' : `broker ${brokerId}`
-  const cause = causeOf(context, 'configs-changed', `an operator changed for ${whose}: ${detail}`)
+  const resource = brokerId === null ? 'all brokers' : `broker ${brokerId}`
+  const cause = causeOf(context, 'configs-changed', `an operator changed for ${resource}: ${detail}`)
   const configs = [...after].map(([name, value]) => ({ name, value }))
   return {
     records: [{ type: 'broker-configs-changed', brokerId, configs, cause }],
@@ -39,7 +44,7 @@ export function decideAlterBrokerConfigs(
  * Parses a config resource name as the id of a broker or controller; null means cluster-wide.
  * @throws VltavaError INVALID_REQUEST for an unknown node
  */
-function nodeNamed(image: ClusterImage, name: string): NodeId | null {
+function parseNodeId(image: ClusterImage, name: string): NodeId | null {
   if (name === '') return null
   const nodeId = /^\d{1,10}$/.test(name) ? Number(name) : Number.NaN
   if (!Number.isSafeInteger(nodeId)) {
@@ -60,11 +65,11 @@ function changedConfigs(
 ): ReadonlyMap<string, string> {
   const after = new Map(before)
   // A stored config can always be deleted, even if this release does not know its name.
-  const known = (name: string): string => (before.has(name) ? name : checkedLiveName(name))
-  namedOnce(changes.map(({ name }) => known(name)))
+  const known = (name: string): string => (before.has(name) ? name : checkedDynamicName(name))
+  checkDistinctNames(changes.map(({ name }) => known(name)))
   for (const { name, value } of changes) {
     if (value === null) after.delete(name)
-    else after.set(name, checkedLiveValue(checkedLiveName(name), value))
+    else after.set(name, checkedDynamicValue(checkedDynamicName(name), value))
   }
   return after
 }

@@ -8,9 +8,14 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
-import { eligibleAfter, minIsrOf } from '../eligible-replicas.ts'
+import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
-import { brokersOf, changedTo, changePartition, type PartitionChanged } from '../partition-change.ts'
+import {
+  brokerView,
+  changePartition,
+  forcedChangeRecord,
+  type PartitionChanged,
+} from '../partition-change.ts'
 import {
   checkTopicConfigs,
   flushMessagesOf,
@@ -43,8 +48,8 @@ export function decideAlterTopicConfigs(
   const { image } = context
   const topic = topicNamed(image, checkExistingTopicName(request.topic))
   const configs = changedConfigs(topic.configs, request.changes)
-  if (topic.name === OFFSETS_TOPIC) checkKeepsGroups(topic.configs, configs)
-  const detail = differenceOf(topic.configs, configs, 'the default')
+  if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.configs, configs)
+  const detail = describeChanges(topic.configs, configs, 'the default')
   if (detail === '' || request.validateOnly) {
     return { records: [], response: { metadataOffset: image.metadataOffset } }
   }
@@ -60,7 +65,7 @@ export function decideAlterTopicConfigs(
   ]
   const after = { ...topic, configs }
   for (const partition of topic.partitions) {
-    const record = partitionUnder(context, { before: topic, after, partition, cause })
+    const record = reconfigurePartition(context, { before: topic, after, partition, cause })
     if (record !== null) records.push(record)
   }
   return { records, response: { metadataOffset: context.nextOffset } }
@@ -70,7 +75,10 @@ export function decideAlterTopicConfigs(
  * Changing these on the offsets topic could delete committed offsets, reject the coordinator's batches, or remove tombstones
  * during a load.
  */
-function checkKeepsGroups(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): void {
+function checkOffsetsTopicConfigs(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+): void {
   for (const name of ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']) {
     if (before.get(name) !== after.get(name))
       throw new VltavaError(
@@ -85,7 +93,7 @@ function changedConfigs(
   changes: readonly ConfigChange[],
 ): ReadonlyMap<string, string> {
   const names = changes.map(({ name }) => knownTopicSetting(name))
-  namedOnce(names)
+  checkDistinctNames(names)
   const checked = checkTopicConfigs(
     changes.flatMap(({ name, value }) => (value === null ? [] : [{ name, value }])),
   )
@@ -99,18 +107,18 @@ function changedConfigs(
 }
 
 /** @throws VltavaError INVALID_CONFIG if the list is empty or has duplicates */
-export function namedOnce(names: readonly string[]): void {
+export function checkDistinctNames(names: readonly string[]): void {
   if (names.length === 0) throw new VltavaError('INVALID_CONFIG', 'Name at least one setting to change.')
-  const twice = names.find((name, i) => names.indexOf(name) !== i)
-  if (twice !== undefined)
-    throw new VltavaError('INVALID_CONFIG', `${twice} is changed twice; change it once.`)
+  const duplicate = names.find((name, i) => names.indexOf(name) !== i)
+  if (duplicate !== undefined)
+    throw new VltavaError('INVALID_CONFIG', `${duplicate} is changed twice; change it once.`)
 }
 
 /**
  * Describes the changed configs for the metadata log; empty if nothing changed.
  * @param unset the text to show for a config without a value
  */
-export function differenceOf(
+export function describeChanges(
   before: ReadonlyMap<string, string>,
   after: ReadonlyMap<string, string>,
   unset: string,
@@ -131,38 +139,41 @@ interface Reconfigured {
   readonly cause: Cause
 }
 
-function partitionUnder(
+function reconfigurePartition(
   { image }: DecisionContext,
   { before, after, partition, cause }: Reconfigured,
 ): PartitionChanged | null {
   const minIsr = minIsrOf(after, partition)
-  const hasOtherMinIsr = minIsr !== minIsrOf(before, partition)
+  const minIsrChanged = minIsr !== minIsrOf(before, partition)
   const countsWritten = flushMessagesOf(before.configs) === 1 && flushMessagesOf(after.configs) > 1
   const synced = partition.synced && !countsWritten
   const target = { topic: after, partition: { ...partition, synced }, cause }
-  if (mayNowBeUnclean(before, after) && partition.leader === null) {
-    const elected = changePartition({ ...target, brokers: brokersOf(image) })
+  if (enablesUncleanElection(before, after) && partition.leader === null) {
+    const elected = changePartition({ ...target, brokers: brokerView(image) })
     if (elected !== null) return elected
   }
-  if (!hasOtherMinIsr && !countsWritten) return null
-  return changedTo(target, { ...target.partition, ...eligibleUnder(partition, minIsr, hasOtherMinIsr) })
+  if (!minIsrChanged && !countsWritten) return null
+  return forcedChangeRecord(target, {
+    ...target.partition,
+    ...elrAfterConfigChange(partition, minIsr, minIsrChanged),
+  })
 }
 
 /**
  * A new min.insync.replicas may let the leader commit records that ELR members lack, so the ELR is cleared. A leaderless
  * partition keeps its ELR: it commits nothing, and would otherwise have no electable replica left.
  */
-function eligibleUnder(
+function elrAfterConfigChange(
   partition: PartitionImage,
   minIsr: number,
-  hasOtherMinIsr: boolean,
+  minIsrChanged: boolean,
 ): Pick<PartitionImage, 'elr' | 'lastKnownElr'> {
   const { isr, elr, lastKnownElr, leader } = partition
-  if (!hasOtherMinIsr || leader === null) return { elr, lastKnownElr }
-  return eligibleAfter(partition, { isr, minIsr, distrusted: elr })
+  if (!minIsrChanged || leader === null) return { elr, lastKnownElr }
+  return computeElr(partition, { isr, minIsr, distrusted: elr })
 }
 
-function mayNowBeUnclean(before: TopicImage, after: TopicImage): boolean {
+function enablesUncleanElection(before: TopicImage, after: TopicImage): boolean {
   const isOn = ({ configs }: TopicImage): boolean => topicConfigOf(configs).uncleanLeaderElection
   return isOn(after) && !isOn(before)
 }

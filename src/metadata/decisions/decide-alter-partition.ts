@@ -4,11 +4,17 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, TopicPartition } from '../../model/ids.ts'
 import { type BrokerImage, noSuchPartition, type PartitionImage, type TopicImage } from '../cluster-image.ts'
-import { eligibleAfter, minIsrOf } from '../eligible-replicas.ts'
+import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import { applyRecord } from '../image-apply.ts'
 import { ImageDraft } from '../image-draft.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { brokersOf, completed, type PartitionChanged, recordOf, sameMembers } from '../partition-change.ts'
+import {
+  brokerView,
+  changeRecord,
+  maybeCompleteReassignment,
+  type PartitionChanged,
+  sameMembers,
+} from '../partition-change.ts'
 import { flushMessagesOf } from '../settings/topic-configs.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
@@ -40,7 +46,7 @@ interface Rejection {
   readonly detail: string
 }
 
-export type AlterPartitionAnswer =
+export type AlterPartitionResult =
   | { readonly error: Rejection }
   | { readonly error: null; readonly partition: PartitionImage }
 
@@ -51,7 +57,7 @@ export type AlterPartitionAnswer =
 export function decideAlterPartition(
   context: DecisionContext,
   request: AlterPartition,
-): Decision<readonly AlterPartitionAnswer[]> {
+): Decision<readonly AlterPartitionResult[]> {
   const sender = context.image.brokers.get(request.brokerId)
   if (sender?.brokerEpoch !== request.brokerEpoch) {
     throw new VltavaError(
@@ -62,10 +68,10 @@ export function decideAlterPartition(
   }
   const draft = new ImageDraft(context.image)
   const records: MetadataRecord[] = []
-  const response = request.partitions.map((proposal): AlterPartitionAnswer => {
+  const response = request.partitions.map((proposal): AlterPartitionResult => {
     const topic = draft.topic(proposal.topicId)
     const partition = draft.partition(proposal)
-    const error = rejectionOf({ brokers: context.image.brokers, sender, topic, partition, proposal })
+    const error = validateProposal({ brokers: context.image.brokers, sender, topic, partition, proposal })
     if (error !== null) return { error }
     const record = isrChange(context, { sender, topic: topic!, partition: partition!, proposal })
     if (record !== null) {
@@ -73,14 +79,14 @@ export function decideAlterPartition(
       records.push(record)
     }
     const changed = draft.partition(proposal)!
-    const newEpoch = endedLeadership(topic!, changed, proposal)
+    const newEpoch = newLeaderError(topic!, changed, proposal)
     return newEpoch === null ? { error: null, partition: changed } : { error: newEpoch }
   })
   return { records, response }
 }
 
 /** Returns NEW_LEADER_ELECTED if the ISR change completed a reassignment and so bumped the leader epoch; otherwise null. */
-function endedLeadership(
+function newLeaderError(
   topic: TopicImage,
   { partition, leader, leaderEpoch }: PartitionImage,
   proposal: IsrProposal,
@@ -92,7 +98,7 @@ function endedLeadership(
   }
 }
 
-interface Check {
+interface ProposalContext {
   readonly brokers: ReadonlyMap<NodeId, BrokerImage>
   readonly sender: BrokerImage
   readonly topic: TopicImage | undefined
@@ -100,7 +106,13 @@ interface Check {
   readonly proposal: IsrProposal
 }
 
-function rejectionOf({ brokers, sender, topic, partition, proposal }: Check): Rejection | null {
+function validateProposal({
+  brokers,
+  sender,
+  topic,
+  partition,
+  proposal,
+}: ProposalContext): Rejection | null {
   const { leaderEpoch, partitionEpoch, isr } = proposal
   if (topic === undefined) {
     return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${proposal.topicId}.` }
@@ -108,43 +120,43 @@ function rejectionOf({ brokers, sender, topic, partition, proposal }: Check): Re
   if (partition === undefined) {
     return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: noSuchPartition(topic, proposal.partition) }
   }
-  const what = `${topic.name}/${partition.partition}`
+  const label = `${topic.name}/${partition.partition}`
   if (leaderEpoch > partition.leaderEpoch || partitionEpoch > partition.partitionEpoch) {
     return {
       code: 'NOT_CONTROLLER',
       detail:
-        `${what}: leader epoch ${leaderEpoch} or partition epoch ${partitionEpoch} is ahead of this controller's ` +
+        `${label}: leader epoch ${leaderEpoch} or partition epoch ${partitionEpoch} is ahead of this controller's ` +
         `${partition.leaderEpoch} and ${partition.partitionEpoch}; there must be a newer controller.`,
     }
   }
   if (leaderEpoch < partition.leaderEpoch) {
     return {
       code: 'FENCED_LEADER_EPOCH',
-      detail: `${what}: leader epoch ${leaderEpoch} has ended, the current one is ${partition.leaderEpoch}.`,
+      detail: `${label}: leader epoch ${leaderEpoch} has ended, the current one is ${partition.leaderEpoch}.`,
     }
   }
   if (partition.leader !== sender.brokerId) {
     return {
       code: 'INVALID_REQUEST',
-      detail: `${what}: broker ${sender.brokerId} is not the leader, ${partition.leader ?? 'no broker'} is.`,
+      detail: `${label}: broker ${sender.brokerId} is not the leader, ${partition.leader ?? 'no broker'} is.`,
     }
   }
   if (partitionEpoch < partition.partitionEpoch) {
     return {
       code: 'INVALID_UPDATE_VERSION',
-      detail: `${what}: partition epoch ${partitionEpoch} has passed, the current one is ${partition.partitionEpoch}.`,
+      detail: `${label}: partition epoch ${partitionEpoch} has passed, the current one is ${partition.partitionEpoch}.`,
     }
   }
   return (
-    isrProblem(what, partition, isr) ??
-    ineligibleMember(what, { brokers, partition, isr }) ??
-    syncProblem(what, { topic, partition, proposal })
+    isrProblem(label, partition, isr) ??
+    ineligibleMember(label, { brokers, partition, isr }) ??
+    syncProblem(label, { topic, partition, proposal })
   )
 }
 
-function isrProblem(what: string, partition: PartitionImage, isr: readonly IsrMember[]): Rejection | null {
+function isrProblem(label: string, partition: PartitionImage, isr: readonly IsrMember[]): Rejection | null {
   const members = isr.map(({ brokerId }) => brokerId)
-  const shown = `${what}: the proposed ISR [${members.join(', ')}]`
+  const shown = `${label}: the proposed ISR [${members.join(', ')}]`
   const invalid = (problem: string): Rejection => ({ code: 'INVALID_REQUEST', detail: `${shown} ${problem}` })
   if (members.length === 0) return invalid('is empty.')
   if (new Set(members).size < members.length) return invalid('names a broker twice.')
@@ -156,12 +168,12 @@ function isrProblem(what: string, partition: PartitionImage, isr: readonly IsrMe
 }
 
 function ineligibleMember(
-  what: string,
+  label: string,
   {
     brokers,
     partition,
     isr,
-  }: Pick<Check, 'brokers'> & {
+  }: Pick<ProposalContext, 'brokers'> & {
     readonly partition: PartitionImage
     readonly isr: readonly IsrMember[]
   },
@@ -171,7 +183,7 @@ function ineligibleMember(
       ? 'is an observer'
       : ineligibility(brokers.get(brokerId), brokerEpoch)
     if (problem !== null) {
-      return { code: 'INELIGIBLE_REPLICA', detail: `${what}: broker ${brokerId} ${problem}.` }
+      return { code: 'INELIGIBLE_REPLICA', detail: `${label}: broker ${brokerId} ${problem}.` }
     }
   }
   return null
@@ -182,18 +194,18 @@ function ineligibleMember(
  * check, since it has applied the configs of this partition epoch.
  */
 function syncProblem(
-  what: string,
-  { topic, partition, proposal }: Omit<Accepted, 'sender'>,
+  label: string,
+  { topic, partition, proposal }: Omit<ValidProposal, 'sender'>,
 ): Rejection | null {
   if (proposal.synced !== true) return null
-  const refused = (problem: string): Rejection => ({
+  const reject = (problem: string): Rejection => ({
     code: 'OPERATION_NOT_ATTEMPTED',
-    detail: `${what}: not noted as synced, because ${problem}.`,
+    detail: `${label}: not noted as synced, because ${problem}.`,
   })
   const isr = proposal.isr.map(({ brokerId }) => brokerId)
-  if (!sameMembers(isr, partition.isr)) return refused('the ISR would change with it')
-  if (flushMessagesOf(topic.configs) > 1) return refused('flush.messages is above 1')
-  if (isr.length < minIsrOf(topic, partition)) return refused('the ISR is too small, so others are eligible')
+  if (!sameMembers(isr, partition.isr)) return reject('the ISR would change with it')
+  if (flushMessagesOf(topic.configs) > 1) return reject('flush.messages is above 1')
+  if (isr.length < minIsrOf(topic, partition)) return reject('the ISR is too small, so others are eligible')
   return null
 }
 
@@ -208,7 +220,7 @@ function ineligibility(member: BrokerImage | undefined, seenEpoch: BrokerEpoch):
   return null
 }
 
-interface Accepted {
+interface ValidProposal {
   readonly sender: BrokerImage
   readonly topic: TopicImage
   readonly partition: PartitionImage
@@ -217,7 +229,7 @@ interface Accepted {
 
 function isrChange(
   context: DecisionContext,
-  { sender, topic, partition, proposal }: Accepted,
+  { sender, topic, partition, proposal }: ValidProposal,
 ): PartitionChanged | null {
   const isr = proposal.isr.map(({ brokerId }) => brokerId)
   const grows = isr.some((brokerId) => !partition.isr.includes(brokerId))
@@ -226,10 +238,10 @@ function isrChange(
     synced === partition.synced ? (grows ? 'replica-caught-up' : 'replica-lagging') : 'synced-again'
   const cause = causeOf(context, kind, proposal.reason)
   // A replica removed for lag stays eligible while the ISR is too small to commit more records.
-  const eligible = eligibleAfter(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted: [] })
-  const target = { topic, partition, brokers: brokersOf(context.image) }
-  return recordOf(
+  const eligible = computeElr(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted: [] })
+  const target = { topic, partition, brokers: brokerView(context.image) }
+  return changeRecord(
     { ...target, cause: { ...cause, observerId: sender.brokerId, observedAtMs: proposal.observedAtMs } },
-    completed(target, { leader: partition.leader, isr, synced, ...eligible }),
+    maybeCompleteReassignment(target, { leader: partition.leader, isr, synced, ...eligible }),
   )
 }

@@ -19,11 +19,11 @@ export interface CordonBroker {
 /**
  * Whether the controller is in contact with a broker incarnation. `unknown`: the controller became active too recently to tell.
  */
-export type RunContact = 'heard' | 'silent' | 'unknown'
+export type ContactState = 'heard' | 'silent' | 'unknown'
 
 export interface UnregisterBroker {
   readonly brokerId: NodeId
-  readonly contactOf: (incarnationId: IncarnationId) => RunContact
+  readonly contactState: (incarnationId: IncarnationId) => ContactState
 }
 
 /**
@@ -52,11 +52,11 @@ export function decideCordonBroker(
  */
 export function decideUnregisterBroker(
   context: DecisionContext,
-  { brokerId, contactOf }: UnregisterBroker,
+  { brokerId, contactState }: UnregisterBroker,
 ): Decision<BrokerChanged> {
   const broker = registeredBroker(context.image, brokerId)
   const problem =
-    hostingProblem(context.image, brokerId) ?? runningProblem(broker, contactOf(broker.incarnationId))
+    hostingProblem(context.image, brokerId) ?? runningProblem(broker, contactState(broker.incarnationId))
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', `Broker ${brokerId} ${problem}`)
   const cause = causeOf(context, 'operator', `an operator unregistered broker ${brokerId}`)
   return {
@@ -76,7 +76,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
 }
 
 /** The broker must be stopped, because a running process exits when it learns that it was unregistered. */
-function runningProblem({ fenced, url }: BrokerImage, contact: RunContact): string | null {
+function runningProblem({ fenced, url }: BrokerImage, contact: ContactState): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (contact === 'silent') return null
   return contact === 'heard'

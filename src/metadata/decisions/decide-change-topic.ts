@@ -5,7 +5,7 @@ import { type CreatePartitions, decideCreatePartitions } from './decide-create-p
 import {
   type CreateTopic,
   decideCreateTopic,
-  type PlacingContext,
+  type PlacementContext,
   type TopicCreated,
 } from './decide-create-topic.ts'
 import { decideDeleteTopic } from './decide-delete-topic.ts'
@@ -18,7 +18,7 @@ export type TopicChange =
 
 /** @throws VltavaError the errors of the underlying operation; UNKNOWN_TOPIC_ID */
 export function decideChangeTopic(
-  context: PlacingContext,
+  context: PlacementContext,
   { change, validateOnly }: { readonly change: TopicChange; readonly validateOnly: boolean },
 ): Decision<{ readonly metadataOffset: MetadataOffset; readonly created: TopicCreated | null }> {
   const { records, response: created } = decide(context, change)
@@ -27,7 +27,7 @@ export function decideChangeTopic(
     : { records, response: { metadataOffset: context.nextOffset, created } }
 }
 
-function decide(context: PlacingContext, change: TopicChange): Decision<TopicCreated | null> {
+function decide(context: PlacementContext, change: TopicChange): Decision<TopicCreated | null> {
   if (change.type === 'create') return decideCreateTopic(context, change)
   if (change.type === 'grow') {
     const { records } = decideCreatePartitions(context, change)

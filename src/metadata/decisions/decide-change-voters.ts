@@ -24,9 +24,9 @@ export function decideChangeVoters(
 ): Decision<VotersChanged> {
   const { kind, nodeId, directoryId, url } = request
   const { voters: before } = context.image
-  const present = before.find((voter) => voter.nodeId === nodeId)
-  if (kind === 'add') checkNew(request, { present, count: before.length })
-  else checkRemovable(request, { present, count: before.length })
+  const existing = before.find((voter) => voter.nodeId === nodeId)
+  if (kind === 'add') checkNew(request, { existing, count: before.length })
+  else checkRemovable(request, { existing, count: before.length })
   const voters =
     kind === 'add'
       ? [...before, { nodeId, directoryId, url }]
@@ -40,22 +40,22 @@ export function decideChangeVoters(
   }
 }
 
-interface Present {
-  readonly present: VoterImage | undefined
+interface CurrentVoters {
+  readonly existing: VoterImage | undefined
   readonly count: number
 }
 
-function checkNew({ nodeId, directoryId }: VoterChangeRequest, { present, count }: Present): void {
-  if (present?.directoryId === directoryId) {
+function checkNew({ nodeId, directoryId }: VoterChangeRequest, { existing, count }: CurrentVoters): void {
+  if (existing?.directoryId === directoryId) {
     throw new VltavaError(
       'DUPLICATE_VOTER',
       `Controller ${nodeId} with directory ${directoryId} votes already.`,
     )
   }
-  if (present !== undefined) {
+  if (existing !== undefined) {
     throw new VltavaError(
       'DUPLICATE_VOTER',
-      `Controller ${nodeId} votes with directory ${present.directoryId}. If that one is lost, remove it first: the new ` +
+      `Controller ${nodeId} votes with directory ${existing.directoryId}. If that one is lost, remove it first: the new ` +
         `directory ${directoryId} does not remember how it voted. If it is not, give the new node another id.`,
     )
   }
@@ -67,9 +67,12 @@ function checkNew({ nodeId, directoryId }: VoterChangeRequest, { present, count 
   }
 }
 
-function checkRemovable({ nodeId, directoryId }: VoterChangeRequest, { present, count }: Present): void {
-  if (present?.directoryId !== directoryId) {
-    const shown = present === undefined ? 'does not vote' : `votes with directory ${present.directoryId}`
+function checkRemovable(
+  { nodeId, directoryId }: VoterChangeRequest,
+  { existing, count }: CurrentVoters,
+): void {
+  if (existing?.directoryId !== directoryId) {
+    const shown = existing === undefined ? 'does not vote' : `votes with directory ${existing.directoryId}`
     throw new VltavaError(
       'VOTER_NOT_FOUND',
       `Controller ${nodeId} ${shown}; it has no vote with directory ${directoryId}.`,

@@ -10,7 +10,7 @@ import { topicConfigOf } from '../settings/topic-configs.ts'
 import {
   checkBrokerLoad,
   checkedReplicationFactor,
-  type PlacingContext,
+  type PlacementContext,
   partitionCreated,
 } from './decide-create-topic.ts'
 import { causeOf, type Decision } from './decision.ts'
@@ -34,7 +34,7 @@ export interface PartitionsCreated {
  * INVALID_REPLICA_ASSIGNMENT; BROKER_FENCED while the required brokers may still be starting
  */
 export function decideCreatePartitions(
-  context: PlacingContext,
+  context: PlacementContext,
   request: CreatePartitions,
 ): Decision<PartitionsCreated> {
   const { image, random } = context

@@ -40,7 +40,7 @@ export interface TopicCreated {
 }
 
 /** A decision context with the extra inputs for replica placement. */
-export interface PlacingContext extends DecisionContext {
+export interface PlacementContext extends DecisionContext {
   readonly random: Random
   /** Brokers that may register soon. Default: none. */
   readonly awaited?: AwaitedBrokers
@@ -50,13 +50,13 @@ export interface PlacingContext extends DecisionContext {
  * @throws VltavaError INVALID_TOPIC, TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR,
  * INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG; BROKER_FENCED while the brokers that it needs may still be starting
  */
-export function decideCreateTopic(context: PlacingContext, request: CreateTopic): Decision<TopicCreated> {
+export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   checkTopicName(request.name)
   return decideNamedTopic(context, request)
 }
 
 /** Like `decideCreateTopic`, without validating the name; used for internal topics. */
-export function decideNamedTopic(context: PlacingContext, request: CreateTopic): Decision<TopicCreated> {
+export function decideNamedTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   const { image, random } = context
   const { name } = request
   if (image.topicIds.has(name)) {
@@ -115,9 +115,9 @@ export function partitionCreated(
   const { image, replicationFactor } = placed
   const isAlive = (brokerId: NodeId): boolean => isActive(image.brokers.get(brokerId))
   const alive = placed.replicas.filter(isAlive)
-  const away = placed.replicas.filter((brokerId) => !isAlive(brokerId))
+  const inactive = placed.replicas.filter((brokerId) => !isAlive(brokerId))
   // If enough brokers are active to fill the replication factor, the inactive ones become the observers.
-  const replicas = alive.length >= replicationFactor ? [...alive, ...away] : placed.replicas
+  const replicas = alive.length >= replicationFactor ? [...alive, ...inactive] : placed.replicas
   const isr = replicas.slice(0, replicationFactor).filter(isAlive)
   return {
     type: 'partition-created',
@@ -131,7 +131,7 @@ export function partitionCreated(
 
 /** @throws VltavaError INVALID_REPLICATION_FACTOR; BROKER_FENCED if a retry may succeed soon */
 export function checkedReplicationFactor(
-  { image, awaited = NONE_AWAITED }: Pick<PlacingContext, 'image' | 'awaited'>,
+  { image, awaited = NONE_AWAITED }: Pick<PlacementContext, 'image' | 'awaited'>,
   request: { readonly replicationFactor: number | null; readonly observersCount: number },
 ): number {
   const { observersCount } = request
@@ -174,11 +174,11 @@ export function checkedReplicationFactor(
 function knownBrokers(image: ClusterImage): string {
   const known = [...image.brokers.values()]
     .toSorted((a, b) => a.brokerId - b.brokerId)
-    .map((broker) => `${broker.brokerId} (${stateOf(broker)})`)
+    .map((broker) => `${broker.brokerId} (${brokerStateText(broker)})`)
   return known.join(', ') || 'none'
 }
 
-function stateOf({ fenced, shuttingDown, cordoned }: BrokerImage): string {
+function brokerStateText({ fenced, shuttingDown, cordoned }: BrokerImage): string {
   const state = fenced ? 'fenced' : shuttingDown ? 'stopping' : 'alive'
   return cordoned ? `${state}, cordoned` : state
 }
@@ -188,19 +188,19 @@ export function checkBrokerLoad(
   { image, replicasMax }: Pick<DecisionContext, 'image' | 'replicasMax'>,
   placed: readonly (readonly NodeId[])[],
 ): void {
-  const replicasOf = new Map<NodeId, number>()
+  const replicaCounts = new Map<NodeId, number>()
   const count = (replicas: readonly NodeId[]): void => {
-    for (const brokerId of replicas) replicasOf.set(brokerId, (replicasOf.get(brokerId) ?? 0) + 1)
+    for (const brokerId of replicas) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
   }
   for (const replicas of placed) count(replicas)
-  const growing = new Set(replicasOf.keys())
+  const growing = new Set(replicaCounts.keys())
   for (const { partition } of partitionsOf(image)) count(partition.replicas)
-  for (const [brokerId, replicas] of replicasOf) {
-    const fitting = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
-    if (growing.has(brokerId) && fitting < REPLICAS_PER_BROKER_MAX && replicas > fitting) {
+  for (const [brokerId, replicas] of replicaCounts) {
+    const memoryLimit = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
+    if (growing.has(brokerId) && memoryLimit < REPLICAS_PER_BROKER_MAX && replicas > memoryLimit) {
       throw new VltavaError(
         'INVALID_PARTITIONS',
-        `Broker ${brokerId} would host ${replicas} replicas, but its memory limit allows ${fitting}. ` +
+        `Broker ${brokerId} would host ${replicas} replicas, but its memory limit allows ${memoryLimit}. ` +
           'Ask for fewer partitions, delete topics, add brokers or give them more memory.',
       )
     }

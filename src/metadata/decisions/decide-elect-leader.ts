@@ -4,7 +4,7 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
-import type { BrokerConditions } from '../broker-conditions.ts'
+import type { BrokerHealth } from '../broker-conditions.ts'
 import {
   type ClusterImage,
   isActive,
@@ -13,9 +13,14 @@ import {
   topicNamed,
   votersOf,
 } from '../cluster-image.ts'
-import { awaitedOf, longestAlive } from '../dropped-tails.ts'
+import { awaitedReplicas, longestAlive } from '../dropped-tails.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { type PartitionChanged, type PartitionTarget, recordOf, uncleanLeader } from '../partition-change.ts'
+import {
+  changeRecord,
+  electUnclean,
+  type PartitionChanged,
+  type PartitionTarget,
+} from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** `preferred`: the first replica. `replica`: a specific replica. `unclean`: a replica that may lack committed records. */
@@ -89,18 +94,15 @@ export function decideElectLeaders(
 }
 
 /** Elects each preferred replica that is active, in the ISR, and as healthy as the current leader. */
-export function decidePreferredLeaders(
-  context: DecisionContext,
-  conditions: BrokerConditions,
-): Decision<null> {
+export function decidePreferredLeaders(context: DecisionContext, health: BrokerHealth): Decision<null> {
   const records: MetadataRecord[] = []
   const cause = causeOf(context, 'preferred-leader', 'the preferred replica is in sync again')
   for (const topic of context.image.topics.values()) {
     for (const partition of topic.partitions) {
       const preferred = votersOf(partition)[0]!
       if (partition.leader === null || !mayLead(context.image, { topic, partition }, preferred)) continue
-      if (wouldHandOver(preferred, { partition, conditions })) continue
-      const record = recordOf({ topic, partition, cause }, { ...partition, leader: preferred })
+      if (wouldHandOver(preferred, { partition, health })) continue
+      const record = changeRecord({ topic, partition, cause }, { ...partition, leader: preferred })
       if (record !== null) records.push(record)
     }
   }
@@ -113,15 +115,15 @@ export function decidePreferredLeaders(
  */
 function wouldHandOver(
   preferred: NodeId,
-  { partition, conditions }: { readonly partition: PartitionImage; readonly conditions: BrokerConditions },
+  { partition, health }: { readonly partition: PartitionImage; readonly health: BrokerHealth },
 ): boolean {
-  const misses = (voter: NodeId): boolean =>
-    conditions.isLinkLost(preferred, voter) && !conditions.isLinkLost(partition.leader!, voter)
-  return conditions.isFull(preferred) || votersOf(partition).some(misses)
+  const isCutOffFrom = (voter: NodeId): boolean =>
+    health.isLinkLost(preferred, voter) && !health.isLinkLost(partition.leader!, voter)
+  return health.isFull(preferred) || votersOf(partition).some(isCutOffFrom)
 }
 
 /** Whether some partition is led by another broker although its preferred replica is active (but possibly not in sync). */
-export function hasLeadershipsToReturn(image: ClusterImage): boolean {
+export function hasLeaderImbalance(image: ClusterImage): boolean {
   for (const { partitions } of image.topics.values()) {
     for (const partition of partitions) {
       const preferred = votersOf(partition)[0]!
@@ -143,7 +145,7 @@ function elect(
   const isPreferred = request.election === 'preferred'
   const wanted = isPreferred ? votersOf(partition)[0]! : request.replica!
   if (partition.leader === wanted) return { record: null }
-  const problem = problemOf(context.image, target, wanted)
+  const problem = electionProblem(context.image, target, wanted)
   if (problem !== null) {
     const code = isPreferred ? 'PREFERRED_LEADER_NOT_AVAILABLE' : 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
     return { error: { code, detail: `${describe(target)}: broker ${wanted} ${problem}` } }
@@ -153,7 +155,7 @@ function elect(
     isPreferred ? 'preferred-leader' : 'operator',
     `an operator had ${isPreferred ? 'the preferred replica' : `broker ${wanted}`} elected`,
   )
-  return { record: recordOf({ ...target, cause }, { ...partition, leader: wanted }) }
+  return { record: changeRecord({ ...target, cause }, { ...partition, leader: wanted }) }
 }
 
 /**
@@ -165,15 +167,15 @@ function electUncleanly(
   { target, wanted }: { readonly target: PartitionTarget; readonly wanted: NodeId | null },
 ): Outcome {
   const { partition } = target
-  const refused = (code: ErrorName, problem: string): Outcome => ({
+  const reject = (code: ErrorName, problem: string): Outcome => ({
     error: { code, detail: `${describe(target)}: ${problem}` },
   })
   if (partition.leader !== null) {
     const problem = `broker ${partition.leader} leads; an unclean election is only for a partition without a leader.`
-    return refused('ELECTION_NOT_NEEDED', problem)
+    return reject('ELECTION_NOT_NEEDED', problem)
   }
   if (wanted !== null && !partition.replicas.includes(wanted)) {
-    return refused('INVALID_REQUEST', `broker ${wanted} is none of its replicas.`)
+    return reject('INVALID_REQUEST', `broker ${wanted} is none of its replicas.`)
   }
   const isAlive = (brokerId: NodeId): boolean => isActive(context.image.brokers.get(brokerId))
   const { elr, droppedTails: tails } = partition
@@ -190,18 +192,22 @@ function electUncleanly(
       wanted === null
         ? `none of its replicas${observers.length === 0 ? '' : ' that vote'} is alive; start one first${orObserver}.`
         : `broker ${wanted} is not alive; start it first.`
-    return refused('ELIGIBLE_LEADERS_NOT_AVAILABLE', what)
+    return reject('ELIGIBLE_LEADERS_NOT_AVAILABLE', what)
   }
   const cause = causeOf(context, 'operator', 'an operator ordered it')
-  return { record: uncleanLeader({ ...target, cause }, leader) }
+  return { record: electUnclean({ ...target, cause }, leader) }
 }
 
 function mayLead(image: ClusterImage, target: PartitionTarget, brokerId: NodeId): boolean {
-  return problemOf(image, target, brokerId) === null
+  return electionProblem(image, target, brokerId) === null
 }
 
 /** Explains why a replica cannot be elected cleanly, with the remedy; null if it can. */
-function problemOf(image: ClusterImage, { partition }: PartitionTarget, brokerId: NodeId): string | null {
+function electionProblem(
+  image: ClusterImage,
+  { partition }: PartitionTarget,
+  brokerId: NodeId,
+): string | null {
   if (!partition.replicas.includes(brokerId)) {
     return `is none of its replicas [${partition.replicas.join(', ')}].`
   }
@@ -212,7 +218,10 @@ function problemOf(image: ClusterImage, { partition }: PartitionTarget, brokerId
   if (broker === undefined || broker.fenced) return 'is not alive; start it first.'
   if (broker.shuttingDown) return 'is stopping.'
   if (partition.isr.includes(brokerId)) return null
-  const eligible = [...partition.isr, ...awaitedOf({ elr: partition.elr, tails: partition.droppedTails })]
+  const eligible = [
+    ...partition.isr,
+    ...awaitedReplicas({ elr: partition.elr, tails: partition.droppedTails }),
+  ]
   return partition.leader === null
     ? `lacks acknowledged records, or may lack some. Start one of the brokers [${eligible.join(', ')}], which have them all; ` +
         'only when none of them can come back, order an unclean election.'

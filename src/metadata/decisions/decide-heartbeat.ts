@@ -12,7 +12,7 @@ import {
 import { type BrokerImage, isEligible } from '../cluster-image.ts'
 import { type DroppedTail, withTail } from '../dropped-tails.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
-import { brokersWith, changePartition, type PartitionTarget, partitionsOf } from '../partition-change.ts'
+import { brokerViewWith, changePartition, type PartitionTarget, partitionsOf } from '../partition-change.ts'
 import { versionNeeded } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
@@ -43,14 +43,14 @@ export interface Heartbeat {
   readonly kafkaAddress?: string | null
 }
 
-export interface HeartbeatAnswer {
+export interface HeartbeatResponse {
   readonly fenced: boolean
   readonly mayShutDown: boolean
 }
 
 /** @throws VltavaError BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH */
-export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat): Decision<HeartbeatAnswer> {
-  const broker = registeredRun(context, heartbeat)
+export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat): Decision<HeartbeatResponse> {
+  const broker = registeredBroker(context, heartbeat)
   if (heartbeat.wantShutdown) return decideShutdown(context, broker, heartbeat)
   const unfences =
     broker.fenced &&
@@ -62,13 +62,13 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
   if (heartbeat.metadataVersion !== broker.metadataVersion) {
     changes.push(versionChanged(context, broker, heartbeat))
   }
-  if (unfences) changes.push(fencingChanged(broker, { fenced: false, cause: caughtUp(context, broker) }))
+  if (unfences) changes.push(fencingChanged(broker, { fenced: false, cause: caughtUpCause(context, broker) }))
   // Ignore a fenced broker's log reports: it sends the complete list when it asks to be unfenced.
   if (serves) changes.push(...partitionChanges(context, { broker, unfences, heartbeat }))
   return { records: changes, response: { fenced: !serves, mayShutDown: false } }
 }
 
-function registeredRun(context: DecisionContext, { brokerId, brokerEpoch }: Heartbeat): BrokerImage {
+function registeredBroker(context: DecisionContext, { brokerId, brokerEpoch }: Heartbeat): BrokerImage {
   const broker = context.image.brokers.get(brokerId)
   if (broker === undefined) {
     throw new VltavaError('BROKER_ID_NOT_REGISTERED', `Broker ${brokerId} is not registered; register first.`)
@@ -128,7 +128,7 @@ function addressChanges(
   return context.nodesBelow(versionNeeded(record)).length === 0 ? [record] : []
 }
 
-function caughtUp(context: DecisionContext, broker: BrokerImage): Cause {
+function caughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {
   return causeOf(
     context,
     'broker-caught-up',
@@ -136,7 +136,7 @@ function caughtUp(context: DecisionContext, broker: BrokerImage): Cause {
   )
 }
 
-interface Serving {
+interface HeartbeatContext {
   readonly broker: BrokerImage
   readonly unfences: boolean
   readonly heartbeat: Heartbeat
@@ -151,20 +151,20 @@ interface Serving {
  */
 function partitionChanges(
   context: DecisionContext,
-  { broker, unfences, heartbeat }: Serving,
+  { broker, unfences, heartbeat }: HeartbeatContext,
 ): MetadataRecord[] {
   if (!unfences && heartbeat.offlineLogs.length === 0 && heartbeat.damagedLogs.length === 0) return []
   const { brokerId } = broker
-  const brokers = brokersWith(context.image, { brokerId, serves: true, mayLead: !broker.shuttingDown })
-  const offline = indexOf(heartbeat.offlineLogs)
-  const damaged = indexOf(heartbeat.damagedLogs)
+  const brokers = brokerViewWith(context.image, { brokerId, serves: true, mayLead: !broker.shuttingDown })
+  const offline = groupByTopic(heartbeat.offlineLogs)
+  const damaged = groupByTopic(heartbeat.damagedLogs)
   const offlineCause = causeOf(
     context,
     'log-offline',
     `broker ${brokerId} reports the log missing or without its end`,
   )
   const damagedCause = causeOf(context, 'log-offline', `broker ${brokerId} reports a part of the log damaged`)
-  const elected = caughtUp(context, broker)
+  const elected = caughtUpCause(context, broker)
   const reportedTail = tailReports({ broker, unfences, heartbeat })
   const records: MetadataRecord[] = []
   for (const target of partitionsOf(context.image)) {
@@ -182,7 +182,9 @@ function partitionChanges(
     const changed = changePartition({
       ...target,
       droppedTails: tail === null ? partition.droppedTails : withTail(partition.droppedTails, tail),
-      brokers: isReplaced ? brokersWith(context.image, { brokerId, serves: false, mayLead: false }) : brokers,
+      brokers: isReplaced
+        ? brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
+        : brokers,
       distrusted: isOffline ? [brokerId] : [],
       cause: isOffline
         ? offlineCause
@@ -206,7 +208,7 @@ function tailReports({
   broker,
   unfences,
   heartbeat,
-}: Serving): (target: PartitionTarget) => DroppedTail | null {
+}: HeartbeatContext): (target: PartitionTarget) => DroppedTail | null {
   if (!unfences || heartbeat.droppedTails.length === 0) return () => null
   const { brokerId } = broker
   const isFirst = broker.unfencedEpoch < broker.brokerEpoch
@@ -229,7 +231,7 @@ function tailCause(context: DecisionContext, { brokerId, leaderEpoch, endOffset 
   )
 }
 
-function indexOf(partitions: readonly TopicPartition[]): ReadonlyMap<string, ReadonlySet<number>> {
+function groupByTopic(partitions: readonly TopicPartition[]): ReadonlyMap<string, ReadonlySet<number>> {
   const index = new Map<string, Set<number>>()
   for (const { topicId, partition } of partitions) {
     const known = index.get(topicId)
@@ -248,7 +250,7 @@ function decideShutdown(
   context: DecisionContext,
   broker: BrokerImage,
   { appliedByOthers }: Heartbeat,
-): Decision<HeartbeatAnswer> {
+): Decision<HeartbeatResponse> {
   if (broker.fenced) return { records: [], response: { fenced: true, mayShutDown: true } }
   if (broker.shuttingDown) {
     return {
@@ -257,7 +259,7 @@ function decideShutdown(
     }
   }
   const { brokerId } = broker
-  const brokers = brokersWith(context.image, { brokerId, serves: false, mayLead: false })
+  const brokers = brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
   const cause = causeOf(context, 'controlled-shutdown', `broker ${brokerId} asked for leave to stop`)
   const records = [fencingChanged(broker, { shuttingDown: true, cause })]
   for (const target of partitionsOf(context.image)) {

@@ -1,7 +1,7 @@
 // Creates `__consumer_offsets`. The name has been reserved in every release.
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import { type CreateTopic, decideNamedTopic, type PlacingContext } from './decide-create-topic.ts'
+import { type CreateTopic, decideNamedTopic, type PlacementContext } from './decide-create-topic.ts'
 import type { Decision } from './decision.ts'
 
 /** Small, because a new coordinator must replay the uncompacted active segment. Kafka's 100 MiB would hold a million commits. */
@@ -9,7 +9,7 @@ const SEGMENT_BYTES = 4 * 1024 * 1024
 
 /** Idempotent. @throws VltavaError the other errors of `decideCreateTopic` */
 export function decideOffsetsTopic(
-  context: PlacingContext,
+  context: PlacementContext,
   { partitions, replicationFactor }: Pick<CreateTopic, 'partitions' | 'replicationFactor'>,
 ): Decision<{ readonly metadataOffset: MetadataOffset }> {
   const { topicIds, metadataOffset } = context.image

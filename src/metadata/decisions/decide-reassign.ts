@@ -9,17 +9,17 @@ import {
   type PartitionImage,
   votersOf,
 } from '../cluster-image.ts'
-import { eligibleAfter, minIsrOf } from '../eligible-replicas.ts'
+import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import { applyRecord } from '../image-apply.ts'
 import { ImageDraft } from '../image-draft.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import {
-  brokersOf,
-  completed,
+  brokerView,
+  changeRecord,
+  maybeCompleteReassignment,
   type PartitionChanged,
   type PartitionTarget,
   partitionsOf,
-  recordOf,
 } from '../partition-change.ts'
 import { replicasDuring } from '../reassignment.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
@@ -73,7 +73,7 @@ export function decideReassign(
   return { records, response: { metadataOffset, partitions } }
 }
 
-interface Step {
+interface ReassignStep {
   readonly draft: ImageDraft
   /** The number of replicas on each broker. */
   readonly load: ReadonlyMap<NodeId, number>
@@ -82,7 +82,7 @@ interface Step {
 
 function reassign(
   context: DecisionContext,
-  { draft, load, wanted }: Step,
+  { draft, load, wanted }: ReassignStep,
 ): ReassignmentError | PartitionChanged | null {
   const topicId = draft.topicIdOf(wanted.topic)
   const topic = topicId === undefined ? undefined : draft.topic(topicId)
@@ -95,20 +95,20 @@ function reassign(
     return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail }
   }
   const target = { topic, partition }
-  const what = `${topic.name}/${partition.partition}`
+  const label = `${topic.name}/${partition.partition}`
   const { replicas } = wanted
-  if (replicas === null) return cancel(context, target, what)
+  if (replicas === null) return cancel(context, target, label)
   const known = partition.reassignment?.target ?? partition.replicas
   if (replicas.length === known.length && replicas.every((brokerId, i) => brokerId === known[i])) return null
   if (partition.reassignment !== null) {
-    const { original, target: underWay } = partition.reassignment
+    const { original, target: inProgress } = partition.reassignment
     return {
       code: 'REASSIGNMENT_IN_PROGRESS',
-      detail: `${what} moves from [${original.join(', ')}] to [${underWay.join(', ')}]; wait for the end or cancel it first.`,
+      detail: `${label} moves from [${original.join(', ')}] to [${inProgress.join(', ')}]; wait for the end or cancel it first.`,
     }
   }
-  const problem = problemOf(context, { ...target, replicas, load })
-  if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${what}: ${problem}` }
+  const problem = assignmentProblem(context, { ...target, replicas, load })
+  if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
   return start(context, target, replicas)
 }
 
@@ -127,39 +127,42 @@ function start(
   }
   const detail = `an operator moves the replicas from [${original.join(', ')}] to [${wanted.join(', ')}]`
   const cause = causeOf(context, 'operator', detail)
-  return recordOf({ ...target, cause }, completed({ partition, brokers: brokersOf(context.image) }, state))
+  return changeRecord(
+    { ...target, cause },
+    maybeCompleteReassignment({ partition, brokers: brokerView(context.image) }, state),
+  )
 }
 
 /** Restores the original replicas. Added replicas are removed even from the ISR, provided that enough others have the records. */
 function cancel(
   context: DecisionContext,
   target: PartitionTarget,
-  what: string,
+  label: string,
 ): ReassignmentError | PartitionChanged | null {
   const { topic, partition } = target
   if (partition.reassignment === null) {
-    return { code: 'NO_REASSIGNMENT_IN_PROGRESS', detail: `The replicas of ${what} are not being moved.` }
+    return { code: 'NO_REASSIGNMENT_IN_PROGRESS', detail: `The replicas of ${label} are not being moved.` }
   }
   const { original } = partition.reassignment
   const minIsr = minIsrOf(topic, partition)
   const isr = partition.isr.filter((brokerId) => original.includes(brokerId))
   const after: PartitionImage = { ...partition, replicas: original }
-  const eligible = eligibleAfter(after, { isr, minIsr, distrusted: [] })
-  const refused = (problem: string): ReassignmentError => ({
+  const eligible = computeElr(after, { isr, minIsr, distrusted: [] })
+  const reject = (problem: string): ReassignmentError => ({
     code: 'INVALID_REPLICA_ASSIGNMENT',
-    detail: `${what} cannot go back to [${original.join(', ')}]: ${problem} Start these brokers and try again, or let the change complete.`,
+    detail: `${label} cannot go back to [${original.join(', ')}]: ${problem} Start these brokers and try again, or let the change complete.`,
   })
   if (isr.length < Math.min(minIsr, partition.isr.length)) {
-    return refused(
+    return reject(
       `of them only [${isr.join(', ')}] are in sync, where min.insync.replicas asks for ${minIsr}.`,
     )
   }
-  if (isr.length + eligible.elr.length === 0) return refused('none of them surely has all records.')
+  if (isr.length + eligible.elr.length === 0) return reject('none of them surely has all records.')
   // The replicas being removed may be among the few that have all committed records.
-  const holders = partition.isr.length + partition.elr.length
-  if (isr.length + eligible.elr.length < Math.min(minIsr, holders)) {
+  const eligibleCount = partition.isr.length + partition.elr.length
+  if (isr.length + eligible.elr.length < Math.min(minIsr, eligibleCount)) {
     const kept = [...isr, ...eligible.elr]
-    return refused(
+    return reject(
       `of them only [${kept.join(', ')}] surely have all records, where min.insync.replicas asks for ${minIsr}.`,
     )
   }
@@ -167,15 +170,18 @@ function cancel(
     partition.leader === null || isr.includes(partition.leader)
       ? partition.leader
       : original.find((id) => isr.includes(id) && isActive(context.image.brokers.get(id)))
-  if (leader === undefined) return refused('none of them can lead.')
+  if (leader === undefined) return reject('none of them can lead.')
   const cause = causeOf(context, 'operator', `an operator cancelled the change of the replicas`)
-  return recordOf({ ...target, cause }, { leader, isr, ...eligible, replicas: original, reassignment: null })
+  return changeRecord(
+    { ...target, cause },
+    { leader, isr, ...eligible, replicas: original, reassignment: null },
+  )
 }
 
 /** Explains why the target replicas are invalid, with the remedy; null if they are valid. */
-function problemOf(
+function assignmentProblem(
   context: DecisionContext,
-  wanted: PartitionTarget & { readonly replicas: readonly NodeId[]; readonly load: Step['load'] },
+  wanted: PartitionTarget & { readonly replicas: readonly NodeId[]; readonly load: ReassignStep['load'] },
 ): string | null {
   const { topic, partition, replicas, load } = wanted
   const shown = `[${replicas.join(', ')}]`
@@ -203,7 +209,11 @@ function problemOf(
 /** Validates a target broker. An existing replica may be down; the reassignment then completes when it returns. */
 function brokerProblem(
   { image, replicasMax }: DecisionContext,
-  replica: { readonly brokerId: NodeId; readonly partition: PartitionImage; readonly load: Step['load'] },
+  replica: {
+    readonly brokerId: NodeId
+    readonly partition: PartitionImage
+    readonly load: ReassignStep['load']
+  },
 ): string | null {
   const { brokerId, partition, load } = replica
   if (partition.replicas.includes(brokerId)) return null
@@ -213,9 +223,9 @@ function brokerProblem(
   if (broker.shuttingDown) return 'is stopping.'
   if (broker.cordoned)
     return `is cordoned: it gets no new replicas. Uncordon it first (vltava broker uncordon ${brokerId}).`
-  const fitting = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
-  if (fitting < REPLICAS_PER_BROKER_MAX && (load.get(brokerId) ?? 0) >= fitting)
-    return `hosts all the replicas that its memory limit allows (${fitting}). Give it more memory.`
+  const memoryLimit = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
+  if (memoryLimit < REPLICAS_PER_BROKER_MAX && (load.get(brokerId) ?? 0) >= memoryLimit)
+    return `hosts all the replicas that its memory limit allows (${memoryLimit}). Give it more memory.`
   return (load.get(brokerId) ?? 0) >= REPLICAS_PER_BROKER_MAX
     ? `hosts ${REPLICAS_PER_BROKER_MAX} replicas already, which is the limit.`
     : null

@@ -5,8 +5,8 @@ import type { BrokerEpoch, DirectoryId, IncarnationId, NodeId } from '../../mode
 import { checkRack } from '../../model/rack.ts'
 import { type BrokerImage, isEligible } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { brokersWith, changePartition, partitionsOf } from '../partition-change.ts'
-import { checkReads } from '../readable-records.ts'
+import { brokerViewWith, changePartition, partitionsOf } from '../partition-change.ts'
+import { checkMetadataVersion } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface RegisterBroker {
@@ -44,7 +44,7 @@ export function decideRegisterBroker(
     )
   }
   checkRack(brokerId, rack)
-  checkReads(context.image, { nodeId: brokerId, metadataVersion })
+  checkMetadataVersion(context.image, { nodeId: brokerId, metadataVersion })
   const registered = context.image.brokers.get(brokerId)
   if (registered?.incarnationId === incarnationId) {
     return { records: [], response: { brokerEpoch: registered.brokerEpoch } }
@@ -65,8 +65,8 @@ export function decideRegisterBroker(
     )
   }
   const brokerEpoch: BrokerEpoch = context.nextOffset as number
-  const trust = trustIn(registered, request)
-  const detail = `broker ${brokerId} registered: ${trust === 'none' ? whyNotKept(registered, request) : 'it continues'}`
+  const trust = assessLogs(registered, request)
+  const detail = `broker ${brokerId} registered: ${trust === 'none' ? untrustedReason(registered, request) : 'it continues'}`
   const records: MetadataRecord[] = [
     {
       type: 'broker-registered',
@@ -85,10 +85,10 @@ export function decideRegisterBroker(
 }
 
 /** Which of the broker's logs are known to have every record it acknowledged: all, only those of `synced` partitions, or none. */
-type Trust = 'all' | 'synced' | 'none'
+type LogTrust = 'all' | 'synced' | 'none'
 
-function trustIn(registered: BrokerImage | undefined, request: RegisterBroker): Trust {
-  if (registered === undefined || !holdsWhatItAcknowledged(registered, request)) return 'none'
+function assessLogs(registered: BrokerImage | undefined, request: RegisterBroker): LogTrust {
+  if (registered === undefined || !hasAcknowledgedData(registered, request)) return 'none'
   // With flush.messages > 1, only a clean shutdown guarantees that acknowledged records were fsynced.
   return request.cleanShutdown ? 'all' : 'synced'
 }
@@ -97,21 +97,21 @@ function trustIn(registered: BrokerImage | undefined, request: RegisterBroker): 
  * Whether the data directory still has every fsynced record that the broker acknowledged. True if it is the same directory and no
  * older than the last unfenced broker epoch, or if it has a clean-shutdown marker from the latest epoch.
  */
-function holdsWhatItAcknowledged(registered: BrokerImage, request: RegisterBroker): boolean {
+function hasAcknowledgedData(registered: BrokerImage, request: RegisterBroker): boolean {
   const { previousBrokerEpoch } = request
   // An incarnation that died before storing its new epoch was never unfenced, so no commit relied on it.
-  const knowsLastRunThatCounted =
+  const hasLastUnfencedEpoch =
     previousBrokerEpoch !== null &&
     previousBrokerEpoch <= registered.brokerEpoch &&
     previousBrokerEpoch >= registered.unfencedEpoch &&
     registered.unfencedEpoch >= 0
   if (request.directoryId === registered.directoryId) {
-    return knowsLastRunThatCounted || previousBrokerEpoch === registered.brokerEpoch
+    return hasLastUnfencedEpoch || previousBrokerEpoch === registered.brokerEpoch
   }
   return request.cleanShutdown && previousBrokerEpoch === registered.brokerEpoch
 }
 
-function whyNotKept(registered: BrokerImage | undefined, request: RegisterBroker): string {
+function untrustedReason(registered: BrokerImage | undefined, request: RegisterBroker): string {
   if (registered === undefined) return 'it is new'
   if (request.directoryId !== registered.directoryId) {
     return `its data directory is ${request.directoryId}, the last run had ${registered.directoryId}`
@@ -125,11 +125,15 @@ function whyNotKept(registered: BrokerImage | undefined, request: RegisterBroker
  */
 function leavePartitions(
   context: DecisionContext,
-  { brokerId, trust, detail }: { readonly brokerId: NodeId; readonly trust: Trust; readonly detail: string },
+  {
+    brokerId,
+    trust,
+    detail,
+  }: { readonly brokerId: NodeId; readonly trust: LogTrust; readonly detail: string },
 ): MetadataRecord[] {
   const unsynced = `${detail}, but its last run did not stop cleanly, and flush.messages is above 1`
   const cause = causeOf(context, 'unclean-restart', trust === 'none' ? detail : unsynced)
-  const brokers = brokersWith(context.image, { brokerId, serves: false, mayLead: false })
+  const brokers = brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
   const records: MetadataRecord[] = []
   for (const target of partitionsOf(context.image)) {
     const { partition } = target

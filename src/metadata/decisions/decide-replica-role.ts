@@ -5,8 +5,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { noSuchPartition, topicNamed } from '../cluster-image.ts'
-import { eligibleAfter, minIsrOf } from '../eligible-replicas.ts'
-import { changedTo, type PartitionChanged, type PartitionTarget } from '../partition-change.ts'
+import { computeElr, minIsrOf } from '../eligible-replicas.ts'
+import { forcedChangeRecord, type PartitionChanged, type PartitionTarget } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export type ReplicaRole = 'voter' | 'observer'
@@ -30,13 +30,13 @@ export function decideReplicaRole(
   context: DecisionContext,
   request: ChangeReplicaRole,
 ): Decision<ReplicaRoleChanged> {
-  const target = targetOf(context, request)
+  const target = findPartition(context, request)
   const { partition } = target
   const { brokerId, role } = request
   if (!partition.replicas.includes(brokerId)) {
     throw new VltavaError(
       'INVALID_REQUEST',
-      `Broker ${brokerId} is none of the replicas [${partition.replicas.join(', ')}] of ${nameOf(target)}.`,
+      `Broker ${brokerId} is none of the replicas [${partition.replicas.join(', ')}] of ${partitionName(target)}.`,
     )
   }
   if ((role === 'observer') === partition.observers.includes(brokerId)) {
@@ -46,7 +46,7 @@ export function decideReplicaRole(
     const { original, target: wanted } = partition.reassignment
     throw new VltavaError(
       'REASSIGNMENT_IN_PROGRESS',
-      `${nameOf(target)} moves from [${original.join(', ')}] to [${wanted.join(', ')}], which counts on the roles there are; ` +
+      `${partitionName(target)} moves from [${original.join(', ')}] to [${wanted.join(', ')}], which counts on the roles there are; ` +
         'wait for the end or cancel it first.',
     )
   }
@@ -54,7 +54,7 @@ export function decideReplicaRole(
   return { records: [record], response: { metadataOffset: context.nextOffset } }
 }
 
-function targetOf({ image }: DecisionContext, request: ChangeReplicaRole): PartitionTarget {
+function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): PartitionTarget {
   const topic = topicNamed(image, checkExistingTopicName(request.topic))
   const partition = topic.partitions[request.partition]
   if (partition !== undefined) return { topic, partition }
@@ -71,9 +71,9 @@ function promoted(context: DecisionContext, target: PartitionTarget, brokerId: N
   const minIsr = minIsrOf(topic, { ...partition, observers })
   const mayCommit = partition.leader !== null && minIsr !== minIsrOf(topic, partition)
   const { isr, elr } = partition
-  const eligible = mayCommit ? eligibleAfter(partition, { isr, minIsr, distrusted: elr }) : {}
+  const eligible = mayCommit ? computeElr(partition, { isr, minIsr, distrusted: elr }) : {}
   const cause = causeOf(context, 'operator', `an operator made observer ${brokerId} a voter`)
-  return changedTo({ ...target, cause }, { ...partition, ...eligible, observers })
+  return forcedChangeRecord({ ...target, cause }, { ...partition, ...eligible, observers })
 }
 
 /** The new observer leaves the ISR immediately. The remaining ISR must still satisfy the current min.insync.replicas. */
@@ -82,7 +82,7 @@ function demoted(context: DecisionContext, target: PartitionTarget, brokerId: No
   if (partition.leader === brokerId) {
     throw new VltavaError(
       'INVALID_REQUEST',
-      `Broker ${brokerId} leads ${nameOf(target)}. Have another replica elected first ` +
+      `Broker ${brokerId} leads ${partitionName(target)}. Have another replica elected first ` +
         '(vltava partition elect --to), and mind that the preferred one is elected again when it is in sync.',
     )
   }
@@ -91,15 +91,15 @@ function demoted(context: DecisionContext, target: PartitionTarget, brokerId: No
   if (isr.length < needed) {
     throw new VltavaError(
       'POLICY_VIOLATION',
-      `Without broker ${brokerId} the ISR of ${nameOf(target)} would be [${isr.join(', ')}], and min.insync.replicas asks for ` +
+      `Without broker ${brokerId} the ISR of ${partitionName(target)} would be [${isr.join(', ')}], and min.insync.replicas asks for ` +
         `${needed} members. Wait until more replicas are in sync, promote another observer, or lower min.insync.replicas.`,
     )
   }
   const cause = causeOf(context, 'operator', `an operator made voter ${brokerId} an observer`)
   const observers = [...partition.observers, brokerId]
-  return changedTo({ ...target, cause }, { ...partition, isr, elr: [], lastKnownElr: [], observers })
+  return forcedChangeRecord({ ...target, cause }, { ...partition, isr, elr: [], lastKnownElr: [], observers })
 }
 
-function nameOf({ topic, partition }: PartitionTarget): string {
+function partitionName({ topic, partition }: PartitionTarget): string {
   return `${topic.name}/${partition.partition}`
 }

@@ -22,7 +22,7 @@ export function checkedAssignments(image: ClusterImage, assignments: Assignments
     )
   }
   for (const replicas of assignments) {
-    const problem = problemOf(image, replicas, shape)
+    const problem = assignmentProblem(image, replicas, shape)
     if (problem !== null) {
       throw new VltavaError(
         'INVALID_REPLICA_ASSIGNMENT',
@@ -33,7 +33,11 @@ export function checkedAssignments(image: ClusterImage, assignments: Assignments
   return assignments
 }
 
-function problemOf({ brokers }: ClusterImage, replicas: readonly NodeId[], shape: Shape): string | null {
+function assignmentProblem(
+  { brokers }: ClusterImage,
+  replicas: readonly NodeId[],
+  shape: Shape,
+): string | null {
   if (replicas.length !== shape.replicasCount)
     return `must name ${shape.replicasCount} brokers, like that of partition 0`
   if (new Set(replicas).size < replicas.length) return 'names a broker twice'

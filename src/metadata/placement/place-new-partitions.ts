@@ -3,7 +3,7 @@
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
-import { type PlacementStart, placeReplicas, roundOf, startAfter } from './placement.ts'
+import { buildRing, type PlacementStart, placeReplicas, recoverStart } from './placement.ts'
 
 export interface NewPartitions {
   /** The topic's total number of partitions. */
@@ -24,7 +24,7 @@ export function placeNewPartitions(
   const alive = all.filter(isActive)
   const isEnough = alive.length >= replicasCount
   const brokers = isEnough ? alive : all
-  const start = first === null ? null : startAfter(first, brokers)
+  const start = first === null ? null : recoverStart(first, brokers)
   return isEnough
     ? placeReplicas({ brokers, partitions, replicationFactor: replicasCount, start }, random)
     : placeOnAllAlive({ brokers, partitions, replicasCount, start }, random)
@@ -42,28 +42,28 @@ function placeOnAllAlive(
   random: Random,
 ): readonly (readonly NodeId[])[] {
   const { partitions, replicasCount } = plan
-  const { brokers: ids, racks } = roundOf(plan.brokers)
+  const { brokers: ids, racks } = buildRing(plan.brokers)
   const alive = new Set(plan.brokers.filter(isActive).map(({ brokerId }) => brokerId))
   const begin = plan.start?.first ?? random.below(ids.length)
-  const replicasOf = ids.map(() => 0)
-  const leadershipsOf = ids.map(() => 0)
+  const replicaCounts = ids.map(() => 0)
+  const leaderCounts = ids.map(() => 0)
   return Array.from({ length: partitions }, (_, partition) => {
-    const inTurn = ids.map((_id, step) => (begin + partition + step) % ids.length)
-    const places = inTurn.filter((at) => alive.has(ids[at]!))
-    const away = new Set(inTurn.filter((at) => !alive.has(ids[at]!)))
-    while (places.length < replicasCount) {
-      const inRackOf = (at: number): number => places.filter((taken) => racks[taken] === racks[at]).length
-      const next = firstWithLeast([...away], (at) => inRackOf(at) * partitions + replicasOf[at]!)
-      away.delete(next)
-      places.push(next)
-      replicasOf[next]!++
+    const rotation = ids.map((_id, step) => (begin + partition + step) % ids.length)
+    const positions = rotation.filter((at) => alive.has(ids[at]!))
+    const inactive = new Set(rotation.filter((at) => !alive.has(ids[at]!)))
+    while (positions.length < replicasCount) {
+      const inRackOf = (at: number): number => positions.filter((taken) => racks[taken] === racks[at]).length
+      const next = minBy([...inactive], (at) => inRackOf(at) * partitions + replicaCounts[at]!)
+      inactive.delete(next)
+      positions.push(next)
+      replicaCounts[next]!++
     }
-    const preferred = firstWithLeast(places, (at) => leadershipsOf[at]!)
-    leadershipsOf[preferred]!++
-    return [preferred, ...places.filter((at) => at !== preferred)].map((at) => ids[at]!)
+    const preferred = minBy(positions, (at) => leaderCounts[at]!)
+    leaderCounts[preferred]!++
+    return [preferred, ...positions.filter((at) => at !== preferred)].map((at) => ids[at]!)
   })
 }
 
-function firstWithLeast(places: readonly number[], costOf: (at: number) => number): number {
-  return places.reduce((best, at) => (costOf(at) < costOf(best) ? at : best))
+function minBy(positions: readonly number[], costOf: (at: number) => number): number {
+  return positions.reduce((best, at) => (costOf(at) < costOf(best) ? at : best))
 }

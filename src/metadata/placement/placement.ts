@@ -28,7 +28,7 @@ export interface PlacementStart {
 }
 
 /** The brokers in round-robin order. */
-export interface Round {
+export interface BrokerRing {
   readonly brokers: readonly NodeId[]
   /** The rack of each broker, numbered from 0; 0 for all if any broker has none. */
   readonly racks: readonly number[]
@@ -40,11 +40,11 @@ export interface Round {
  * Recovers the start from partition 0's replicas, so that added partitions continue the pattern; null if those brokers are no
  * longer available.
  */
-export function startAfter(
+export function recoverStart(
   replicas: readonly NodeId[],
   brokers: readonly PlacementBroker[],
 ): PlacementStart | null {
-  return startIn(roundOf(brokers), replicas)
+  return startInRing(buildRing(brokers), replicas)
 }
 
 /**
@@ -53,37 +53,37 @@ export function startAfter(
  */
 export function placeReplicas(placement: Placement, random: Random): readonly (readonly NodeId[])[] {
   const { partitions, replicationFactor } = placement
-  const round = roundOf(placement.brokers)
-  const size = round.brokers.length
+  const ring = buildRing(placement.brokers)
+  const size = ring.brokers.length
   assert(
     replicationFactor >= 1 && replicationFactor <= size,
     `${replicationFactor} replicas do not fit on ${size} brokers`,
   )
-  const drawn = {
+  const initial = {
     first: placement.start?.first ?? random.below(size),
     distance: placement.start?.distance ?? random.below(size),
   }
-  const plan = { round, replicationFactor, loads: null }
-  // Normalize the distance to the one actually used, so that `startAfter` can recover it from the replica list.
-  const { first, distance } = startIn(round, namesOf(round, placesFrom(drawn, plan)))!
+  const plan = { ring, replicationFactor, loads: null }
+  // Normalize the distance to the one actually used, so that `recoverStart` can recover it from the replica list.
+  const { first, distance } = startInRing(ring, brokerIdsAt(ring, replicaPositions(initial, plan)))!
   // With equal-sized racks, striping is already balanced. Otherwise track the load, or some brokers would get more replicas.
-  const isEven = round.rackSizes.every((brokers) => brokers === round.rackSizes[0])
-  const loads = isEven ? null : round.brokers.map(() => 0)
+  const isEven = ring.rackSizes.every((brokers) => brokers === ring.rackSizes[0])
+  const loads = isEven ? null : ring.brokers.map(() => 0)
   return Array.from({ length: partitions }, (_, partition) => {
-    const turns = Math.floor(partition / size)
-    const start = { first: (first + partition) % size, distance: distance + turns * round.rackSizes.length }
-    const places = placesFrom(start, { ...plan, loads })
-    if (loads !== null) for (const at of places) loads[at]!++
-    return namesOf(round, places)
+    const laps = Math.floor(partition / size)
+    const start = { first: (first + partition) % size, distance: distance + laps * ring.rackSizes.length }
+    const positions = replicaPositions(start, { ...plan, loads })
+    if (loads !== null) for (const at of positions) loads[at]!++
+    return brokerIdsAt(ring, positions)
   })
 }
 
-function namesOf({ brokers }: Round, places: readonly number[]): readonly NodeId[] {
-  return places.map((at) => brokers[at]!)
+function brokerIdsAt({ brokers }: BrokerRing, positions: readonly number[]): readonly NodeId[] {
+  return positions.map((at) => brokers[at]!)
 }
 
 /** Orders the brokers by id, alternating between racks, starting with the rack of the lowest id. */
-export function roundOf(brokers: readonly PlacementBroker[]): Round {
+export function buildRing(brokers: readonly PlacementBroker[]): BrokerRing {
   const sorted = [...brokers].sort((a, b) => a.brokerId - b.brokerId)
   const hasRacks = sorted.every(({ rack }) => rack !== null)
   const byRack = new Map<string | null, NodeId[]>()
@@ -93,18 +93,18 @@ export function roundOf(brokers: readonly PlacementBroker[]): Round {
     if (members === undefined) byRack.set(name, [brokerId])
     else members.push(brokerId)
   }
-  const inTurns = [...byRack.values()].flatMap((members, rack) =>
+  const interleaved = [...byRack.values()].flatMap((members, rack) =>
     members.map((brokerId, turn) => ({ brokerId, rack, turn })),
   )
-  inTurns.sort((a, b) => a.turn - b.turn || a.rack - b.rack)
+  interleaved.sort((a, b) => a.turn - b.turn || a.rack - b.rack)
   return {
-    brokers: inTurns.map(({ brokerId }) => brokerId),
-    racks: inTurns.map(({ rack }) => rack),
+    brokers: interleaved.map(({ brokerId }) => brokerId),
+    racks: interleaved.map(({ rack }) => rack),
     rackSizes: [...byRack.values()].map(({ length }) => length),
   }
 }
 
-function startIn({ brokers }: Round, replicas: readonly NodeId[]): PlacementStart | null {
+function startInRing({ brokers }: BrokerRing, replicas: readonly NodeId[]): PlacementStart | null {
   const [first, second] = replicas.map((brokerId) => brokers.indexOf(brokerId))
   if (first === undefined || first === -1 || second === -1) return null
   const distance = second === undefined ? 0 : (second - first + brokers.length) % brokers.length
@@ -112,38 +112,38 @@ function startIn({ brokers }: Round, replicas: readonly NodeId[]): PlacementStar
 }
 
 /** The ring positions of the replicas of the partition whose leader is at `first`. */
-function placesFrom(
+function replicaPositions(
   { first, distance }: PlacementStart,
   plan: {
-    readonly round: Round
+    readonly ring: BrokerRing
     readonly replicationFactor: number
     readonly loads: readonly number[] | null
   },
 ): readonly number[] {
-  const { racks, rackSizes } = plan.round
+  const { racks, rackSizes } = plan.ring
   const used = rackSizes.map(() => 0)
-  const places: number[] = []
+  const positions: number[] = []
   const isTaken = new Uint8Array(racks.length)
   const take = (at: number): void => {
-    places.push(at)
+    positions.push(at)
     isTaken[at] = 1
     used[racks[at]!]!++
   }
   take(first)
-  let away = distance % Math.max(1, racks.length - 1)
-  while (places.length < plan.replicationFactor) {
-    const isRackLeft = places.length < rackSizes.length
+  let skip = distance % Math.max(1, racks.length - 1)
+  while (positions.length < plan.replicationFactor) {
+    const isRackLeft = positions.length < rackSizes.length
     const fewest = isRackLeft ? 0 : Math.min(...used.filter((replicas, rack) => replicas < rackSizes[rack]!))
-    away = nextBehind(first, { away, isTaken, racks, used, fewest, loads: plan.loads })
-    take((first + 1 + away) % racks.length)
-    away++
+    skip = nextCandidate(first, { skip, isTaken, racks, used, fewest, loads: plan.loads })
+    take((first + 1 + skip) % racks.length)
+    skip++
   }
-  return places
+  return positions
 }
 
 interface Search {
   /** The number of ring positions after the leader to skip before the search starts. */
-  readonly away: number
+  readonly skip: number
   readonly isTaken: Uint8Array
   readonly racks: readonly number[]
   /** The partition's replicas per rack. Only racks with exactly `fewest` are candidates. */
@@ -153,17 +153,17 @@ interface Search {
 }
 
 /** Returns how many positions after the leader to skip to reach the next candidate, or with `loads` the least loaded one. */
-function nextBehind(first: number, { away: start, isTaken, racks, used, fewest, loads }: Search): number {
+function nextCandidate(first: number, { skip: start, isTaken, racks, used, fewest, loads }: Search): number {
   const size = racks.length
   let best = -1
   let least = Number.POSITIVE_INFINITY
-  for (let step = 0, away = start; step < size - 1; step++, away++) {
-    if (away >= size - 1) away = 0
-    const at = first + 1 + away < size ? first + 1 + away : first + 1 + away - size
+  for (let step = 0, skip = start; step < size - 1; step++, skip++) {
+    if (skip >= size - 1) skip = 0
+    const at = first + 1 + skip < size ? first + 1 + skip : first + 1 + skip - size
     if (isTaken[at] !== 0 || used[racks[at]!] !== fewest) continue
-    if (loads === null) return away
+    if (loads === null) return skip
     if (loads[at]! >= least) continue
-    best = away
+    best = skip
     least = loads[at]!
   }
   assert(best !== -1, 'no broker is left for a replica')

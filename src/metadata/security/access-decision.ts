@@ -5,20 +5,20 @@ import type { Decision, DecisionContext } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 
 /** The active controller's `authorizer` and `super.users` settings. */
-export interface Enforcement {
+export interface AuthorizerConfig {
   readonly isOn: boolean
   readonly superUsers: Iterable<string>
 }
 
 export interface AccessContext extends DecisionContext {
-  readonly rules: Enforcement
+  readonly authorizer: AuthorizerConfig
 }
 
 export interface AccessChanged {
   readonly metadataOffset: MetadataOffset
 }
 
-export function decisionOf(
+export function accessDecision(
   { image, nextOffset }: DecisionContext,
   records: readonly MetadataRecord[],
 ): Decision<AccessChanged> {
@@ -26,10 +26,10 @@ export function decisionOf(
 }
 
 /** @throws VltavaError POLICY_VIOLATION */
-export function checkRoom(things: string, count: number, countMax: number): void {
+export function checkLimit(noun: string, count: number, countMax: number): void {
   if (count <= countMax) return
   throw new VltavaError(
     'POLICY_VIOLATION',
-    `A cluster holds at most ${countMax} ${things}, and this change would make ${count}. Remove some first.`,
+    `A cluster holds at most ${countMax} ${noun}, and this change would make ${count}. Remove some first.`,
   )
 }

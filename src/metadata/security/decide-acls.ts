@@ -4,8 +4,8 @@ import { VltavaError } from '../../model/errors.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { Decision } from '../decisions/decision.ts'
-import { type AccessChanged, type AccessContext, checkRoom, decisionOf } from './access-decision.ts'
-import { checkRulesLeaveAdministrator } from './lock-out.ts'
+import { type AccessChanged, type AccessContext, accessDecision, checkLimit } from './access-decision.ts'
+import { checkAdministratorRemains } from './lock-out.ts'
 
 export interface AclsRemoved extends AccessChanged {
   /** The removed ACLs per filter. Each ACL is listed under the first filter that matches it. */
@@ -15,17 +15,17 @@ export interface AclsRemoved extends AccessChanged {
 /** @throws VltavaError INVALID_REQUEST, POLICY_VIOLATION */
 export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[]): Decision<AccessChanged> {
   const { acls } = context.image
-  const fresh = new Map<string, Acl>()
+  const newAcls = new Map<string, Acl>()
   for (const acl of wanted.map(withCanonicalHost)) {
     const problem = aclProblem(acl)
     if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
     const key = aclKey(acl)
-    if (!acls.has(key)) fresh.set(key, acl)
+    if (!acls.has(key)) newAcls.set(key, acl)
   }
-  const added = [...fresh.values()]
-  checkRoom('rules', acls.size + added.length, ACLS_MAX)
-  checkRulesLeaveAdministrator(context, { added })
-  return decisionOf(
+  const added = [...newAcls.values()]
+  checkLimit('rules', acls.size + added.length, ACLS_MAX)
+  checkAdministratorRemains(context, { added })
+  return accessDecision(
     context,
     added.map((acl) => ({ type: 'acl-added', acl })),
   )
@@ -36,7 +36,7 @@ export function decideDeleteAcls(
   context: AccessContext,
   filters: readonly AclQuery[],
 ): Decision<AclsRemoved> {
-  const found = foundBy(context.image.acls, filters)
+  const found = matchAcls(context.image.acls, filters)
   if (found.size > ACLS_PER_CHANGE_MAX) {
     throw new VltavaError(
       'INVALID_REQUEST',
@@ -46,8 +46,8 @@ export function decideDeleteAcls(
   const removed = [...found.keys()]
   const byFilter = filters.map((): Acl[] => [])
   for (const [acl, at] of found) byFilter[at]!.push(acl)
-  checkRulesLeaveAdministrator(context, { removed })
-  const { records, response } = decisionOf(
+  checkAdministratorRemains(context, { removed })
+  const { records, response } = accessDecision(
     context,
     removed.map((acl) => ({ type: 'acl-removed', acl })),
   )
@@ -55,11 +55,11 @@ export function decideDeleteAcls(
 }
 
 /** Maps each matching ACL to the index of the first filter that matches it. */
-function foundBy(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[]): ReadonlyMap<Acl, number> {
+function matchAcls(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[]): ReadonlyMap<Acl, number> {
   // Parse each stored certificate subject once, regardless of the number of filters.
-  const namesSubject = filters.some(({ principal }) => principal?.includes('='))
+  const hasSubjectFilter = filters.some(({ principal }) => principal?.includes('='))
   const principals = new PrincipalIndex(
-    namesSubject ? [...acls.values()].map(({ principal }) => principal) : [],
+    hasSubjectFilter ? [...acls.values()].map(({ principal }) => principal) : [],
   )
   const searches = filters.flatMap((filter, at) =>
     isExact(filter) ? [] : [{ at, finds: aclMatcher(filter, principals) }],

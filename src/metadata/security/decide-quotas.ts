@@ -13,7 +13,7 @@ import {
 } from '../../model/quotas.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import type { Decision, DecisionContext } from '../decisions/decision.ts'
-import { type AccessChanged, checkRoom, decisionOf } from './access-decision.ts'
+import { type AccessChanged, accessDecision, checkLimit } from './access-decision.ts'
 
 /** @throws VltavaError INVALID_REQUEST, POLICY_VIOLATION */
 export function decideAlterQuotas(
@@ -29,9 +29,9 @@ export function decideAlterQuotas(
     ({ name }) => !change.removed.includes(name),
   )
   const after = quotaValuesOf(values)
-  if (QUOTA_NAMES.every((name) => before?.[name] === after[name])) return decisionOf(context, [])
-  if (before === undefined) checkRoom('entities with quotas', quotas.size + 1, QUOTAS_MAX)
-  return decisionOf(context, change.validateOnly ? [] : [{ type: 'quota-changed', entity, values }])
+  if (QUOTA_NAMES.every((name) => before?.[name] === after[name])) return accessDecision(context, [])
+  if (before === undefined) checkLimit('entities with quotas', quotas.size + 1, QUOTAS_MAX)
+  return accessDecision(context, change.validateOnly ? [] : [{ type: 'quota-changed', entity, values }])
 }
 
 /** Resolves a certificate subject to the stored entity with an equivalent spelling. SCRAM users are matched exactly. */

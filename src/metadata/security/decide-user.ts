@@ -9,7 +9,7 @@ import {
   userNameProblem,
 } from '../../model/users.ts'
 import type { Decision } from '../decisions/decision.ts'
-import { type AccessChanged, type AccessContext, checkRoom, decisionOf } from './access-decision.ts'
+import { type AccessChanged, type AccessContext, accessDecision, checkLimit } from './access-decision.ts'
 import { checkNotLastAdministrator } from './lock-out.ts'
 
 /** The request of `alter-user`. */
@@ -42,16 +42,16 @@ export function decideAlterUser(context: AccessContext, change: UserChange): Dec
     throw new VltavaError('RESOURCE_NOT_FOUND', `User ${shown} has no credential for ${absent}.`)
   // Salts are random, so identical credentials mean that this is a retry.
   if (before.length === credentials.length && before.every((old, i) => isSame(old, credentials[i]!)))
-    return decisionOf(context, [])
+    return accessDecision(context, [])
   if (mode === 'create' && before.length > 0) {
     throw new VltavaError(
       'DUPLICATE_RESOURCE',
       `User ${shown} exists already. Set a new password, or choose another name.`,
     )
   }
-  if (before.length === 0) checkRoom('users', users.size + 1, USERS_MAX)
+  if (before.length === 0) checkLimit('users', users.size + 1, USERS_MAX)
   if (credentials.length === 0) checkNotLastAdministrator(context, name)
-  return decisionOf(context, [{ type: 'user-changed', name, credentials }])
+  return accessDecision(context, [{ type: 'user-changed', name, credentials }])
 }
 
 function checkChange({ name, credentials, removed }: UserChange): void {

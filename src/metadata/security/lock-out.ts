@@ -8,17 +8,21 @@ import type { AccessContext } from './access-decision.ts'
 const REMEDY = 'First allow another principal to alter the cluster, or name one in super.users.'
 
 /** @throws VltavaError POLICY_VIOLATION */
-export function checkRulesLeaveAdministrator(
-  { image, rules }: AccessContext,
+export function checkAdministratorRemains(
+  { image, authorizer }: AccessContext,
   { added = [], removed = [] }: { readonly added?: readonly Acl[]; readonly removed?: readonly Acl[] },
 ): void {
-  if (!rules.isOn || [...rules.superUsers].length > 0 || ![...added, ...removed].some(bindsAdministration))
+  if (
+    !authorizer.isOn ||
+    [...authorizer.superUsers].length > 0 ||
+    ![...added, ...removed].some(affectsClusterAlter)
+  )
     return
-  const before = [...image.acls.values()].filter(bindsAdministration)
+  const before = [...image.acls.values()].filter(affectsClusterAlter)
   const gone = new Set(removed.map(aclKey))
   const after = [...before.filter((acl) => !gone.has(aclKey(acl))), ...added]
   // If there was no administrator before, the caller has the cluster secret and may repair the ACLs in any order.
-  if (administratorsBy(before).length === 0 || administratorsBy(after).length > 0) return
+  if (administrators(before).length === 0 || administrators(after).length > 0) return
   throw new VltavaError(
     'POLICY_VIOLATION',
     `After this change no user could change the rules again. ${REMEDY}`,
@@ -26,10 +30,10 @@ export function checkRulesLeaveAdministrator(
 }
 
 /** @throws VltavaError POLICY_VIOLATION */
-export function checkNotLastAdministrator({ image, rules }: AccessContext, name: string): void {
+export function checkNotLastAdministrator({ image, authorizer }: AccessContext, name: string): void {
   const isOther = (principal: string): boolean => principal !== `User:${name}`
-  if (!rules.isOn || [...rules.superUsers].some(isOther)) return
-  const all = [...rules.superUsers, ...administratorsBy([...image.acls.values()])]
+  if (!authorizer.isOn || [...authorizer.superUsers].some(isOther)) return
+  const all = [...authorizer.superUsers, ...administrators([...image.acls.values()])]
   if (all.length === 0 || all.some(isOther)) return
   throw new VltavaError(
     'POLICY_VIOLATION',
@@ -37,24 +41,24 @@ export function checkNotLastAdministrator({ image, rules }: AccessContext, name:
   )
 }
 
-function bindsAdministration({ resource, operation }: Acl): boolean {
+function affectsClusterAlter({ resource, operation }: Acl): boolean {
   return resource === 'cluster' && (operation === 'alter' || operation === 'all')
 }
 
 /** The principals that may alter the cluster from at least one host. */
-function administratorsBy(acls: readonly Acl[]): readonly string[] {
-  const binding = acls.filter(bindsAdministration)
+function administrators(acls: readonly Acl[]): readonly string[] {
+  const relevant = acls.filter(affectsClusterAlter)
   const denied = new Set(
-    binding
+    relevant
       .filter(({ permission }) => permission === 'deny')
       .map(({ principal, host }) => `${host} ${principal}`),
   )
-  const principals = new PrincipalIndex(binding.map(({ principal }) => principal))
+  const principals = new PrincipalIndex(relevant.map(({ principal }) => principal))
   const isDenied = ({ principal, host }: Acl): boolean =>
     [...principals.spellingsOf(principal), ANY_PRINCIPAL].some(
       (name) => denied.has(`${host} ${name}`) || denied.has(`${ACL_WILDCARD} ${name}`),
     )
-  return binding
+  return relevant
     .filter((acl) => acl.permission === 'allow' && !isDenied(acl))
     .map(({ principal }) => principal)
 }

@@ -7,13 +7,13 @@ export interface Page<Value> {
   readonly next: string | null
 }
 
-export class Pages {
+export class Paginator {
   readonly #sortedKeys = new WeakMap<object, readonly string[]>()
 
-  of<Value>(
+  page<Value>(
     map: ReadonlyMap<string, Value>,
     after: string | null,
-    isWanted: (value: Value) => boolean = () => true,
+    matches: (value: Value) => boolean = () => true,
   ): Page<Value> {
     const keys = this.#sortedKeys.get(map) ?? [...map.keys()].sort()
     this.#sortedKeys.set(map, keys)
@@ -21,7 +21,7 @@ export class Pages {
     let at = after === null ? 0 : firstAbove(keys, after)
     for (; at < keys.length && entries.length < ACCESS_PAGE_MAX; at++) {
       const value = map.get(keys[at]!)!
-      if (isWanted(value)) entries.push(value)
+      if (matches(value)) entries.push(value)
     }
     return { entries, next: at < keys.length ? keys[at - 1]! : null }
   }

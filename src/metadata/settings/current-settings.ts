@@ -1,10 +1,10 @@
 import type { NodeId } from '../../model/ids.ts'
 import {
   allowedNumbers,
+  type DynamicSettingName,
   type IntegerSettingName,
   isLiveSetting,
   LIVE_SETTING_NAMES,
-  type LiveSettingName,
   NODE_SETTINGS,
   type NodeSetting,
   type NodeSettingName,
@@ -28,7 +28,7 @@ export interface CurrentSetting {
 }
 
 interface ChangedSetting {
-  readonly name: LiveSettingName
+  readonly name: DynamicSettingName
   readonly from: number
   readonly to: number
 }
@@ -40,32 +40,32 @@ interface IgnoredSetting {
   readonly allowed: string
 }
 
-export interface SettingsFollowed {
+export interface SettingsUpdate {
   readonly changed: readonly ChangedSetting[]
   readonly ignored: readonly IgnoredSetting[]
 }
 
 /** Dynamic configs by node id; the key null holds the cluster-wide defaults. */
-type LiveConfigs = ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
+type DynamicConfigs = ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
 
-const NOTHING: SettingsFollowed = { changed: [], ignored: [] }
+const NO_UPDATE: SettingsUpdate = { changed: [], ignored: [] }
 const HIDDEN = '(hidden)'
 
 /** A node's effective settings. Precedence: per-node dynamic config, cluster-wide dynamic config, static setting. */
 export class CurrentSettings {
-  readonly #start: StartSettings
-  #configs: LiveConfigs = new Map()
-  #live: ReadonlyMap<NodeSettingName, CurrentSetting & { readonly value: number }> = new Map()
+  readonly #static: StartSettings
+  #configs: DynamicConfigs = new Map()
+  #dynamic: ReadonlyMap<NodeSettingName, CurrentSetting & { readonly value: number }> = new Map()
 
   constructor(start: StartSettings) {
-    this.#start = start
+    this.#static = start
   }
 
   /** Returns a setting for DescribeConfigs. Any client may call that, so the cluster secret is masked. */
   get(name: NodeSettingName): CurrentSetting {
-    const live = this.#live.get(name)
-    if (live !== undefined) return live
-    const { integers, texts, named } = this.#start
+    const dynamic = this.#dynamic.get(name)
+    if (dynamic !== undefined) return dynamic
+    const { integers, texts, named } = this.#static
     const values: Readonly<Record<string, number | string | null>> = { ...integers, ...texts }
     const value = values[name] ?? null
     return {
@@ -76,7 +76,7 @@ export class CurrentSettings {
 
   /** The effective value, in the setting's configured unit. */
   value(name: IntegerSettingName): number {
-    return this.#live.get(name)?.value ?? this.#start.integers[name]
+    return this.#dynamic.get(name)?.value ?? this.#static.integers[name]
   }
 
   /** Returns one component's settings as getters for the current values. Copying the object would freeze them. */
@@ -96,22 +96,22 @@ export class CurrentSettings {
   }
 
   /** Applies the dynamic configs of an image. Unknown names and invalid values, e.g. from a newer release, are ignored. */
-  follow({ brokerConfigs }: { readonly brokerConfigs: LiveConfigs }): SettingsFollowed {
-    if (brokerConfigs === this.#configs) return NOTHING
+  follow({ brokerConfigs }: { readonly brokerConfigs: DynamicConfigs }): SettingsUpdate {
+    if (brokerConfigs === this.#configs) return NO_UPDATE
     this.#configs = brokerConfigs
     const before = LIVE_SETTING_NAMES.map((name) => this.value(name))
-    const live = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
+    const dynamic = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
     const ignored: IgnoredSetting[] = []
     // In increasing order of precedence.
     const levels = [
       { nodeId: null, source: 'all-brokers' },
-      { nodeId: this.#start.integers['node.id'], source: 'broker' },
+      { nodeId: this.#static.integers['node.id'], source: 'broker' },
     ] as const
     for (const { nodeId, source } of levels) {
       for (const [name, text] of brokerConfigs.get(nodeId) ?? []) {
         const row = isLiveSetting(name) ? NODE_SETTINGS[name] : null
         const value = row === null ? null : numberWithin(row, text)
-        if (value !== null) live.set(name as LiveSettingName, { value, source })
+        if (value !== null) dynamic.set(name as DynamicSettingName, { value, source })
         else {
           const allowed =
             row === null ? 'no setting that can be changed while a node runs' : allowedNumbers(row)
@@ -119,7 +119,7 @@ export class CurrentSettings {
         }
       }
     }
-    this.#live = live
+    this.#dynamic = dynamic
     const changed = LIVE_SETTING_NAMES.map((name, i) => ({ name, from: before[i]!, to: this.value(name) }))
     return { changed: changed.filter(({ from, to }) => from !== to), ignored }
   }

@@ -7,7 +7,7 @@ import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
 import { CONNECTION_SETTINGS } from './connection-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
-import { RULE_SETTINGS } from './rule-settings.ts'
+import { AUTHORIZER_SETTINGS } from './rule-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
 
 interface SettingBase {
@@ -64,14 +64,14 @@ const integer =
   <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, range: Range, doc: string) =>
     ({ type: 'integer', ...range, usedAs, isLive, clusterWide: false, doc }) as const
 
-const live = integer(true)
-const atStart = integer(false)
+const dynamic = integer(true)
+const readOnly = integer(false)
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 
 /** A dynamic rate limit in bytes per second, unlimited by default. */
-const liveRate = <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, min: number, doc: string) => ({
-  ...live(usedAs, { unit: 'bytes', fallback: NO_LIMIT, min, max: NO_LIMIT }, doc),
+const dynamicRate = <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, min: number, doc: string) => ({
+  ...dynamic(usedAs, { unit: 'bytes', fallback: NO_LIMIT, min, max: NO_LIMIT }, doc),
   noLimit: NO_LIMIT,
 })
 
@@ -79,7 +79,7 @@ const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
 
 export const NODE_SETTINGS = {
-  'node.id': atStart(
+  'node.id': readOnly(
     null,
     { unit: 'count', fallback: 1, min: 0, max: 2 ** 31 - 1 },
     'The id of this node; never re-used in a cluster.',
@@ -109,7 +109,7 @@ export const NODE_SETTINGS = {
     doc: 'The address to listen on. Anything but loopback needs TLS and logins, or a trusted network.',
     clusterWide: false,
   },
-  'listener.port': atStart(
+  'listener.port': readOnly(
     null,
     { unit: 'count', fallback: 7101, min: 0, max: 65_535 },
     'The one port for WebSocket and HTTP; 0 takes a free one.',
@@ -122,7 +122,7 @@ export const NODE_SETTINGS = {
     doc: 'Where clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) takes its own entry in controller.quorum.voters; without one, each client gets the address that it used.',
     clusterWide: false,
   },
-  'kafka.listener.port': atStart(
+  'kafka.listener.port': readOnly(
     null,
     { unit: 'count', fallback: -1, min: -1, max: 65_535 },
     "The port for Kafka's clients, on listener.host; 0 takes a free one, -1 none. Give it to all brokers or to none. Unless it is set, vltava serve without peers tries 9092, and local clusters take free ports.",
@@ -138,7 +138,7 @@ export const NODE_SETTINGS = {
     doc: "The host at which Kafka's clients reach this broker; by default that of advertised.url.",
     clusterWide: false,
   },
-  'kafka.advertised.port': atStart(
+  'kafka.advertised.port': readOnly(
     null,
     { unit: 'count', fallback: 0, min: 0, max: 65_535 },
     "The port at which Kafka's clients reach this broker; 0: the one on which it listens.",
@@ -153,7 +153,7 @@ export const NODE_SETTINGS = {
     doc: 'Whether a Kafka client makes a topic by asking for it, with min(3, brokers) replicas. Native clients never do.',
     clusterWide: false,
   },
-  'num.partitions': atStart(
+  'num.partitions': readOnly(
     'broker.defaultPartitions',
     { unit: 'count', fallback: 1, min: 1, max: PARTITIONS_PER_TOPIC_MAX },
     'Partitions of a topic that a Kafka client makes without naming their number.',
@@ -207,7 +207,7 @@ export const NODE_SETTINGS = {
     doc: 'Whether a broker serves the console at its port, and lets the consoles of the other brokers connect.',
     clusterWide: false,
   },
-  ...RULE_SETTINGS,
+  ...AUTHORIZER_SETTINGS,
   'log.level': {
     type: 'text',
     fallback: 'info',
@@ -216,216 +216,216 @@ export const NODE_SETTINGS = {
     doc: 'The least severe events to log.',
     clusterWide: false,
   },
-  'broker.heartbeat.interval.ms': atStart(
+  'broker.heartbeat.interval.ms': readOnly(
     'broker.heartbeatIntervalMs',
     { unit: 'ms', fallback: 500, min: 10, max: 60_000 },
     'How often a broker tells the controller that it lives.',
   ),
-  'broker.session.timeout.ms': atStart(
+  'broker.session.timeout.ms': readOnly(
     'controller.sessionTimeoutMs',
     { unit: 'ms', fallback: 3_000, min: 50, max: 600_000 },
     'A broker silent for this long is fenced.',
   ),
-  'broker.disconnect.grace.ms': atStart(
+  'broker.disconnect.grace.ms': readOnly(
     'controller.disconnectGraceMs',
     { unit: 'ms', fallback: 250, min: 0, max: 60_000 },
     'A broker whose link to the active controller closed is fenced after this unless the same run came back.',
   ),
-  'controller.quorum.election.timeout.ms': atStart(
+  'controller.quorum.election.timeout.ms': readOnly(
     'controller.electionTimeoutMs',
     { unit: 'ms', fallback: 1_000, min: 50, max: 60_000 },
     'A controller that heard of no leader for one to two times this starts an election.',
   ),
-  'controller.quorum.heartbeat.interval.ms': atStart(
+  'controller.quorum.heartbeat.interval.ms': readOnly(
     'controller.quorumHeartbeatIntervalMs',
     { unit: 'ms', fallback: 100, min: 5, max: 10_000 },
     'How often the leader of the quorum shows that it lives.',
   ),
-  'metadata.log.max.record.bytes.between.snapshots': atStart(
+  'metadata.log.max.record.bytes.between.snapshots': readOnly(
     'controller.bytesBetweenSnapshots',
     { unit: 'bytes', fallback: 20 * MIB, min: 1_024, max: 1_024 * MIB },
     'Bytes of new metadata records after which a controller makes a snapshot and drops the log before the one before it. The default is a 128th of the memory limit where that is less.',
   ),
-  'metadata.log.max.snapshot.interval.ms': atStart(
+  'metadata.log.max.snapshot.interval.ms': readOnly(
     'controller.snapshotIntervalMs',
     { unit: 'ms', fallback: 3_600_000, min: 0, max: 365 * DAY_MS },
     'Time after which the next committed change makes a snapshot due whatever its size; 0 for never.',
   ),
-  'leader.imbalance.check.interval.seconds': live(
+  'leader.imbalance.check.interval.seconds': dynamic(
     'controller.balanceIntervalMs',
     { unit: 's', fallback: 300, min: 0, max: DAY_MS / 1_000 },
     'How often the active controller moves leaderships back to preferred replicas that are in sync; 0: never.',
   ),
-  'replica.lag.time.max.ms': live(
+  'replica.lag.time.max.ms': dynamic(
     'broker.replicaLagTimeMaxMs',
     { unit: 'ms', fallback: 30_000, min: 100, max: DAY_MS },
     'A follower that was not at the log end for this long leaves the in-sync set.',
   ),
-  'replica.fetch.wait.max.ms': live(
+  'replica.fetch.wait.max.ms': dynamic(
     'broker.replicaFetchWaitMaxMs',
     { unit: 'ms', fallback: 500, min: 1, max: 30_000 },
     'How long a fetch of a follower parks at the leader.',
   ),
-  'replica.fetch.max.bytes': live(
+  'replica.fetch.max.bytes': dynamic(
     'broker.replicaFetchMaxBytes',
     { unit: 'bytes', fallback: 4 * MIB, min: 1_024, max: 16 * MIB },
     'Bytes of one partition in one fetch of a follower.',
   ),
-  'replica.fetch.response.max.bytes': live(
+  'replica.fetch.response.max.bytes': dynamic(
     'broker.replicaFetchResponseMaxBytes',
     { unit: 'bytes', fallback: 10 * MIB, min: 1_024, max: 16 * MIB },
     'Bytes of one whole fetch of a follower.',
   ),
-  'leader.replication.throttled.rate': liveRate(
+  'leader.replication.throttled.rate': dynamicRate(
     'broker.leaderThrottledBytesPerSecond',
     1_024,
     'Bytes per second that this broker, as the leader, gives to replicas that a reassignment adds, until they are in sync; no limit by default. Other replicas are never held up.',
   ),
-  'follower.replication.throttled.rate': liveRate(
+  'follower.replication.throttled.rate': dynamicRate(
     'broker.followerThrottledBytesPerSecond',
     1_024,
     'Bytes per second that this broker copies for replicas that a reassignment adds to it, until they are in sync; no limit by default. Its other replicas are never held up.',
   ),
-  'replica.high.watermark.checkpoint.interval.ms': atStart(
+  'replica.high.watermark.checkpoint.interval.ms': readOnly(
     'broker.checkpointIntervalMs',
     { unit: 'ms', fallback: 5_000, min: 100, max: DAY_MS },
     'How often high watermarks and recovery points are saved.',
   ),
-  'log.retention.check.interval.ms': live(
+  'log.retention.check.interval.ms': dynamic(
     'broker.retentionCheckIntervalMs',
     { unit: 'ms', fallback: 300_000, min: 100, max: DAY_MS },
     'How often logs are looked at for records to delete by age or size, and for segments older than segment.ms.',
   ),
   'producer.id.expiration.ms': {
-    ...atStart(
+    ...readOnly(
       'broker.producerIdExpirationMs',
       { unit: 'ms', fallback: DAY_MS, min: 1_000, max: 2 ** 31 - 1 },
       'How long a partition remembers an idempotent producer after its last batch. Keep it above twice the deliveryTimeoutMs of producers.',
     ),
     clusterWide: true,
   },
-  'offsets.topic.num.partitions': atStart(
+  'offsets.topic.num.partitions': readOnly(
     'groups.topicPartitions',
     { unit: 'count', fallback: 16, min: 1, max: 1_000 },
     'Partitions of __consumer_offsets, which the first group makes. Their number never changes afterwards.',
   ),
-  'offsets.topic.replication.factor': atStart(
+  'offsets.topic.replication.factor': readOnly(
     'groups.topicReplicationFactor',
     { unit: 'count', fallback: 0, min: 0, max: REPLICAS_MAX },
     'Replicas of __consumer_offsets when it is made; 0: min(3, registered brokers). A reassignment adds more later.',
   ),
-  'offsets.commit.timeout.ms': atStart(
+  'offsets.commit.timeout.ms': readOnly(
     'groups.commitTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 10, max: 300_000 },
     'How long a request of a group waits for the in-sync replicas.',
   ),
-  'offsets.retention.minutes': atStart(
+  'offsets.retention.minutes': readOnly(
     'groups.retentionMs',
     { unit: 'minutes', fallback: 10_080, min: 1, max: 3_650 * 1_440 },
     'How long a group keeps its committed offsets in a topic that no member subscribes to, counted from its last commit there and its last rebalance. Afterwards it starts like a new group: by default at the end, which skips the waiting records.',
   ),
-  'offsets.retention.check.interval.ms': atStart(
+  'offsets.retention.check.interval.ms': readOnly(
     'groups.retentionCheckIntervalMs',
     { unit: 'ms', fallback: 600_000, min: 100, max: DAY_MS },
     'How often expired positions are deleted, and groups without members and positions.',
   ),
-  'group.consumer.heartbeat.interval.ms': atStart(
+  'group.consumer.heartbeat.interval.ms': readOnly(
     'groups.heartbeatIntervalMs',
     { unit: 'ms', fallback: 5_000, min: 10, max: 600_000 },
     'How often a member sends a heartbeat, at least three times in a session. Assignments do not wait for it.',
   ),
-  'group.consumer.session.timeout.ms': atStart(
+  'group.consumer.session.timeout.ms': readOnly(
     'groups.sessionTimeoutMs',
     { unit: 'ms', fallback: 45_000, min: 100, max: 3_600_000 },
     'A member without a heartbeat for this long is removed. The partitions of a static member wait this long.',
   ),
-  'group.consumer.disconnect.grace.ms': atStart(
+  'group.consumer.disconnect.grace.ms': readOnly(
     'groups.disconnectGraceMs',
     { unit: 'ms', fallback: 1_000, min: 0, max: 3_600_000 },
     'A member whose connection closed is removed after this, unless it is static, is a Kafka client or came back.',
   ),
-  'group.consumer.failover.grace.ms': atStart(
+  'group.consumer.failover.grace.ms': readOnly(
     'groups.failoverGraceMs',
     { unit: 'ms', fallback: 10_000, min: 100, max: 3_600_000 },
     'How long a new coordinator waits for members that are neither static nor Kafka clients.',
   ),
-  'group.initial.rebalance.delay.ms': atStart(
+  'group.initial.rebalance.delay.ms': readOnly(
     'groups.initialRebalanceDelayMs',
     { unit: 'ms', fallback: 500, min: 0, max: 600_000 },
     'How long the first members of a classic group wait for another one before they divide the partitions.',
   ),
-  'group.min.session.timeout.ms': atStart(
+  'group.min.session.timeout.ms': readOnly(
     'groups.sessionTimeoutMinMs',
     { unit: 'ms', fallback: 6_000, min: 1, max: DAY_MS },
     'The shortest session that a member of a classic group may ask for.',
   ),
-  'group.max.session.timeout.ms': atStart(
+  'group.max.session.timeout.ms': readOnly(
     'groups.sessionTimeoutMaxMs',
     { unit: 'ms', fallback: 1_800_000, min: 1, max: 7 * DAY_MS },
     'The longest session that a member of a classic group may ask for.',
   ),
-  'log.tail.cache.bytes': atStart(
+  'log.tail.cache.bytes': readOnly(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },
     'Memory for recent records of all partitions. The default is an eighth of what the process may use where that is less.',
   ),
-  'log.producer.state.bytes': atStart(
+  'log.producer.state.bytes': readOnly(
     'storage.producerStateBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: 0, max: 64 * 1024 * MIB },
     'Memory for the idempotent producers of all partitions, about 40 bytes for each producer and partition. The default is a 32nd of what the process may use where that is less.',
   ),
-  'queued.max.response.bytes': atStart(
+  'queued.max.response.bytes': readOnly(
     'fetch.responsesMaxBytes',
     { unit: 'bytes', fallback: 256 * MIB, min: MIB, max: 64 * 1024 * MIB },
     'Memory for the fetch responses of all consumers and followers, until they are sent. The default is a sixteenth of what the process may use where that is less.',
   ),
-  'log.disk.usage.warn.percent': live(
+  'log.disk.usage.warn.percent': dynamic(
     'disk.warnPercent',
     { unit: 'percent', fallback: 85, min: 1, max: 100 },
     'Used space of the disk from which on a warning is logged.',
   ),
-  'log.disk.usage.max.percent': live(
+  'log.disk.usage.max.percent': dynamic(
     'disk.maxPercent',
     { unit: 'percent', fallback: 95, min: 1, max: 100 },
     'Used space of the disk from which on no records are taken (DISK_FULL). Reads, deletion and the metadata log go on. 100: no limit.',
   ),
-  'log.disk.reserve.bytes': live(
+  'log.disk.reserve.bytes': dynamic(
     'disk.reserveBytes',
     { unit: 'bytes', fallback: 10 * 1024 * MIB, min: 0, max: 1024 * 1024 * MIB },
     'Not more than this must stay free, however large the disk is; the warning comes at three times as much.',
   ),
-  'log.disk.check.interval.ms': atStart(
+  'log.disk.check.interval.ms': readOnly(
     'disk.checkIntervalMs',
     { unit: 'ms', fallback: 1_000, min: 10, max: 600_000 },
     'How often to look how full the disk is.',
   ),
-  'log.scrub.interval.ms': atStart(
+  'log.scrub.interval.ms': readOnly(
     'scrub.intervalMs',
     { unit: 'ms', fallback: 7 * DAY_MS, min: 0, max: 24 * DAY_MS },
     'How often all logs are read to find damage; 0 turns that off.',
   ),
-  'log.scrub.bytes.per.second': live(
+  'log.scrub.bytes.per.second': dynamic(
     'scrub.bytesPerSecond',
     { unit: 'bytes', fallback: 8 * MIB, min: 1_024, max: 1024 * MIB },
     'How fast the scrub reads at most.',
   ),
-  'log.cleaner.backoff.ms': live(
+  'log.cleaner.backoff.ms': dynamic(
     'cleaner.backoffMs',
     { unit: 'ms', fallback: 15_000, min: 1, max: DAY_MS },
     'How long the log cleaner sleeps when no compacted log is due.',
   ),
-  'log.cleaner.dedupe.buffer.size': live(
+  'log.cleaner.dedupe.buffer.size': dynamic(
     'cleaner.dedupeBufferBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: 2 ** 31 - 1 },
     'Memory for the keys of a log while it is compacted, about 40 bytes for each of 20 bytes. The rest waits for the next run. The default is a 32nd of the memory limit where that is less.',
   ),
-  'log.cleaner.io.max.bytes.per.second': liveRate(
+  'log.cleaner.io.max.bytes.per.second': dynamicRate(
     'cleaner.ioMaxBytesPerSecond',
     MIB,
     'Bytes that the log cleaner reads and writes in a second; no limit by default.',
   ),
   ...CONNECTION_SETTINGS,
-  'controlled.shutdown.timeout.ms': live(
+  'controlled.shutdown.timeout.ms': dynamic(
     'broker.controlledShutdownTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 0, max: 600_000 },
     'How long a stopping broker waits for its leaderships to move, and at most 2 s for a majority of the controllers. The rest of the stop comes after it: Docker kills after 10 s.',
@@ -438,7 +438,7 @@ type NameOf<Row> = { [Name in keyof Table]: Table[Name] extends Row ? Name : nev
 export type NodeSettingName = keyof Table
 export type IntegerSettingName = NameOf<IntegerSetting>
 export type TextSettingName = NameOf<TextSetting>
-export type LiveSettingName = NameOf<{ readonly isLive: true }>
+export type DynamicSettingName = NameOf<{ readonly isLive: true }>
 
 type FieldOf<Name extends NodeSettingName, Part extends string> = Table[Name] extends {
   readonly usedAs: `${Part}.${infer Field}`
@@ -460,7 +460,7 @@ export function isNodeSetting(name: string): name is NodeSettingName {
   return Object.hasOwn(NODE_SETTINGS, name)
 }
 
-export function isLiveSetting(name: string): name is LiveSettingName {
+export function isLiveSetting(name: string): name is DynamicSettingName {
   const row: NodeSetting | null = isNodeSetting(name) ? NODE_SETTINGS[name] : null
   return row?.type === 'integer' && row.isLive
 }
@@ -490,7 +490,7 @@ export function numberWithin({ min, max }: Bounds, text: string): number | null 
  * Validates a dynamic config value and returns its canonical form.
  * @throws VltavaError INVALID_CONFIG that names the setting, the value and the allowed range
  */
-export function checkedLiveValue(name: LiveSettingName, text: string): string {
+export function checkedDynamicValue(name: DynamicSettingName, text: string): string {
   const value = numberWithin(NODE_SETTINGS[name], text.trim())
   if (value !== null) return String(value)
   throw new VltavaError(
@@ -500,7 +500,7 @@ export function checkedLiveValue(name: LiveSettingName, text: string): string {
 }
 
 /** @throws VltavaError INVALID_CONFIG if the setting is unknown or not dynamic */
-export function checkedLiveName(name: string): LiveSettingName {
+export function checkedDynamicName(name: string): DynamicSettingName {
   if (isLiveSetting(name)) return name
   const known = `While nodes run, ${LIVE_SETTING_NAMES.join(', ')} can be changed.`
   throw new VltavaError(

@@ -1,6 +1,6 @@
 // Authorizer settings; part of the table in node-settings.ts.
 
-export const RULE_SETTINGS = {
+export const AUTHORIZER_SETTINGS = {
   authorizer: {
     type: 'text',
     fallback: 'off',
@@ -31,7 +31,7 @@ export interface RuleSettings {
 }
 
 export function ruleSettingsOf(
-  texts: Readonly<Record<keyof typeof RULE_SETTINGS, string | null>>,
+  texts: Readonly<Record<keyof typeof AUTHORIZER_SETTINGS, string | null>>,
 ): RuleSettings {
   const named = (texts['super.users'] ?? '').split(';').map((principal) => principal.trim())
   return {

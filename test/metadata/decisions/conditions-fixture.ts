@@ -1,22 +1,22 @@
-import { type BrokerCondition, BrokerConditions } from '../../../src/metadata/broker-conditions.ts'
+import { BrokerHealth, type HealthReport } from '../../../src/metadata/broker-conditions.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 
 /** The brokers' own reports, by their ids. */
-export type Said = Readonly<Record<number, BrokerCondition>>
+export type Said = Readonly<Record<number, HealthReport>>
 
-export const WELL: BrokerCondition = { unreachable: [], diskFull: false }
-export const FULL: BrokerCondition = { unreachable: [], diskFull: true }
-export const misses = (...unreachable: NodeId[]): BrokerCondition => ({ unreachable, diskFull: false })
+export const WELL: HealthReport = { unreachable: [], diskFull: false }
+export const FULL: HealthReport = { unreachable: [], diskFull: true }
+export const misses = (...unreachable: NodeId[]): HealthReport => ({ unreachable, diskFull: false })
 
-export function saying(said: Said): BrokerConditions {
-  const conditions = new BrokerConditions()
-  for (const [id, condition] of Object.entries(said)) conditions.report(Number(id), condition)
-  return conditions
+export function saying(said: Said): BrokerHealth {
+  const health = new BrokerHealth()
+  for (const [id, condition] of Object.entries(said)) health.report(Number(id), condition)
+  return health
 }
 
 /** All that brokers 1 to 3 can say of their disks and of each other, but for both at once. */
 export function* allSaid(): Iterable<Said> {
-  const states = (a: NodeId, b: NodeId): readonly BrokerCondition[] => [
+  const states = (a: NodeId, b: NodeId): readonly HealthReport[] => [
     ...[WELL, FULL],
     ...[misses(a), misses(b), misses(a, b)],
   ]

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import {
-  type AlterPartitionAnswer,
+  type AlterPartitionResult,
   decideAlterPartition,
   type IsrProposal,
 } from '../../../src/metadata/decisions/decide-alter-partition.ts'
@@ -69,7 +69,7 @@ function propose(image: ClusterImage, members: Members, fields: Partial<IsrPropo
   })
 }
 
-function outcome(answer: AlterPartitionAnswer): string {
+function outcome(answer: AlterPartitionResult): string {
   return answer.error === null ? show(answer.partition) : answer.error.code
 }
 

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import {
+  type ContactState,
   decideCordonBroker,
   decideUnregisterBroker,
-  type RunContact,
 } from '../../../src/metadata/decisions/decide-broker-removal.ts'
 import { decideCreatePartitions } from '../../../src/metadata/decisions/decide-create-partitions.ts'
 import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
@@ -37,8 +37,8 @@ function cordon(image: ClusterImage, brokerId: NodeId, cordoned = true): Cluster
   return decided(image, decideCordonBroker(contextOf(image), { brokerId, cordoned }))
 }
 
-function unregister(image: ClusterImage, brokerId: NodeId, contact: RunContact = 'silent') {
-  return decideUnregisterBroker(contextOf(image), { brokerId, contactOf: () => contact })
+function unregister(image: ClusterImage, brokerId: NodeId, contact: ContactState = 'silent') {
+  return decideUnregisterBroker(contextOf(image), { brokerId, contactState: () => contact })
 }
 
 function create(image: ClusterImage, replicationFactor: number | null, partitions = 30): ClusterImage {
@@ -161,7 +161,7 @@ describe('a broker is unregistered', () => {
     expect([after.brokers.has(3), after.brokerConfigs.has(3)]).toEqual([false, true])
   })
 
-  it.each<[string, ClusterImage, NodeId, RunContact, RegExp]>([
+  it.each<[string, ClusterImage, NodeId, ContactState, RegExp]>([
     [
       'is alive',
       clusterOf([1, 2]),

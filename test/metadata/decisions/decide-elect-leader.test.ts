@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { BrokerConditions } from '../../../src/metadata/broker-conditions.ts'
+import { BrokerHealth } from '../../../src/metadata/broker-conditions.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import {
   decideElectLeaders,
@@ -226,10 +226,10 @@ describe('the balance of leaderships', () => {
       { replicas: [3, 1], leader: 1 },
     ])
     const without3 = fenced(image, 3)
-    const next = decided(without3, decidePreferredLeaders(contextOf(without3), new BrokerConditions()))
+    const next = decided(without3, decidePreferredLeaders(contextOf(without3), new BrokerHealth()))
     expect([0, 1, 2, 3].map((index) => partition(next, index).leader)).toEqual([1, 2, 2, 1])
     expect(violations(next)).toEqual([])
-    expect(decidePreferredLeaders(contextOf(next), new BrokerConditions()).records).toEqual([])
+    expect(decidePreferredLeaders(contextOf(next), new BrokerHealth()).records).toEqual([])
   })
   const led = (min: string): ClusterImage =>
     withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3], leader: 2 }], TOPIC, {
@@ -257,10 +257,10 @@ describe('the balance of leaderships', () => {
     'min %s, whatever is known of links and disks -> no hand-over takes it back',
     (min) => {
       for (const said of allSaid()) {
-        const conditions = saying(said)
-        const handedOver = decided(led(min), decideHandOvers(contextOf(led(min)), conditions))
-        const balanced = decided(handedOver, decidePreferredLeaders(contextOf(handedOver), conditions))
-        expect(decideHandOvers(contextOf(balanced), conditions).records, JSON.stringify(said)).toEqual([])
+        const health = saying(said)
+        const handedOver = decided(led(min), decideHandOvers(contextOf(led(min)), health))
+        const balanced = decided(handedOver, decidePreferredLeaders(contextOf(handedOver), health))
+        expect(decideHandOvers(contextOf(balanced), health).records, JSON.stringify(said)).toEqual([])
       }
     },
   )

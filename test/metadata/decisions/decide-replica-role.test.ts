@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { BrokerConditions } from '../../../src/metadata/broker-conditions.ts'
+import { BrokerHealth } from '../../../src/metadata/broker-conditions.ts'
 import type { ClusterImage, PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../src/metadata/decisions/decide-alter-partition.ts'
 import {
@@ -271,7 +271,7 @@ describe('an observer', () => {
 
   it('first in the list of replicas -> the next voter is the preferred one', () => {
     const image = of({ replicas: [3, 2, 1], observers: [3], isr: [1, 2] })
-    const next = decided(image, decidePreferredLeaders(contextOf(image), new BrokerConditions()))
+    const next = decided(image, decidePreferredLeaders(contextOf(image), new BrokerHealth()))
     expect(partition(next).leader).toBe(2)
   })
 

@@ -5,7 +5,7 @@ import {
   type Placement,
   type PlacementBroker,
   placeReplicas,
-  startAfter,
+  recoverStart,
 } from '../../../src/metadata/placement/placement.ts'
 
 const withoutRacks = (ids: readonly number[]): readonly PlacementBroker[] =>
@@ -220,7 +220,7 @@ describe('placement with racks', () => {
       fc.property(rackCases, fc.integer({ min: 0, max: 40 }), ({ seed, ...placement }, more) => {
         const before = placeReplicas(placement, seededRandom(seed))
         const partitions = placement.partitions + more
-        const start = startAfter(before[0]!, placement.brokers)
+        const start = recoverStart(before[0]!, placement.brokers)
         const after = placeReplicas({ ...placement, partitions, start }, seededRandom(seed + 1))
         expect(after).toEqual(placeReplicas({ ...placement, partitions }, seededRandom(seed)))
       }),
@@ -230,9 +230,9 @@ describe('placement with racks', () => {
 
   it('the first partition is on brokers that are gone -> no start', () => {
     const brokers = [1, 2, 3].map((brokerId) => ({ brokerId, rack: `rack ${brokerId}` }))
-    expect(startAfter([4, 1], brokers)).toBe(null)
-    expect(startAfter([1, 4], brokers)).toBe(null)
-    expect(startAfter([], brokers)).toBe(null)
+    expect(recoverStart([4, 1], brokers)).toBe(null)
+    expect(recoverStart([1, 4], brokers)).toBe(null)
+    expect(recoverStart([], brokers)).toBe(null)
   })
 
   it('two racks of three brokers -> the followers of one leader take turns in the other rack', () => {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../../../src/metadata/image-snapshot.ts'
-import { checkReads, readableRecords, recordsAt } from '../../../src/metadata/readable-records.ts'
+import { checkMetadataVersion, downgradeRecords, recordsAt } from '../../../src/metadata/readable-records.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../../../src/metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../../../src/metadata/security/decide-quotas.ts'
 import { decideAlterUser, type UserChange } from '../../../src/metadata/security/decide-user.ts'
-import { Pages } from '../../../src/metadata/security/pages.ts'
+import { Paginator } from '../../../src/metadata/security/pages.ts'
 import { snapshotRecordSchema } from '../../../src/metadata/snapshot-records.ts'
 import type { AclQuery } from '../../../src/model/acl-filter.ts'
 import type { Acl } from '../../../src/model/acls.ts'
@@ -157,13 +157,13 @@ describe('rules', () => {
   })
 
   it('the entries of a page go before the next is read -> that misses nothing', () => {
-    const pages = new Pages()
+    const pages = new Paginator()
     const image = withRules(Array.from({ length: ACCESS_PAGE_MAX + 2 }, (_, i) => rule({ name: `t${i}` })))
-    const first = pages.of(image.acls, null)
+    const first = pages.page(image.acls, null)
     const rest = { entries: [rule({ name: 't998' }), rule({ name: 't999' })], next: null }
-    expect(pages.of(image.acls, first.next)).toEqual(rest)
+    expect(pages.page(image.acls, first.next)).toEqual(rest)
     expect(
-      pages.of(decided(image, decideDeleteAcls(accessContext(image), first.entries)).acls, first.next),
+      pages.page(decided(image, decideDeleteAcls(accessContext(image), first.entries)).acls, first.next),
     ).toEqual(rest)
   })
 })
@@ -265,12 +265,12 @@ describe('users, rules and quotas', () => {
     )
     expect(states).toHaveLength(3)
     for (const record of [...states, { type: 'acl-removed', acl: rule() } as const]) {
-      expect(() => readableRecords([record], (version) => (version > 4 ? [3] : []))).toThrow(
+      expect(() => downgradeRecords([record], (version) => (version > 4 ? [3] : []))).toThrow(
         'Node 3 cannot read',
       )
-      expect(() => checkReads(apply(EMPTY_IMAGE, [record]), { nodeId: 3, metadataVersion: 4 })).toThrow(
-        'Start node 3',
-      )
+      expect(() =>
+        checkMetadataVersion(apply(EMPTY_IMAGE, [record]), { nodeId: 3, metadataVersion: 4 }),
+      ).toThrow('Start node 3')
       expect(recordsAt(4, [record])).toEqual([])
     }
   })

@@ -1,11 +1,11 @@
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
-import type { AccessContext, Enforcement } from '../../../src/metadata/security/access-decision.ts'
+import type { AccessContext, AuthorizerConfig } from '../../../src/metadata/security/access-decision.ts'
 import type { UserChange } from '../../../src/metadata/security/decide-user.ts'
 import { SCRAM_KEY_BYTES, type ScramCredential, type ScramMechanism } from '../../../src/model/users.ts'
 import { contextOf } from '../cluster-fixture.ts'
 
-export function accessContext(image = EMPTY_IMAGE, rules: Partial<Enforcement> = {}): AccessContext {
-  return { ...contextOf(image), rules: { isOn: false, superUsers: [], ...rules } }
+export function accessContext(image = EMPTY_IMAGE, rules: Partial<AuthorizerConfig> = {}): AccessContext {
+  return { ...contextOf(image), authorizer: { isOn: false, superUsers: [], ...rules } }
 }
 
 export function credential(byte = 1, mechanism: ScramMechanism = 'SCRAM-SHA-256'): ScramCredential {

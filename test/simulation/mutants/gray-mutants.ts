@@ -30,8 +30,8 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'GRAY',
     edit: {
       file: 'src/metadata/decisions/decide-hand-over.ts',
-      text: 'const isFull = conditions.isFull(leader)',
-      replacement: 'const isFull = conditions.isFull(leader) && conditions.areAllWell',
+      text: 'const isFull = health.isFull(leader)',
+      replacement: 'const isFull = health.isFull(leader) && health.allHealthy',
     },
     killer: { kind: 'simulation', expected: /GRAY\b.*full leader/ },
   },
@@ -52,8 +52,8 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'GRAY',
     edit: {
       file: 'src/metadata/decisions/decide-hand-over.ts',
-      text: 'successor.partners.length < minIsr',
-      replacement: 'successor.partners.length < 1',
+      text: 'successor.reachable.length < minIsr',
+      replacement: 'successor.reachable.length < 1',
     },
     killer: {
       kind: 'tests',
