@@ -11,10 +11,10 @@ import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/
 import { parseInteger } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
-const WAIT_MS = 15_000
+const REQUEST_TIMEOUT_MS = 15_000
 const MOVES_MAX = 10_000
 /** Polling interval for the progress of a drain. */
-const LOOK_EVERY_MS = 500
+const POLL_INTERVAL_MS = 500
 
 interface ListOptions extends BootstrapOptions {
   readonly json?: boolean
@@ -64,14 +64,14 @@ export function brokerTable(brokers: readonly BrokerListing[]): readonly (readon
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']
   const rows = brokers.map((broker) => {
     const { id, url, isCordoned, rack, replicas, leaders } = broker
-    const state = `${livenessOf(broker)}${isCordoned ? ', cordoned' : ''}`
+    const state = `${brokerStateText(broker)}${isCordoned ? ', cordoned' : ''}`
     const shownRack = hasRacks ? [rack ?? '-'] : []
     return [String(id), state, ...shownRack, String(replicas), String(leaders), url]
   })
   return [header, ...rows]
 }
 
-function livenessOf({ isFenced, isController, isReachable }: BrokerListing): string {
+function brokerStateText({ isFenced, isController, isReachable }: BrokerListing): string {
   if (isFenced) return 'fenced'
   if (isReachable === false) return 'unreachable'
   return isController ? 'alive, controller' : 'alive'
@@ -82,32 +82,34 @@ async function changeBroker(
   { id, options }: { readonly id: string; readonly options: BootstrapOptions },
   terminal: Terminal,
 ): Promise<number> {
-  const broker = brokerOf(id)
-  await withClient(options, terminal, ({ admin }) => admin.brokers[kind]({ broker, timeoutMs: WAIT_MS }))
-  say(terminal, CHANGED[kind](broker))
+  const broker = parseBrokerId(id)
+  await withClient(options, terminal, ({ admin }) =>
+    admin.brokers[kind]({ broker, timeoutMs: REQUEST_TIMEOUT_MS }),
+  )
+  say(terminal, DONE_MESSAGES[kind](broker))
   return EXIT.done
 }
 
-const CHANGED: Readonly<Record<Change, (broker: number) => string>> = {
+const DONE_MESSAGES: Readonly<Record<Change, (broker: number) => string>> = {
   cordon: (broker) => `Broker ${broker} is cordoned: it keeps its replicas and gets no new ones.`,
   uncordon: (broker) => `Broker ${broker} may have new replicas.`,
   unregister: (broker) =>
     `Broker ${broker} is no part of the cluster any more. Started again, it would come back as a new one.`,
 }
 
-function brokerOf(id: string): number {
+function parseBrokerId(id: string): number {
   return parseInteger(id, { option: '<broker>', min: 0, max: INT32_MAX })
 }
 
 async function drain(id: string, options: DrainOptions, terminal: Terminal): Promise<number> {
-  const broker = brokerOf(id)
+  const broker = parseBrokerId(id)
   const movesMax = parseInteger(options.atOnce, { option: '--at-once', min: 1, max: MOVES_MAX })
   return withClient(options, terminal, async (client) => {
     if (options.dryRun !== true) return drainAll(client, { broker, movesMax }, terminal)
     const plan = await client.admin.brokers.drain({ broker, movesMax: 0 })
     for (const { topic, partition, replicas } of plan.moves)
       terminal.stdout.write(`${topic}/${partition} to ${replicas!.join(',')}\n`)
-    tellStuck(plan, terminal)
+    reportStuck(plan, terminal)
     say(terminal, `${plural(plan.moves.length, 'replica')} would move, ${plan.underWay} are moving already.`)
     return plan.stuck.length > 0 ? EXIT.failed : EXIT.done
   })
@@ -126,12 +128,12 @@ async function drainAll(
     while (!terminal.interrupted.aborted) {
       const drained = await client.admin.brokers.drain(wanted)
       left = drained.moves.length + drained.underWay + drained.stuck.length
-      const end = endOf(drained)
-      if (end !== null) {
+      const outcome = drainOutcome(drained)
+      if (outcome !== null) {
         progress.end()
-        return tellEnd(end, { broker, drained }, terminal)
+        return reportOutcome(outcome, { broker, drained }, terminal)
       }
-      await delay(LOOK_EVERY_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
+      await delay(POLL_INTERVAL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
     }
   } finally {
     progress.end()
@@ -144,19 +146,24 @@ async function drainAll(
 }
 
 /** The outcome of a drain; null while reassignments are in progress. */
-export function endOf({ moves, underWay, stuck, results }: Drained): 'drained' | 'stuck' | 'refused' | null {
-  const isRefused = results.length > 0 && results.every(({ error }) => error !== null)
+export function drainOutcome({
+  moves,
+  underWay,
+  stuck,
+  results,
+}: Drained): 'drained' | 'stuck' | 'refused' | null {
+  const isRejected = results.length > 0 && results.every(({ error }) => error !== null)
   if (underWay > 0) return null
-  if (moves.length > 0) return isRefused ? 'refused' : null
+  if (moves.length > 0) return isRejected ? 'refused' : null
   return stuck.length > 0 ? 'stuck' : 'drained'
 }
 
-function tellEnd(
-  end: 'drained' | 'stuck' | 'refused',
+function reportOutcome(
+  outcome: 'drained' | 'stuck' | 'refused',
   { broker, drained }: { readonly broker: number; readonly drained: Drained },
   terminal: Terminal,
 ): number {
-  if (end === 'drained') {
+  if (outcome === 'drained') {
     say(
       terminal,
       `Broker ${broker} hosts no replicas, and gets no new ones. To take it away, remove its vote if it votes in the quorum, stop it, ` +
@@ -165,7 +172,7 @@ function tellEnd(
     return EXIT.done
   }
   for (const { error } of drained.results) if (error !== null) say(terminal, error.message)
-  tellStuck(drained, terminal)
+  reportStuck(drained, terminal)
   say(
     terminal,
     `Broker ${broker} still hosts ${plural(drained.moves.length + drained.stuck.length, 'replica')}, and gets no new ones until ` +
@@ -174,6 +181,6 @@ function tellEnd(
   return EXIT.failed
 }
 
-function tellStuck({ stuck }: Pick<Drained, 'stuck'>, terminal: Terminal): void {
+function reportStuck({ stuck }: Pick<Drained, 'stuck'>, terminal: Terminal): void {
   for (const { topic, partition, reason } of stuck) say(terminal, `${topic}/${partition} stays: ${reason}.`)
 }

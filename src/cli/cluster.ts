@@ -74,7 +74,7 @@ interface LogsCommandOptions {
 }
 
 /** Expands ~, which shells do not do in --data-dir=~/cluster. An empty path means the default. */
-const dataDirOf = (path: string): string =>
+const parseDataDir = (path: string): string =>
   path.trim() === '' ? DEFAULT_DATA_DIR : homePath(path, '--data-dir')
 
 export function addClusterCommands(cluster: Command, terminal: Terminal, run: RunAction): void {
@@ -82,7 +82,7 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
     .command('up')
     .description('start the brokers; again after a crash, starts those that are down')
     .option('--brokers <count>', 'how many brokers, 1 to 9 (default 3)')
-    .option('--data-dir <directory>', 'where the cluster lives', dataDirOf, DEFAULT_DATA_DIR)
+    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
     .option('--base-port <port>', 'the port of the first broker (default 7101, or what the cluster had)')
     .option(
       '--set <name=value>',
@@ -97,13 +97,13 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   cluster
     .command('status')
     .description('show the brokers and the active controller')
-    .option('--data-dir <directory>', 'where the cluster lives', dataDirOf, DEFAULT_DATA_DIR)
+    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
     .option('--json', 'print one JSON object')
     .action((options: { dataDir: string; json?: boolean }) => run(() => status(options, terminal)))
   cluster
     .command('logs [broker]')
     .description('show what the brokers logged, or one of them')
-    .option('--data-dir <directory>', 'where the cluster lives', dataDirOf, DEFAULT_DATA_DIR)
+    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
     .option('-f, --follow', 'go on with what they log from now on')
     .option('-n, --lines <count>', 'how many lines of the past', '50')
     .option('--json', 'print the lines as they stand in the files')
@@ -113,7 +113,7 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   cluster
     .command('down')
     .description('stop the brokers; the data stays')
-    .option('--data-dir <directory>', 'where the cluster lives', dataDirOf, DEFAULT_DATA_DIR)
+    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
     .option('--delete-data', 'delete the files of the cluster afterwards; needs --yes')
     .option('--yes', 'do it without asking')
     .action((options: { dataDir: string; deleteData?: boolean; yes?: boolean }) =>
@@ -121,7 +121,7 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
     )
 }
 
-async function layOut(options: UpOptions, config: NodeConfig): Promise<LocalCluster> {
+async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Promise<LocalCluster> {
   const brokers =
     options.brokers === undefined
       ? null
@@ -181,7 +181,7 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
     min: -1,
     max: PORT_MAX - 8,
   })
-  const cluster = await layOut(options, config)
+  const cluster = await createOrLoadCluster(options, config)
   if (options.locked === true) prepareLock(cluster)
   if (options.tls === true || cluster.hasTls || isLocked(cluster.dataDir)) prepareTls(cluster)
   await chooseKafkaPorts(cluster, kafkaPort)
@@ -209,7 +209,7 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
     say(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
   if (cluster.hasTls) sayLines(terminal, trustAdvice(cluster.dataDir))
   if (isLocked(cluster.dataDir)) sayLines(terminal, loginAdvice(cluster))
-  for (const warning of await warningsOf(cluster)) say(terminal, `Warning: ${warning}`)
+  for (const warning of await fetchWarnings(cluster)) say(terminal, `Warning: ${warning}`)
   if (options.detach === true) {
     say(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
     return EXIT.done
@@ -264,7 +264,7 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
   })
   const controller = described?.controllerId ?? null
   const isAlive = brokers.some(({ id, state }) => id === controller && state !== 'down')
-  const warnings = await warningsOf(cluster)
+  const warnings = await fetchWarnings(cluster)
   return {
     ...(running.length > 0 && !isAlive && { isStale: true }),
     clusterId: described?.clusterId ?? null,
@@ -274,13 +274,13 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
   }
 }
 
-async function warningsOf(cluster: LocalCluster): Promise<readonly string[]> {
+async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> {
   const running = cluster.nodes.filter((node) => cluster.isRunning(node))
-  const answers = await Promise.all(running.map(({ port }) => askNode(port)))
-  return answers.flatMap((answer, i) =>
-    typeof answer === 'string'
+  const responses = await Promise.all(running.map(({ port }) => askNode(port)))
+  return responses.flatMap((response, i) =>
+    typeof response === 'string'
       ? []
-      : (answer.warnings ?? []).map((text) => `broker ${running[i]!.id}: ${text}`),
+      : (response.warnings ?? []).map((text) => `broker ${running[i]!.id}: ${text}`),
   )
 }
 
@@ -288,10 +288,10 @@ async function warningsOf(cluster: LocalCluster): Promise<readonly string[]> {
 async function describe(
   cluster: LocalCluster,
   urls: readonly string[],
-  logsIn = isLocked(cluster.dataDir),
+  authenticates = isLocked(cluster.dataDir),
 ): Promise<ClusterDescription | null> {
   const tls = await localClientTls(cluster.dataDir)
-  const auth = logsIn ? await operatorAuth(secretFileOf(cluster.dataDir), 'the cluster secret') : null
+  const auth = authenticates ? await operatorAuth(secretFileOf(cluster.dataDir), 'the cluster secret') : null
   const client = createClient({
     bootstrap: [...urls],
     tls,
@@ -303,9 +303,9 @@ async function describe(
     return await client.admin.describeCluster()
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
-    const isRefused =
+    const isDenied =
       error.code === 'SASL_AUTHENTICATION_FAILED' || error.code === 'CLUSTER_AUTHORIZATION_FAILED'
-    return isRefused && !logsIn ? await describe(cluster, urls, true) : null
+    return isDenied && !authenticates ? await describe(cluster, urls, true) : null
   } finally {
     await client.close()
   }

@@ -107,6 +107,6 @@ export const COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'completion <shell>',
     summary: 'print a script that completes commands and options in bash, zsh or fish',
-    load: async () => (await import('./completion.ts')).completionOf(COMMANDS),
+    load: async () => (await import('./completion.ts')).completionCommand(COMMANDS),
   },
 ]

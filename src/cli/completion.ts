@@ -1,6 +1,6 @@
 // vltava completion: generates shell completion scripts from the command definitions.
 import { Command } from 'commander'
-import { type CommandEntry, type FillCommand, nameOf } from './terminal/command-entry.ts'
+import { type CommandEntry, type ConfigureCommand, commandName } from './terminal/command-entry.ts'
 import { EXIT, type Terminal, UsageError } from './terminal/terminal.ts'
 
 /** The completion candidates for one subcommand path. */
@@ -18,7 +18,7 @@ const SHELLS: Readonly<Record<string, (completions: readonly Completions[]) => s
 }
 
 /** Builds the `completion` command for the given command table. */
-export function completionOf(entries: readonly CommandEntry[]): FillCommand {
+export function completionCommand(entries: readonly CommandEntry[]): ConfigureCommand {
   return (command, terminal, run) => {
     command
       .addHelpText(
@@ -49,12 +49,12 @@ async function allCompletions(
   const program = new Command('vltava')
   for (const entry of entries) {
     const fill = await entry.load()
-    fill(program.command(nameOf(entry)), terminal, async () => {})
+    fill(program.command(commandName(entry)), terminal, async () => {})
   }
-  return completionsOf(program, [])
+  return collectCompletions(program, [])
 }
 
-function completionsOf(command: Command, path: readonly string[]): readonly Completions[] {
+function collectCompletions(command: Command, path: readonly string[]): readonly Completions[] {
   const names = command.commands.map((sub) => sub.name())
   const choices = command.registeredArguments.flatMap(({ argChoices }) => argChoices ?? [])
   const options = command.options
@@ -62,7 +62,7 @@ function completionsOf(command: Command, path: readonly string[]): readonly Comp
     .filter((name) => name != null)
   return [
     { path: path.join(' '), words: [...names, ...choices, ...options, '--help'] },
-    ...command.commands.flatMap((sub) => completionsOf(sub, [...path, sub.name()])),
+    ...command.commands.flatMap((sub) => collectCompletions(sub, [...path, sub.name()])),
   ]
 }
 

@@ -9,17 +9,17 @@ import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from 
 import { parseInteger, parsePair } from './terminal/text-options.ts'
 
 /** Selects the config resource. Exactly one option must be given. */
-interface OwnerOptions {
+interface ResourceOptions {
   readonly topic?: string
   readonly broker?: string
   readonly allBrokers?: boolean
 }
 
-interface DescribeOptions extends BootstrapOptions, OwnerOptions {
+interface DescribeOptions extends BootstrapOptions, ResourceOptions {
   readonly json?: boolean
 }
 
-interface AlterOptions extends BootstrapOptions, OwnerOptions {
+interface AlterOptions extends BootstrapOptions, ResourceOptions {
   readonly set: readonly string[]
   readonly delete: readonly string[]
   readonly validateOnly?: boolean
@@ -28,16 +28,16 @@ interface AlterOptions extends BootstrapOptions, OwnerOptions {
 
 export function addConfigCommands(config: Command, terminal: Terminal, run: RunAction): void {
   const collect = (value: string, before: readonly string[]): readonly string[] => [...before, value]
-  const withOwner = (command: Command): Command =>
+  const withResource = (command: Command): Command =>
     withBootstrap(command)
       .option('--topic <topic>', 'of this topic')
       .option('--broker <id>', 'of this broker')
       .option('--all-brokers', 'of all brokers that have no value of their own')
-  withOwner(config.command('describe'))
+  withResource(config.command('describe'))
     .description('show every setting of a topic or a broker, and what set it')
     .option('--json', 'print one JSON array, with what is allowed and what each setting means')
     .action((options: DescribeOptions) => run(() => describe(options, terminal)))
-  withOwner(config.command('alter'))
+  withResource(config.command('alter'))
     .description('change settings of a topic or of brokers; those not named stay as they are')
     .option('--set <name=value>', 'a new value; may be repeated', collect, [])
     .option(
@@ -51,13 +51,13 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
     .action((options: AlterOptions) => run(() => alter(options, terminal)))
 }
 
-export type ConfigOwner =
+export type ConfigResource =
   | { readonly kind: 'topic'; readonly topic: string }
   /** A null broker means the cluster-wide default. */
   | { readonly kind: 'broker'; readonly broker: number | null }
 
 /** @throws UsageError unless exactly one of --topic, --broker and --all-brokers is given */
-export function configOwnerOf({ topic, broker, allBrokers = false }: OwnerOptions): ConfigOwner {
+export function parseConfigResource({ topic, broker, allBrokers = false }: ResourceOptions): ConfigResource {
   const given = [topic !== undefined, broker !== undefined, allBrokers].filter((is) => is)
   if (given.length !== 1) throw new UsageError('give one of --topic <topic>, --broker <id> or --all-brokers')
   if (topic !== undefined) return { kind: 'topic', topic }
@@ -66,29 +66,31 @@ export function configOwnerOf({ topic, broker, allBrokers = false }: OwnerOption
 }
 
 async function describe(options: DescribeOptions, terminal: Terminal): Promise<number> {
-  const owner = configOwnerOf(options)
+  const resource = parseConfigResource(options)
   const configs = await withClient(options, terminal, ({ admin }) =>
-    owner.kind === 'topic' ? admin.describeConfigs(owner.topic) : admin.brokers.describeConfigs(owner.broker),
+    resource.kind === 'topic'
+      ? admin.describeConfigs(resource.topic)
+      : admin.brokers.describeConfigs(resource.broker),
   )
   if (options.json === true) printJson(terminal, configs)
-  else terminal.stdout.write(`${columns(configRows(owner, configs))}\n`)
+  else terminal.stdout.write(`${columns(configRows(resource, configs))}\n`)
   return EXIT.done
 }
 
 /** The table of `config describe`. For brokers it also shows which configs are dynamic. */
-export function configRows(owner: ConfigOwner, configs: readonly ConfigDescription[]): string[][] {
-  const isOfBroker = owner.kind === 'broker'
+export function configRows(resource: ConfigResource, configs: readonly ConfigDescription[]): string[][] {
+  const isBroker = resource.kind === 'broker'
   const rows = configs.map(({ name, value, source, dynamic }) => [
     name,
     value === '' ? '-' : value,
     source,
-    ...(isOfBroker ? [dynamic ? 'yes' : 'no'] : []),
+    ...(isBroker ? [dynamic ? 'yes' : 'no'] : []),
   ])
-  return [['NAME', 'VALUE', 'SET-BY', ...(isOfBroker ? ['DYNAMIC'] : [])], ...rows]
+  return [['NAME', 'VALUE', 'SET-BY', ...(isBroker ? ['DYNAMIC'] : [])], ...rows]
 }
 
 /** Parses --set and --delete. @throws UsageError if they name no config, or one twice */
-export function configChangeOf(options: Pick<AlterOptions, 'set' | 'delete'>): {
+export function parseConfigChange(options: Pick<AlterOptions, 'set' | 'delete'>): {
   readonly set: Readonly<Record<string, string>>
   readonly delete: readonly string[]
 } {
@@ -96,32 +98,35 @@ export function configChangeOf(options: Pick<AlterOptions, 'set' | 'delete'>): {
   const names = [...pairs.map(({ name }) => name), ...options.delete]
   if (names.length === 0)
     throw new UsageError('give --set <name=value> or --delete <name>, or several of them')
-  const twice = names.find((name, i) => names.indexOf(name) !== i)
-  if (twice !== undefined) throw new UsageError(`${twice} is given twice; give it once`)
+  const duplicate = names.find((name, i) => names.indexOf(name) !== i)
+  if (duplicate !== undefined) throw new UsageError(`${duplicate} is given twice; give it once`)
   return { set: Object.fromEntries(pairs.map(({ name, value }) => [name, value])), delete: options.delete }
 }
 
 async function alter(options: AlterOptions, terminal: Terminal): Promise<number> {
   const { validateOnly = false } = options
-  const owner = configOwnerOf(options)
-  const change = { ...configChangeOf(options), validateOnly }
-  await withClient(options, terminal, ({ admin }) => alterOf(admin, owner, change))
-  if (options.json === true) printJson(terminal, { ...owner, ...change })
+  const resource = parseConfigResource(options)
+  const change = { ...parseConfigChange(options), validateOnly }
+  await withClient(options, terminal, ({ admin }) => alterResource(admin, resource, change))
+  if (options.json === true) printJson(terminal, { ...resource, ...change })
   else
-    say(terminal, validateOnly ? 'The change would be taken.' : `Changed the settings of ${nameOf(owner)}.`)
+    say(
+      terminal,
+      validateOnly ? 'The change would be taken.' : `Changed the settings of ${resourceName(resource)}.`,
+    )
   return EXIT.done
 }
 
-function alterOf(
+function alterResource(
   admin: Client['admin'],
-  owner: ConfigOwner,
-  change: ReturnType<typeof configChangeOf> & { readonly validateOnly: boolean },
+  resource: ConfigResource,
+  change: ReturnType<typeof parseConfigChange> & { readonly validateOnly: boolean },
 ): Promise<void> {
-  if (owner.kind === 'topic') return admin.alterConfigs({ topic: owner.topic, ...change })
-  return admin.brokers.alterConfigs({ broker: owner.broker, ...change })
+  if (resource.kind === 'topic') return admin.alterConfigs({ topic: resource.topic, ...change })
+  return admin.brokers.alterConfigs({ broker: resource.broker, ...change })
 }
 
-function nameOf(owner: ConfigOwner): string {
-  if (owner.kind === 'topic') return owner.topic
-  return owner.broker === null ? 'all brokers' : `broker ${owner.broker}`
+function resourceName(resource: ConfigResource): string {
+  if (resource.kind === 'topic') return resource.topic
+  return resource.broker === null ? 'all brokers' : `broker ${resource.broker}`
 }

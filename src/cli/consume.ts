@@ -6,16 +6,16 @@ import type { StartPosition as ClientPosition } from '../client/cluster/start-po
 import type { ConsumerRecord } from '../client/common/records.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
 import type { ReadFrom } from '../client/reads/replica-choice.ts'
-import { GroupReading } from './records/group-reading.ts'
+import { GroupReader } from './records/group-reading.ts'
 import {
-  FORMAT_LETTERS,
+  PLACEHOLDER_HELP,
   parseFormat,
   printableBytes,
   type RecordFormat,
   unchanged,
 } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
-import { tokenGiven, whenCommitted } from './records/tokens.ts'
+import { parseTokenOption, whenCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reading.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import {
@@ -85,7 +85,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
       '\\n',
     )
     .option('-K, --key-separator <text>', 'write the key and this before the value')
-    .option('-f, --format <text>', `write each record in this form, such as '%k %s\\n': ${FORMAT_LETTERS}`)
+    .option('-f, --format <text>', `write each record in this form, such as '%k %s\\n': ${PLACEHOLDER_HELP}`)
     .option('-Z, --null', 'write NULL for a key or value that is null, to tell it from an empty one')
     .option('--json', 'print one JSON object per record; "produce --input json" takes them back')
     .action((topics: readonly string[], options: ConsumeOptions) =>
@@ -93,7 +93,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     )
 }
 
-interface Parsed {
+interface ParsedOptions {
   readonly from: ClientPosition
   readonly partition: number | null
   readonly readFrom: ReadFrom
@@ -104,11 +104,11 @@ interface Parsed {
   readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
 }
 
-function positionOf(start: StartPosition): ClientPosition {
+function toClientPosition(start: StartPosition): ClientPosition {
   return typeof start === 'object' && 'offset' in start ? start.offset : start
 }
 
-function parse(options: ConsumeOptions, terminal: Terminal): Parsed {
+function parse(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
   const { from, fromBeginning, partition, maxRecords, num } = options
   if (from !== undefined && fromBeginning === true)
     throw new UsageError('--from and --from-beginning both say where to start; use one of them')
@@ -116,22 +116,22 @@ function parse(options: ConsumeOptions, terminal: Terminal): Parsed {
     throw new UsageError('--max-records and --num mean the same; use one of them')
   if (options.group !== undefined && partition !== undefined)
     throw new UsageError('a group assigns the partitions; leave out --partition or --group')
-  const most = maxRecords ?? num
+  const maxText = maxRecords ?? num
   return {
-    from: positionOf(parseFrom(from ?? 'beginning', wallMs())),
+    from: toClientPosition(parseFrom(from ?? 'beginning', wallMs())),
     partition:
       partition === undefined
         ? null
         : parseInteger(partition, { option: '--partition', min: 0, max: 2 ** 31 - 1 }),
     readFrom: parseReadFrom(options.readFrom),
-    after: tokenGiven(options.after, '--after'),
+    after: parseTokenOption(options.after, '--after'),
     causal: options.causal === true,
     exitAtEnd: options.exitAtEnd === true,
     maxRecords:
-      most === undefined
+      maxText === undefined
         ? Number.POSITIVE_INFINITY
-        : parseInteger(most, { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }),
-    render: rendererOf(options, { isTty: isOutputTty(terminal) }),
+        : parseInteger(maxText, { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }),
+    render: createRenderer(options, { isTty: isOutputTty(terminal) }),
   }
 }
 
@@ -147,7 +147,7 @@ async function consume(
       await Promise.all(topics.map((topic) => whenCommitted(client, { topic, after, partition })))
     const { group } = options
     if (group !== undefined) {
-      const isCommitted = await new GroupReading(client, { ...parsed, group, topics }, terminal).run()
+      const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
       return isCommitted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
     }
     const consumers = [...new Set(topics)].map((topic) => openConsumer(client, { topic, parsed, terminal }))
@@ -172,7 +172,7 @@ function exitCodeOf(terminal: Terminal): number {
 
 function openConsumer(
   client: Client,
-  reading: { readonly topic: string; readonly parsed: Parsed; readonly terminal: Terminal },
+  reading: { readonly topic: string; readonly parsed: ParsedOptions; readonly terminal: Terminal },
 ): Consumer {
   const { topic, parsed, terminal } = reading
   return client.consumer({
@@ -200,10 +200,10 @@ const EMPTY = new Uint8Array(0)
  * Builds the function that formats records for stdout. Control characters are escaped on a TTY; pipes and files get raw bytes.
  * @throws UsageError
  */
-export function rendererOf(
+export function createRenderer(
   options: Pick<ConsumeOptions, 'delimiter' | 'format' | 'json' | 'keySeparator' | 'null'>,
   { isTty = false }: { readonly isTty?: boolean } = {},
-): Parsed['render'] {
+): ParsedOptions['render'] {
   // For compatibility with 0.1.0, --json overrides --key-separator instead of conflicting with it.
   if (options.format !== undefined && (options.json === true || options.keySeparator !== undefined)) {
     const other = options.json === true ? '--json' : '--key-separator'

@@ -13,7 +13,7 @@ const KILL_AFTER_MS = STREAM_MS / 2
 const KILL_WORKER_AFTER_MS = 1_000
 /** Well below the cluster's capacity, so that the measured gap reflects the failover rather than queueing. */
 const RECORDS_PER_SECOND = 20_000
-const PACE_MS = 10
+const SEND_INTERVAL_MS = 10
 const LEADER_TIMEOUT_MS = 15_000
 const REJOIN_TIMEOUT_MS = 30_000
 
@@ -38,7 +38,7 @@ export interface DemoStory {
   readonly client: Client
   readonly cluster: LocalCluster
   readonly lines: readonly Uint8Array[]
-  readonly tell: (text: string) => void
+  readonly narrate: (text: string) => void
   readonly signal: AbortSignal
 }
 
@@ -70,10 +70,10 @@ export async function runDemoStory(story: DemoStory): Promise<DemoResult> {
 }
 
 async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult> {
-  const { client, cluster, tell } = story
+  const { client, cluster, narrate: tell } = story
   await client.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 })
   await workers.start()
-  const leaderBefore = await leaderOf(client)
+  const leaderBefore = await currentLeader(client)
   tell(
     `topic "${TOPIC}": 1 partition, 3 replicas, acks=all, fsync before each acknowledgement; broker ${leaderBefore} leads`,
   )
@@ -84,7 +84,7 @@ async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult>
     tell(
       `SIGKILL to broker ${leaderBefore}, the leader, after ${count(acks.numbers.size)} acknowledged records`,
     )
-    return newLeader(story, leaderBefore)
+    return waitForNewLeader(story, leaderBefore)
   })
   const workerKilled = delay(KILL_WORKER_AFTER_MS, undefined, { signal: story.signal }).then(() =>
     workers.killReader(),
@@ -110,7 +110,7 @@ async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult>
   }
 }
 
-async function leaderOf(client: Client): Promise<number> {
+async function currentLeader(client: Client): Promise<number> {
   const topic = await client.admin.describeTopic(TOPIC)
   const leader = topic.partitions[0]?.leader ?? null
   if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE', `Topic ${TOPIC} has no leader.`)
@@ -118,11 +118,14 @@ async function leaderOf(client: Client): Promise<number> {
 }
 
 /** Waits until a different broker is the leader, and returns its id. */
-async function newLeader({ client, tell, signal }: DemoStory, previous: number): Promise<number> {
+async function waitForNewLeader(
+  { client, narrate: tell, signal }: DemoStory,
+  previous: number,
+): Promise<number> {
   const startMs = performance.now()
   while (performance.now() - startMs < LEADER_TIMEOUT_MS) {
     signal.throwIfAborted()
-    const leader = await leaderOf(client).catch(() => previous)
+    const leader = await currentLeader(client).catch(() => previous)
     if (leader !== previous) {
       tell(`broker ${leader} leads, ${seconds(performance.now() - startMs)} after the kill`)
       return leader
@@ -147,21 +150,21 @@ async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgemen
       const line = lines[number % lines.length]!
       const value = Buffer.concat([Buffer.from(`${number} `), line])
       const sent = number
-      const taken = producer.enqueue({ topic: TOPIC, value }, (error) => {
+      const isQueued = producer.enqueue({ topic: TOPIC, value }, (error) => {
         if (error === null) acks.acknowledged(sent, value.length)
         else acks.failed++
       })
-      if (!taken) break
+      if (!isQueued) break
       number++
     }
-    await delay(PACE_MS)
+    await delay(SEND_INTERVAL_MS)
   }
   await producer.flush()
   await producer.close()
 }
 
 /** Restarts the killed broker and returns how long it took to rejoin the ISR. */
-async function rejoin({ client, cluster, tell, signal }: DemoStory, id: number): Promise<number> {
+async function rejoin({ client, cluster, narrate: tell, signal }: DemoStory, id: number): Promise<number> {
   const startMs = performance.now()
   cluster.start(id)
   while (performance.now() - startMs < REJOIN_TIMEOUT_MS) {
@@ -181,7 +184,7 @@ async function rejoin({ client, cluster, tell, signal }: DemoStory, id: number):
 }
 
 async function readBack(
-  { client, tell }: DemoStory,
+  { client, narrate: tell }: DemoStory,
   acks: Acknowledgements,
 ): Promise<Pick<DemoResult, 'lost' | 'duplicates' | 'reordered'>> {
   const consumer = client.consumer({ topic: TOPIC, from: 'beginning' })

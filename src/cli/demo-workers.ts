@@ -10,8 +10,8 @@ import { count, seconds } from './terminal/output.ts'
 const GROUP = 'demo-workers'
 const WORKERS = 2
 const TIMEOUT_MS = 60_000
-const LOOK_MS = 50
-const LAST_WORDS_CHARACTERS = 500
+const POLL_INTERVAL_MS = 50
+const STDERR_TAIL_CHARACTERS = 500
 
 export interface DemoGroupResult {
   /** The number of distinct records that the workers processed. */
@@ -29,7 +29,7 @@ interface WorkersOptions {
   readonly client: Client
   readonly bootstrap: string
   readonly topic: string
-  readonly tell: (text: string) => void
+  readonly narrate: (text: string) => void
   readonly signal: AbortSignal
 }
 
@@ -40,7 +40,7 @@ export class DemoWorkers {
   readonly #offsets = new Set<number>()
   #printed = 0
   /** The id of the worker that last printed a record; 0 before the first. */
-  #reading = 0
+  #activeWorker = 0
   #killed: { readonly id: number; readonly atMs: number } | null = null
   #takeoverMs: number | null = null
   #failure: string | null = null
@@ -56,24 +56,24 @@ export class DemoWorkers {
     process.on('exit', this.#killAll)
     for (let id = 1; id <= WORKERS; id++) this.#spawn(id)
     await this.#until('join', async () => (await this.#describe())?.members.length === WORKERS)
-    this.#options.tell(
+    this.#options.narrate(
       `group "${GROUP}": ${WORKERS} workers, each a process; one reads the partition, one stands by`,
     )
   }
 
   async killReader(): Promise<void> {
-    await this.#until('read', () => this.#reading !== 0)
-    const id = this.#reading
+    await this.#until('read', () => this.#activeWorker !== 0)
+    const id = this.#activeWorker
     this.#killed = { id, atMs: performance.now() }
     this.#workers.get(id)!.kill('SIGKILL')
-    this.#options.tell(
+    this.#options.narrate(
       `SIGKILL to worker ${id}, which reads, after ${count(this.#offsets.size)} processed records`,
     )
   }
 
   /** Waits until the group has committed the log end, then compares the workers' output with the log. */
   async result(): Promise<DemoGroupResult> {
-    const { client, topic, tell } = this.#options
+    const { client, topic, narrate: tell } = this.#options
     const end = (await client.admin.listOffsets({ topic })).get(0)!.highWatermark
     await this.#until('reach the end', async () => (await this.#describe())?.partitions[0]?.position === end)
     await this.stop()
@@ -106,13 +106,13 @@ export class DemoWorkers {
     })
     this.#workers.set(id, worker)
     this.#closed.push(new Promise((resolve) => worker.on('close', resolve)))
-    let lastWords = ''
-    const note = (text: unknown): void => {
-      lastWords = `${lastWords}${String(text)}`.slice(-LAST_WORDS_CHARACTERS)
+    let stderrTail = ''
+    const appendStderr = (text: unknown): void => {
+      stderrTail = `${stderrTail}${String(text)}`.slice(-STDERR_TAIL_CHARACTERS)
     }
-    worker.on('error', note).stderr.on('data', note)
+    worker.on('error', appendStderr).stderr.on('data', appendStderr)
     worker.on('close', () => {
-      if (!worker.killed) this.#failure ??= `Worker ${id} ended by itself. ${lastWords}`
+      if (!worker.killed) this.#failure ??= `Worker ${id} ended by itself. ${stderrTail}`
     })
     // A partial last line from a killed worker stays in this buffer and is not counted.
     let rest = ''
@@ -126,10 +126,10 @@ export class DemoWorkers {
   #processed(id: number, lines: readonly string[]): void {
     for (const line of lines) this.#offsets.add(Number(line))
     this.#printed += lines.length
-    this.#reading = id
+    this.#activeWorker = id
     if (this.#killed === null || this.#killed.id === id || this.#takeoverMs !== null) return
     this.#takeoverMs = Math.round(performance.now() - this.#killed.atMs)
-    this.#options.tell(
+    this.#options.narrate(
       `worker ${id} reads on from the stored position, ${seconds(this.#takeoverMs)} after the kill`,
     )
   }
@@ -151,7 +151,7 @@ export class DemoWorkers {
           'REQUEST_TIMED_OUT',
           `The workers did not ${what} within ${TIMEOUT_MS / 1_000} s.`,
         )
-      await delay(LOOK_MS, undefined, { signal: this.#options.signal })
+      await delay(POLL_INTERVAL_MS, undefined, { signal: this.#options.signal })
     }
   }
 }

@@ -12,7 +12,7 @@ import { LocalCluster } from './local/local-cluster.ts'
 import { RecordSplitter } from './records/record-splitter.ts'
 import { STORIES, storyList, storyNamed } from './stories/catalog.ts'
 import type { Story } from './stories/story.ts'
-import { withoutMark } from './terminal/marked-text.ts'
+import { stripBom } from './terminal/marked-text.ts'
 import { byteSize, count, plural, seconds } from './terminal/output.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 
@@ -42,10 +42,10 @@ export function addDemoCommand(command: Command, terminal: Terminal, run: RunAct
     )
     .option('--json', 'print the result as one JSON object')
     .option('--keep', 'keep the data directory')
-    .action((named: Story | undefined, options: DemoOptions) => run(() => choose(named, options, terminal)))
+    .action((named: Story | undefined, options: DemoOptions) => run(() => dispatch(named, options, terminal)))
 }
 
-async function choose(story: Story | undefined, options: DemoOptions, terminal: Terminal): Promise<number> {
+async function dispatch(story: Story | undefined, options: DemoOptions, terminal: Terminal): Promise<number> {
   if (story === undefined) {
     if (options.list !== true) return demo(options, terminal)
     terminal.stdout.write(storyList())
@@ -64,7 +64,7 @@ const LINES_MAX = 500_000
 const TEXT_MAX_BYTES = 64 * 1024 * 1024
 
 /** Reads the input lines the same way as `produce --file`. @throws UsageError */
-export async function linesOf(file: string | undefined): Promise<readonly Uint8Array[]> {
+export async function readLines(file: string | undefined): Promise<readonly Uint8Array[]> {
   const path = file ?? packageFile('docs/demo-text.txt')
   const lines: Uint8Array[] = []
   const splitter = new RecordSplitter(new Uint8Array([10]), RECORD_MAX_BYTES)
@@ -73,11 +73,11 @@ export async function linesOf(file: string | undefined): Promise<readonly Uint8A
       throw new UsageError(`--file: ${String(path)} has a line of more than ${RECORD_MAX_BYTES} bytes`)
     if (line !== undefined) lines.push(line)
   }
-  const onHalfCharacter = (problem: Error): never => {
+  const onTruncated = (problem: Error): never => {
     throw problem
   }
   try {
-    const text = withoutMark(createReadStream(path), { makesLf: true, onMark: () => {}, onHalfCharacter })
+    const text = stripBom(createReadStream(path), { convertCrlf: true, onBom: () => {}, onTruncated })
     let readBytes = 0
     for await (const chunk of text) {
       splitter.push(chunk, take)
@@ -96,30 +96,30 @@ export async function linesOf(file: string | undefined): Promise<readonly Uint8A
 }
 
 async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
-  const lines = await linesOf(options.file)
+  const lines = await readLines(options.file)
   const dataDir = mkdtempSync(join(tmpdir(), 'vltava-demo-'))
   const cluster = LocalCluster.create({ dataDir, brokers: BROKERS, ports: await freePorts(BROKERS) })
   // The brokers are child processes, which would otherwise outlive an abrupt exit.
-  const letLive = cluster.killAtExit()
+  const cancelKillAtExit = cluster.killAtExit()
   const startMs = performance.now()
-  const tell = (text: string): void =>
+  const narrate = (text: string): void =>
     say(terminal, `${((performance.now() - startMs) / 1_000).toFixed(2).padStart(6)} s  ${text}`)
   try {
     for (const node of cluster.nodes) cluster.start(node.id)
     await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
-    tell(`${plural(BROKERS, 'broker')} up, each a process of its own: ${cluster.bootstrap}`)
+    narrate(`${plural(BROKERS, 'broker')} up, each a process of its own: ${cluster.bootstrap}`)
     const client = createClient({ bootstrap: cluster.bootstrap, log: null })
     try {
-      const result = await runDemoStory({ client, cluster, lines, tell, signal: terminal.interrupted })
+      const result = await runDemoStory({ client, cluster, lines, narrate, signal: terminal.interrupted })
       report(result, { terminal, isJson: options.json === true })
-      const faults = result.lost + result.duplicates + result.reordered + result.group.lost
-      return faults === 0 ? EXIT.done : EXIT.failed
+      const violations = result.lost + result.duplicates + result.reordered + result.group.lost
+      return violations === 0 ? EXIT.done : EXIT.failed
     } finally {
       await client.close()
     }
   } finally {
     await cluster.stop(STOP_TIMEOUT_MS)
-    letLive()
+    cancelKillAtExit()
     if (options.keep === true) say(terminal, `The data is in ${dataDir}`)
     else rmSync(dataDir, { recursive: true, force: true })
   }

@@ -9,7 +9,7 @@ import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { partitionNameOf } from './terminal/partition-name.ts'
+import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
   printJson,
@@ -44,12 +44,12 @@ export function parseSince(text: string, nowMs: number): number {
 }
 
 async function explain(name: string, options: ExplainOptions, terminal: Terminal): Promise<number> {
-  const { topic, partition } = partitionNameOf(name)
+  const { topic, partition } = parsePartitionName(name)
   const sinceMs = options.since === undefined ? null : parseSince(options.since, wallMs())
-  const { story, startOffset } = await withClient(options, terminal, (client) =>
-    tellStory(client, topic, partition),
+  const { history, startOffset } = await withClient(options, terminal, (client) =>
+    loadHistory(client, topic, partition),
   )
-  const events = story.events.filter(
+  const events = history.events.filter(
     ({ observedAtMs }) => sinceMs === null || (observedAtMs !== null && observedAtMs >= sinceMs),
   )
   if (options.json === true) {
@@ -63,42 +63,42 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
     )
   if (events.length === 0)
     say(terminal, sinceMs === null ? 'Nothing is told of it.' : 'Nothing happened since then.')
-  for (const event of events) terminal.stdout.write(`${lineOf(event)}\n`)
+  for (const event of events) terminal.stdout.write(`${formatEvent(event)}\n`)
   return EXIT.done
 }
 
 /** Formats one event: "2026-11-28T04:10:11.123Z  #17  Broker 2 leads ...  (node 1: no heartbeat ...)". */
-export function lineOf({ observedAtMs, metadataOffset, what, why, observerId }: HistoryEvent): string {
+export function formatEvent({ observedAtMs, metadataOffset, what, why, observerId }: HistoryEvent): string {
   const time = observedAtMs === null ? '-'.padEnd(24) : new Date(observedAtMs).toISOString()
   const seen = observerId === null ? '' : `  (node ${observerId}: ${why === '' ? 'no more is known' : why})`
   return printableLine(`${time}  #${metadataOffset}  ${what}${seen}`)
 }
 
-interface Told {
-  readonly story: PartitionStory
+interface LoadedHistory {
+  readonly history: PartitionStory
   /** The start offset of the metadata log; earlier history was compacted into a snapshot. */
   readonly startOffset: MetadataOffset
 }
 
 /** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION if the partition is in neither the current metadata nor the log */
-export async function tellStory(client: Client, topic: string, partition: number): Promise<Told> {
+export async function loadHistory(client: Client, topic: string, partition: number): Promise<LoadedHistory> {
   const { startOffset, batches } = await readAll(client)
-  const present = await presentTopic(client, topic)
-  const topicId = present?.id ?? lastIdOf(topic, batches)
-  const replicas = present?.partitions[partition]?.replicas
-  if (topicId === null || (present !== null && replicas === undefined))
+  const current = await findTopic(client, topic)
+  const topicId = current?.id ?? lastTopicId(topic, batches)
+  const replicas = current?.partitions[partition]?.replicas
+  if (topicId === null || (current !== null && replicas === undefined))
     throw new VltavaError(
       'UNKNOWN_TOPIC_OR_PARTITION',
-      present === null
+      current === null
         ? `There is no topic ${JSON.stringify(topic)}, and the metadata log from offset ${startOffset} on tells of none.`
-        : `Topic ${JSON.stringify(topic)} has the partitions 0 to ${present.partitions.length - 1}, not ${partition}.`,
+        : `Topic ${JSON.stringify(topic)} has the partitions 0 to ${current.partitions.length - 1}, not ${partition}.`,
     )
   const target: TopicPartition = { topicId, partition }
   const before: PartitionBefore | null =
     startOffset > 1 && replicas !== undefined ? { topicName: topic, replicas } : null
-  const story = new PartitionStory(target, before)
-  for (const { metadataOffset, records } of batches) story.addBatch(metadataOffset, records)
-  return { story, startOffset }
+  const history = new PartitionStory(target, before)
+  for (const { metadataOffset, records } of batches) history.addBatch(metadataOffset, records)
+  return { history, startOffset }
 }
 
 interface Batch {
@@ -123,13 +123,13 @@ async function readAll(client: Client): Promise<{ startOffset: MetadataOffset; b
   }
 }
 
-async function presentTopic(client: Client, topic: string): Promise<TopicListing | null> {
+async function findTopic(client: Client, topic: string): Promise<TopicListing | null> {
   const topics = await client.admin.listTopics({ internal: true })
   return topics.find(({ name }) => name === topic) ?? null
 }
 
 /** Finds the id of a deleted topic, provided that the metadata log still contains its creation. */
-function lastIdOf(name: string, batches: readonly Batch[]): TopicId | null {
+function lastTopicId(name: string, batches: readonly Batch[]): TopicId | null {
   let found: TopicId | null = null
   for (const { records } of batches)
     for (const record of records)

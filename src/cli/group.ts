@@ -5,7 +5,7 @@ import type { GroupDescription } from '../client/admin/group-description.ts'
 import type { ResetTarget } from '../client/admin/group-reset.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
-import { partitionNameOf } from './terminal/partition-name.ts'
+import { parsePartitionName } from './terminal/partition-name.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import { parseFrom, parseInteger } from './terminal/text-options.ts'
 
@@ -118,7 +118,7 @@ function trendText({ verdict, lagGrowthPerSecond: growth }: GroupDescription): s
   return ` (${growth > 0 ? 'growing' : 'shrinking'} by ${Math.abs(growth).toLocaleString('en-US')} a second)`
 }
 
-function targetOf({ to, by }: ResetOptions): ResetTarget {
+function parseResetTarget({ to, by }: ResetOptions): ResetTarget {
   if (to !== undefined && by === undefined) return parseFrom(to, wallMs(), '--to')
   if (by === undefined || to !== undefined)
     throw new UsageError('give one of --to and --by, such as --to beginning, --to @1h or --by -100')
@@ -127,8 +127,8 @@ function targetOf({ to, by }: ResetOptions): ResetTarget {
 }
 
 async function reset(group: string, options: ResetOptions, terminal: Terminal): Promise<number> {
-  const to = targetOf(options)
-  const topics = options.topic?.map((name) => (name.includes('/') ? partitionNameOf(name) : name))
+  const to = parseResetTarget(options)
+  const topics = options.topic?.map((name) => (name.includes('/') ? parsePartitionName(name) : name))
   const dryRun = options.dryRun === true
   const partitions = await withClient(options, terminal, ({ admin }) =>
     admin.groups.reset({ group, to, topics, dryRun }),

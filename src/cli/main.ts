@@ -5,8 +5,8 @@ import { stackWithCauses } from '../base/error-causes.ts'
 import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMANDS } from './commands.ts'
-import { nameOf } from './terminal/command-entry.ts'
-import { inOptionWords } from './terminal/option-words.ts'
+import { commandName } from './terminal/command-entry.ts'
+import { withFlagNames } from './terminal/option-words.ts'
 import {
   EXIT,
   processTerminal,
@@ -35,7 +35,7 @@ async function buildProgram(
   const named = args.filter((arg) => !arg.startsWith('-')).slice(0, args[0] === 'help' ? 2 : 1)
   for (const entry of COMMANDS) {
     const command = program.command(entry.usage).description(entry.summary)
-    if (named.includes(nameOf(entry))) (await entry.load())(command, terminal, run)
+    if (named.includes(commandName(entry))) (await entry.load())(command, terminal, run)
   }
   program.addHelpText(
     'after',
@@ -82,7 +82,7 @@ function exitCodeOf(thrown: unknown, terminal: Terminal): number {
     return EXIT.usage
   }
   const error = toVltavaError(thrown)
-  sayLines(terminal, `vltava: ${inOptionWords(error.message)}`)
+  sayLines(terminal, `vltava: ${withFlagNames(error.message)}`)
   if (error.code === 'UNKNOWN_SERVER_ERROR' && thrown instanceof Error && !(thrown instanceof VltavaError)) {
     sayLines(terminal, stackWithCauses(thrown))
   }

@@ -4,7 +4,7 @@ import type { LeaderElection } from '../client/admin/admin.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { partitionNameOf } from './terminal/partition-name.ts'
+import { parsePartitionName } from './terminal/partition-name.ts'
 import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
@@ -55,7 +55,7 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
 }
 
 /** Parses the options of `partition elect`. @throws UsageError if they conflict, or --unclean lacks --yes */
-export function electionOf(options: ElectOptions): LeaderElection {
+export function parseElection(options: ElectOptions): LeaderElection {
   const { preferred = false, unclean = false } = options
   const replica =
     options.to === undefined ? null : parseInteger(options.to, { option: '--to', min: 0, max: INT32_MAX })
@@ -71,7 +71,7 @@ export function electionOf(options: ElectOptions): LeaderElection {
 }
 
 async function elect(topic: string, options: ElectOptions, terminal: Terminal): Promise<number> {
-  const election = electionOf(options)
+  const election = parseElection(options)
   const partitions =
     options.partition === undefined
       ? null
@@ -101,7 +101,7 @@ async function changeRole(
   terminal: Terminal,
 ): Promise<number> {
   const { name, role } = change
-  const which = partitionNameOf(name)
+  const which = parsePartitionName(name)
   const broker = parseInteger(options.broker, { option: '--broker', min: 0, max: INT32_MAX })
   await withClient(options, terminal, ({ admin }) =>
     role === 'voter' ? admin.promoteReplica({ ...which, broker }) : admin.demoteReplica({ ...which, broker }),

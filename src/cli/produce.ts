@@ -9,10 +9,10 @@ import type { VltavaError } from '../model/errors.ts'
 import type { CompressionType } from '../record/batch-format.ts'
 import { expectsLf, withLineEndWarning } from './records/line-ends.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
-import { Sending } from './records/sending.ts'
-import { tokenGiven, WrittenToken } from './records/tokens.ts'
+import { ProduceRun } from './records/sending.ts'
+import { parseTokenOption, TokenBuilder } from './records/tokens.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { looksLikeUtf16, markOf, withLf, withoutMark } from './terminal/marked-text.ts'
+import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/marked-text.ts'
 import { type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
@@ -77,7 +77,7 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
     )
 }
 
-interface Parsed {
+interface ParsedOptions {
   readonly acks: 'all' | 1 | 0
   readonly compression: CompressionType
   readonly partition: number | undefined
@@ -87,7 +87,7 @@ interface Parsed {
   readonly read: RecordReader
 }
 
-function parse(options: ProduceOptions): Parsed {
+function parse(options: ProduceOptions): ParsedOptions {
   const { input, partition, deliveryTimeout } = options
   if (input !== undefined && !['bytes', 'text', 'json'].includes(input))
     throw new UsageError(`--input: must be bytes, text or json, got ${JSON.stringify(input)}`)
@@ -102,7 +102,7 @@ function parse(options: ProduceOptions): Parsed {
   return {
     delimiter,
     acks,
-    dependsOn: tokenGiven(options.dependsOn, '--depends-on'),
+    dependsOn: parseTokenOption(options.dependsOn, '--depends-on'),
     compression: parseCompression(options.compression),
     partition:
       partition === undefined
@@ -146,27 +146,27 @@ async function produce(command: {
         `--partition: topic ${topic} has partitions 0 to ${described.partitions.length - 1}, got ${parsed.partition}`,
       )
     }
-    const sending = new Sending({
+    const run = new ProduceRun({
       topic,
       partition: parsed.partition,
       terminal,
-      producer: producerOf(client, parsed),
-      word: parsed.acks === 0 ? 'sent' : 'acknowledged',
+      producer: createProducer(client, parsed),
+      verb: parsed.acks === 0 ? 'sent' : 'acknowledged',
       isJson: options.json === true,
       dependsOn: parsed.dependsOn,
-      written: options.printToken === true ? new WrittenToken() : undefined,
+      written: options.printToken === true ? new TokenBuilder() : undefined,
     })
-    return sending.run(recordsOf({ records, options, terminal }, parsed))
+    return run.run(readInput({ records, options, terminal }, parsed))
   })
 }
 
-async function* recordsOf(
+async function* readInput(
   source: {
     readonly records: readonly string[]
     readonly options: ProduceOptions
     readonly terminal: Terminal
   },
-  parsed: Parsed,
+  parsed: ParsedOptions,
 ): ReturnType<RecordReader> {
   const { read, delimiter } = parsed
   const { records, options, terminal } = source
@@ -181,15 +181,15 @@ async function* recordsOf(
   if (terminal.isInputTty && options.file === undefined)
     say(terminal, 'Type one record on each line. Ctrl-D ends the input.')
   const isText = options.input === undefined ? options.file !== undefined : options.input !== 'bytes'
-  const watched = withWarning(input, { keepsMark: !isText }, terminal)
+  const watched = withEncodingWarning(input, { keepsBom: !isText }, terminal)
   const readLines: StreamReader = (bytes) => {
-    if (options.stripCr === true) return read(withLf(bytes))
+    if (options.stripCr === true) return read(crlfToLf(bytes))
     // No CRLF warning for JSON, where CR is whitespace, or for --input bytes, which explicitly keeps it.
     const warns = expectsLf(delimiter) && options.input !== 'json' && options.input !== 'bytes'
     return read(warns ? withLineEndWarning(bytes, (text) => say(terminal, text)) : bytes)
   }
   try {
-    yield* isText ? readMarked(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
+    yield* isText ? readText(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
   } finally {
     // Reading can stop before the end of the input, and an open pipe would keep the process alive.
     input.destroy()
@@ -198,19 +198,19 @@ async function* recordsOf(
 
 type StreamReader = (input: AsyncIterable<Uint8Array>) => ReturnType<RecordReader>
 
-async function* readMarked(
+async function* readText(
   input: AsyncIterable<Uint8Array>,
   { read, delimiter }: { readonly read: StreamReader; readonly delimiter: Uint8Array },
   terminal: Terminal,
 ): ReturnType<RecordReader> {
   const problems: VltavaError[] = []
   yield* read(
-    withoutMark(input, {
-      makesLf: delimiter.length === 1 && delimiter[0] === 0x0a,
-      onMark: (mark) => {
-        if (mark !== 'UTF-8') say(terminal, `The text is ${mark}; its records are stored as UTF-8.`)
+    stripBom(input, {
+      convertCrlf: delimiter.length === 1 && delimiter[0] === 0x0a,
+      onBom: (bom) => {
+        if (bom !== 'UTF-8') say(terminal, `The text is ${bom}; its records are stored as UTF-8.`)
       },
-      onHalfCharacter: (problem) => problems.push(problem),
+      onTruncated: (problem) => problems.push(problem),
     }),
   )
   // Thrown only after reading, so that the last line is still sent.
@@ -218,18 +218,18 @@ async function* readMarked(
 }
 
 /** Passes the input through unchanged, since it may be binary, but warns about a BOM or apparent UTF-16. */
-async function* withWarning(
+async function* withEncodingWarning(
   input: AsyncIterable<Uint8Array>,
-  { keepsMark }: { readonly keepsMark: boolean },
+  { keepsBom: keepsMark }: { readonly keepsBom: boolean },
   terminal: Terminal,
 ): AsyncGenerator<Uint8Array> {
   let isFirst = true
   for await (const chunk of input) {
-    const mark = isFirst && keepsMark ? markOf(chunk) : null
-    if (mark !== null)
+    const bom = isFirst && keepsMark ? detectBom(chunk) : null
+    if (bom !== null)
       say(
         terminal,
-        `The input begins with the byte-order mark of ${mark}, which is kept; --input text takes it away.`,
+        `The input begins with the byte-order mark of ${bom}, which is kept; --input text takes it away.`,
       )
     if (isFirst && looksLikeUtf16(chunk))
       say(
@@ -241,7 +241,7 @@ async function* withWarning(
   }
 }
 
-function producerOf(client: Client, { acks, compression, deliveryTimeoutMs }: Parsed): Producer {
+function createProducer(client: Client, { acks, compression, deliveryTimeoutMs }: ParsedOptions): Producer {
   return client.producer({
     acks,
     compression,

@@ -8,7 +8,7 @@ import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/
 import { parseInteger } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
-const WAIT_MS = 15_000
+const REQUEST_TIMEOUT_MS = 15_000
 
 interface QuorumOptions extends BootstrapOptions {
   readonly json?: boolean
@@ -44,7 +44,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
 }
 
 /** Formats the output of `quorum describe`. */
-export function showQuorum(description: QuorumDescription): string {
+export function formatQuorum(description: QuorumDescription): string {
   const { leaderId, term, committedOffset, members, heldBackBy } = description
   const rows = members.map((member) => [
     String(member.nodeId),
@@ -59,11 +59,11 @@ export function showQuorum(description: QuorumDescription): string {
   return (
     `Node ${leaderId} is the active controller of term ${term}; metadata offset ${count(committedOffset)} is committed.\n` +
     columns([header, ...rows]) +
-    releasesText(heldBackBy)
+    outdatedNodesText(heldBackBy)
   )
 }
 
-function releasesText(heldBackBy: QuorumDescription['heldBackBy']): string {
+function outdatedNodesText(heldBackBy: QuorumDescription['heldBackBy']): string {
   if (heldBackBy?.length === 0) return ''
   const nodes = heldBackBy === null ? 'some nodes (an upgraded one names them)' : heldBackBy.join(', ')
   return `\nOf an earlier release: ${nodes}. New kinds of metadata wait until all nodes are upgraded.`
@@ -76,10 +76,10 @@ function roleOf({ nodeId, isVoter, isCaughtUp }: QuorumMember, leaderId: number)
 
 async function describe(options: QuorumOptions, terminal: Terminal): Promise<number> {
   const description = await withClient(options, terminal, (client) =>
-    client.admin.quorum.describe({ timeoutMs: WAIT_MS }),
+    client.admin.quorum.describe({ timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   if (options.json === true) printJson(terminal, description)
-  else terminal.stdout.write(`${showQuorum(description)}\n`)
+  else terminal.stdout.write(`${formatQuorum(description)}\n`)
   return EXIT.done
 }
 
@@ -88,11 +88,11 @@ async function changeVoter(
   terminal: Terminal,
 ): Promise<number> {
   const { kind, options } = change
-  const nodeId = nodeOf(change.node)
+  const nodeId = parseNodeId(change.node)
   const { directory } = options
   const request = {
     nodeId,
-    timeoutMs: WAIT_MS,
+    timeoutMs: REQUEST_TIMEOUT_MS,
     ...(directory === undefined ? {} : { directoryId: directory }),
   }
   const voters = await withClient(options, terminal, ({ admin: { quorum } }) =>
@@ -108,26 +108,26 @@ async function changeVoter(
 export function votersText(voters: readonly number[]): string {
   const shown = voters.toSorted((a, b) => a - b).join(', ')
   const failures = Math.floor((voters.length - 1) / 2)
-  const bears =
+  const tolerance =
     failures === 0
       ? 'none of them may fail'
       : failures === 1
         ? 'one of them may fail'
         : `${failures} of them may fail`
   const advice = voters.length % 2 === 0 ? ' (an odd number of voters bears more for its size)' : ''
-  return `Voters: ${shown}; ${bears}${advice}.`
+  return `Voters: ${shown}; ${tolerance}${advice}.`
 }
 
 async function transfer(node: string, options: QuorumOptions, terminal: Terminal): Promise<number> {
-  const nodeId = nodeOf(node)
+  const nodeId = parseNodeId(node)
   await withClient(options, terminal, (client) =>
-    client.admin.quorum.transferController({ nodeId, timeoutMs: WAIT_MS }),
+    client.admin.quorum.transferController({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   if (options.json === true) printJson(terminal, { controllerId: nodeId })
   else say(terminal, `Node ${nodeId} is the active controller.`)
   return EXIT.done
 }
 
-function nodeOf(text: string): number {
+function parseNodeId(text: string): number {
   return parseInteger(text, { option: '<node>', min: 0, max: INT32_MAX })
 }

@@ -15,7 +15,7 @@ import { readBoundedFile } from '../server/security/bounded-file.ts'
 import { parseThrottle, removeIdleThrottle, setThrottle, type ThrottleState } from './move-throttle.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { columns } from './terminal/output.ts'
-import { partitionNameOf } from './terminal/partition-name.ts'
+import { parsePartitionName } from './terminal/partition-name.ts'
 import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
@@ -55,11 +55,11 @@ async function reassign(
   options: ReassignOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const rate = throttleOf(options)
+  const rate = parseThrottleOption(options)
   if (options.verify === true) return verify(options, terminal)
   if (options.list === true) return list(options, terminal)
   const text = options.file === undefined ? null : await planText(options.file)
-  const wanted = wantedOf({ ...options, name }, text)
+  const wanted = parseReassignments({ ...options, name }, text)
   const { results, throttle } = await withClient(options, terminal, ({ admin }) =>
     start(admin, { wanted, throttle: rate, isCancelled: options.cancel === true }),
   )
@@ -87,14 +87,14 @@ async function start(
 ): Promise<{ readonly results: readonly ReassignmentStarted[]; readonly throttle: ThrottleState }> {
   if (request.throttle !== null) await setThrottle(admin, request.throttle)
   const results = await admin.reassignPartitions(request.wanted)
-  const isUseless = request.throttle !== null && results.every(({ error }) => error !== null)
-  if (request.isCancelled || isUseless)
+  const allFailed = request.throttle !== null && results.every(({ error }) => error !== null)
+  if (request.isCancelled || allFailed)
     return { results, throttle: (await removeIdleThrottle(admin)).throttle }
   return { results, throttle: request.throttle === null ? 'none' : 'kept' }
 }
 
 /** Parses --throttle into bytes per second; null if absent. @throws UsageError unless the command starts a reassignment */
-export function throttleOf(
+export function parseThrottleOption(
   options: Pick<ReassignOptions, 'throttle' | 'list' | 'verify' | 'cancel'>,
 ): number | null {
   const { throttle, list: isList = false, verify: isVerify = false, cancel = false } = options
@@ -123,7 +123,7 @@ async function planText(path: string): Promise<string> {
 }
 
 /** The arguments for a single partition; `name` is `<topic>/<partition>`. */
-interface Asked extends Pick<ReassignOptions, 'replicas' | 'cancel'> {
+interface PartitionArgs extends Pick<ReassignOptions, 'replicas' | 'cancel'> {
   readonly name?: string | undefined
 }
 
@@ -132,28 +132,28 @@ interface Asked extends Pick<ReassignOptions, 'replicas' | 'cancel'> {
  * @param planText the content of --file, or null
  * @throws UsageError if the options conflict or the plan is invalid
  */
-export function wantedOf(asked: Asked, planText: string | null): readonly WantedReplicas[] {
-  const { name, replicas, cancel = false } = asked
+export function parseReassignments(args: PartitionArgs, planText: string | null): readonly WantedReplicas[] {
+  const { name, replicas, cancel = false } = args
   if (planText !== null) {
     if (name !== undefined || replicas !== undefined)
       throw new UsageError('--file stands for <topic>/<partition> and --replicas; give one or the other')
-    return planOf(planText).map((wanted) => (cancel ? { ...wanted, replicas: null } : wanted))
+    return parsePlan(planText).map((wanted) => (cancel ? { ...wanted, replicas: null } : wanted))
   }
   if (name === undefined || (replicas === undefined) === !cancel) {
     throw new UsageError(
       'give <topic>/<partition> with --replicas or --cancel, or --file <plan.json>, or --list',
     )
   }
-  return [{ ...partitionNameOf(name), replicas: replicas === undefined ? null : brokersOf(replicas) }]
+  return [{ ...parsePartitionName(name), replicas: replicas === undefined ? null : parseBrokerIds(replicas) }]
 }
 
-function brokersOf(text: string): readonly number[] {
+function parseBrokerIds(text: string): readonly number[] {
   const ids = listEntries(text)
   if (ids.length === 0) throw new UsageError('--replicas: give the ids of brokers, separated by commas')
   return ids.map((id) => parseInteger(id, { option: '--replicas', min: 0, max: INT32_MAX }))
 }
 
-function planOf(text: string): readonly WantedReplicas[] {
+function parsePlan(text: string): readonly WantedReplicas[] {
   const isIndex = (value: unknown): boolean =>
     Number.isInteger(value) && (value as number) >= 0 && (value as number) <= INT32_MAX
   let plan: unknown
@@ -199,13 +199,13 @@ async function list(options: ReassignOptions, terminal: Terminal): Promise<numbe
 
 function show(ongoing: readonly OngoingReassignment[], terminal: Terminal): void {
   if (ongoing.length === 0) say(terminal, 'No replicas are being moved.')
-  else terminal.stdout.write(`${columns([HEADER, ...ongoing.map(rowOf)])}\n`)
+  else terminal.stdout.write(`${columns([HEADER, ...ongoing.map(reassignmentRow)])}\n`)
 }
 
 const HEADER: readonly string[] = ['TOPIC', 'PARTITION', 'LEADER', 'FROM', 'TO', 'ISR', 'WAITS-FOR']
 
 /** WAITS-FOR lists the non-observer target replicas that are not in the ISR yet. */
-export function rowOf(move: OngoingReassignment): string[] {
+export function reassignmentRow(move: OngoingReassignment): string[] {
   const { topic, partition, leader, isr, original, target, observers } = move
   const missing = target.filter((brokerId) => !isr.includes(brokerId) && !observers.includes(brokerId))
   const shown = (brokers: readonly number[]): string => brokers.join(',') || '-'

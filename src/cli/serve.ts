@@ -14,7 +14,7 @@ import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
 
 const KAFKA_PORT = 9092
 /** Nodes on one machine often use consecutive ports within this range. */
-const NEIGHBOUR_PORTS = 10
+const NEARBY_PORT_RANGE = 10
 
 interface ServeOptions {
   readonly config?: string
@@ -71,7 +71,7 @@ function settingsHelp(): string {
 }
 
 /** Maps command-line options to setting names. */
-function flagsOf(options: ServeOptions): ConfigSource {
+function flagSettings(options: ServeOptions): ConfigSource {
   const named = {
     'node.id': options.nodeId,
     'log.dir': options.dataDir,
@@ -91,7 +91,7 @@ function flagsOf(options: ServeOptions): ConfigSource {
 async function serve(options: ServeOptions, terminal: Terminal): Promise<number> {
   const { config: path = '' } = options
   const file = path.trim() === '' ? null : await readConfigFile(homePath(path, '--config'))
-  const config = readConfig({ flags: flagsOf(options), environment: terminal.env, file })
+  const config = readConfig({ flags: flagSettings(options), environment: terminal.env, file })
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })
   terminal.stopInOrder((signal) =>
     log.info('signal-ignored', { signal, stopping: terminal.interrupted.aborted }),
@@ -115,7 +115,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
 /** Avoids 9092 if this node's own port is close to it, since another local node is likely to need it. */
 function defaultKafkaPortOf({ peers, integers }: NodeConfig): number {
   if (peers !== null) return -1
-  return Math.abs(integers['listener.port'] - KAFKA_PORT) < NEIGHBOUR_PORTS ? 0 : KAFKA_PORT
+  return Math.abs(integers['listener.port'] - KAFKA_PORT) < NEARBY_PORT_RANGE ? 0 : KAFKA_PORT
 }
 
 function whenAborted(signal: AbortSignal): Promise<void> {

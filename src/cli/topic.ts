@@ -97,7 +97,7 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
   const configs = Object.fromEntries(
     options.config.map((pair) => parsePair(pair, '--config')).map((pair) => [pair.name, pair.value]),
   )
-  const { created, away } = await withClient(options, terminal, async ({ admin }) => {
+  const { created, away: offline } = await withClient(options, terminal, async ({ admin }) => {
     const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
     const made = await admin.createTopic({
       name,
@@ -105,7 +105,7 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
       ifNotExists: options.ifNotExists === true,
       ...size,
     })
-    return { created: made, away: await brokersAway(admin, made.replicationFactor + observers) }
+    return { created: made, away: await fencedReplicaBrokers(admin, made.replicationFactor + observers) }
   })
   if (options.json === true) {
     printJson(terminal, {
@@ -119,10 +119,10 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
       terminal,
       `${options.ifNotExists === true ? 'There is' : 'Created'} ${name}: ${plural(created.partitions, 'partition')}, replication factor ${created.replicationFactor}.`,
     )
-    if (away.length > 0) {
+    if (offline.length > 0) {
       say(
         terminal,
-        `Replicas on brokers that are away (${away.join(', ')}) get the records once these are back.`,
+        `Replicas on brokers that are away (${offline.join(', ')}) get the records once these are back.`,
       )
     }
   }
@@ -130,12 +130,12 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
 }
 
 /** The fenced brokers that were assigned replicas because too few others are up; empty if unknown. */
-async function brokersAway(admin: Admin, replicasCount: number): Promise<readonly number[]> {
+async function fencedReplicaBrokers(admin: Admin, replicasCount: number): Promise<readonly number[]> {
   // The topic was created, so a failure of this query must not fail the command.
   const { brokers } = await admin.describeCluster({ timeoutMs: 2_000 }).catch(() => ({ brokers: [] }))
-  const open = brokers.filter(({ cordoned }) => !cordoned)
-  const away = open.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId)
-  return open.length - away.length < replicasCount ? away : []
+  const uncordoned = brokers.filter(({ cordoned }) => !cordoned)
+  const offline = uncordoned.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId)
+  return uncordoned.length - offline.length < replicasCount ? offline : []
 }
 
 async function list(options: ListOptions, terminal: Terminal): Promise<number> {

@@ -9,7 +9,7 @@ import { type CheckedHistory, checkHistory, type HistoryStatistics } from '../hi
 import { CHECK_NAMES, CHECKS, type CheckName, type Finding } from '../history/finding.ts'
 import { type HistoryFile, HistoryParser } from '../history/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
-import { withoutMark } from './terminal/marked-text.ts'
+import { stripBom } from './terminal/marked-text.ts'
 import { columns, count, plural, seconds } from './terminal/output.ts'
 import {
   EXIT,
@@ -50,10 +50,10 @@ export function addVerifyCommand(command: Command, terminal: Terminal, run: RunA
 
 async function verify(path: string, options: VerifyOptions, terminal: Terminal): Promise<number> {
   const rules = {
-    allowed: namesOf(options.allow, '--allow'),
-    forbidden: namesOf(options.forbid, '--forbid'),
+    allowed: parseCheckNames(options.allow, '--allow'),
+    forbidden: parseCheckNames(options.forbid, '--forbid'),
     wwEdges: options.wwEdges === true,
-    ...(options.finalLagMs === undefined ? {} : { finalLagMaxMs: lagOf(options.finalLagMs) }),
+    ...(options.finalLagMs === undefined ? {} : { finalLagMaxMs: parseLag(options.finalLagMs) }),
   }
   const source = path === '-' ? terminal.stdin : createReadStream(path)
   const file = await readHistory(source, { path, allowTornTail: options.allowTornTail === true, terminal })
@@ -64,7 +64,7 @@ async function verify(path: string, options: VerifyOptions, terminal: Terminal):
   return checked.valid ? EXIT.done : EXIT.failed
 }
 
-function namesOf(list: string | undefined, option: string): readonly CheckName[] {
+function parseCheckNames(list: string | undefined, option: string): readonly CheckName[] {
   if (list === undefined) return []
   return listEntries(list).map((part) => {
     const name = CHECK_NAMES.find((other) => other === part)
@@ -75,7 +75,7 @@ function namesOf(list: string | undefined, option: string): readonly CheckName[]
   })
 }
 
-function lagOf(text: string): number {
+function parseLag(text: string): number {
   return parseInteger(text, { option: '--final-lag-ms', min: 0, max: 86_400_000 })
 }
 
@@ -89,7 +89,7 @@ async function readHistory(
   terminal.interrupted.addEventListener('abort', () => source.destroy(), { once: true })
   try {
     // Ignore a partial character at the end: the parser handles the truncated last line.
-    const text = withoutMark(source, { makesLf: false, onMark: () => {}, onHalfCharacter: () => {} })
+    const text = stripBom(source, { convertCrlf: false, onBom: () => {}, onTruncated: () => {} })
     for await (const chunk of text) parser.push(decoder.decode(chunk, { stream: true }))
   } catch (thrown) {
     // Report unreadable input as a usage error, because exit code 1 means that the history has violations.
@@ -111,9 +111,9 @@ function asJson(file: HistoryFile, checked: CheckedHistory): string {
 }
 
 function asText({ valid, findings, counts, statistics }: CheckedHistory): string {
-  const parts = [summaryOf(statistics)]
+  const parts = [formatSummary(statistics)]
   const errors = findings.filter(({ isAllowed }) => !isAllowed)
-  if (errors.length > 0) parts.push(errors.slice(0, FINDINGS_SHOWN).map(inWords).join('\n'))
+  if (errors.length > 0) parts.push(errors.slice(0, FINDINGS_SHOWN).map(formatFinding).join('\n'))
   const rows = [...counts].map(([name, { errors: wrong, allowed }]) => [
     CHECKS[name],
     name,
@@ -131,7 +131,7 @@ function asText({ valid, findings, counts, statistics }: CheckedHistory): string
   return printable(`${parts.join('\n\n')}\n`)
 }
 
-function summaryOf(statistics: HistoryStatistics): string {
+function formatSummary(statistics: HistoryStatistics): string {
   const { operations, processes, keys, durationMs } = statistics
   const { sent, acknowledged, failed, indefinite, read, unread, open, worstLagMs } = statistics
   const lines = [
@@ -143,6 +143,6 @@ function summaryOf(statistics: HistoryStatistics): string {
   return lines.join('\n')
 }
 
-function inWords({ check, name, message }: Finding): string {
+function formatFinding({ check, name, message }: Finding): string {
   return `${check} ${name}: ${printableLine(message)}`
 }

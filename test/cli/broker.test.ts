@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { brokerTable, endOf } from '../../src/cli/broker.ts'
+import { brokerTable, drainOutcome } from '../../src/cli/broker.ts'
 import type { BrokerListing } from '../../src/client/admin/broker-admin.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 
@@ -21,7 +21,7 @@ describe('the end of a drain', () => {
     ],
     ['the remaining replicas cannot move', { ...none, stuck }, 'stuck'],
   ] as const)('%s', (_what, drained, expected) => {
-    expect(endOf(drained)).toBe(expected)
+    expect(drainOutcome(drained)).toBe(expected)
   })
 })
 

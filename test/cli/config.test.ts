@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { configChangeOf, configOwnerOf, configRows } from '../../src/cli/config.ts'
+import { configRows, parseConfigChange, parseConfigResource } from '../../src/cli/config.ts'
 import { UsageError } from '../../src/cli/terminal/terminal.ts'
 
 describe('vltava config alter', () => {
   it('--set and --delete -> one change; a value may hold an equals sign or be empty', () => {
     const set = ['retention.ms=5', 'a=b=c', 'd=']
-    expect(configChangeOf({ set, delete: ['segment.ms'] })).toEqual({
+    expect(parseConfigChange({ set, delete: ['segment.ms'] })).toEqual({
       set: { 'retention.ms': '5', a: 'b=c', d: '' },
       delete: ['segment.ms'],
     })
@@ -17,8 +17,8 @@ describe('vltava config alter', () => {
     [{ set: ['retention.ms=1', 'retention.ms=2'], delete: [] }, /retention.ms is given twice/],
     [{ set: ['retention.ms=1'], delete: ['retention.ms'] }, /retention.ms is given twice/],
   ])('%j -> says what to give', (options, message) => {
-    expect(() => configChangeOf(options)).toThrow(UsageError)
-    expect(() => configChangeOf(options)).toThrow(message)
+    expect(() => parseConfigChange(options)).toThrow(UsageError)
+    expect(() => parseConfigChange(options)).toThrow(message)
   })
 })
 
@@ -28,7 +28,7 @@ describe('whose settings vltava config means', () => {
     [{ broker: '3' }, { kind: 'broker', broker: 3 }],
     [{ allBrokers: true }, { kind: 'broker', broker: null }],
   ])('%j -> %j', (options, owner) => {
-    expect(configOwnerOf(options)).toEqual(owner)
+    expect(parseConfigResource(options)).toEqual(owner)
   })
 
   it.each([
@@ -38,8 +38,8 @@ describe('whose settings vltava config means', () => {
     [{ broker: 'three' }, /--broker/],
     [{ broker: '-1' }, /--broker/],
   ])('%j -> says what to give', (options, message) => {
-    expect(() => configOwnerOf(options)).toThrow(UsageError)
-    expect(() => configOwnerOf(options)).toThrow(message)
+    expect(() => parseConfigResource(options)).toThrow(UsageError)
+    expect(() => parseConfigResource(options)).toThrow(message)
   })
 
   it('the table of a broker -> tells what needs a restart, that of a topic does not', () => {

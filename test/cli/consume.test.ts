@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rendererOf } from '../../src/cli/consume.ts'
+import { createRenderer } from '../../src/cli/consume.ts'
 import type { ConsumerRecord } from '../../src/client/common/records.ts'
 
 const RECORD: ConsumerRecord = {
@@ -9,7 +9,7 @@ const RECORD: ConsumerRecord = {
 
 describe('how consume writes a record', () => {
   it('--json beside --key-separator -> JSON, as in 0.1.0', () => {
-    const render = rendererOf({ delimiter: '\\n', json: true, keySeparator: ':' })
+    const render = createRenderer({ delimiter: '\\n', json: true, keySeparator: ':' })
     expect(JSON.parse(Buffer.from(render([RECORD])).toString())).toMatchObject({ key: 'k', value: 'v' })
   })
 
@@ -24,13 +24,13 @@ describe('how consume writes a record', () => {
     [{ format: '\\x1b[1m%k %S %s %h\\n' }, (text: string) => `\u001b[1m${text} 15 ${text} ${text}=${text}\n`],
   ])('controls in a record, with %j -> escapes for a terminal, the bytes for a pipe', (options, line) => {
     const written = (isTty: boolean): string =>
-      Buffer.from(rendererOf({ delimiter: '\\n', ...options }, { isTty })([oddRecord])).toString()
+      Buffer.from(createRenderer({ delimiter: '\\n', ...options }, { isTty })([oddRecord])).toString()
     expect([written(true), written(false)]).toEqual([line(shown), line(odd)])
   })
 
   it('bytes that are not UTF-8 -> no 8-bit control for a terminal, the bytes for a pipe', () => {
     const record = { ...RECORD, value: Uint8Array.of(0x9b) }
-    const written = (isTty: boolean): Uint8Array => rendererOf({ delimiter: '\\n' }, { isTty })([record])
+    const written = (isTty: boolean): Uint8Array => createRenderer({ delimiter: '\\n' }, { isTty })([record])
     expect([written(true), written(false)]).toEqual([Buffer.from('\ufffd\n'), Buffer.of(0x9b, 0x0a)])
   })
 
@@ -38,7 +38,7 @@ describe('how consume writes a record', () => {
     ['--json', { json: true }],
     ['--key-separator', { keySeparator: ':' }],
   ])('--format beside %s -> an error that names both', (other, options) => {
-    expect(() => rendererOf({ delimiter: '\\n', format: '%s', ...options })).toThrow(
+    expect(() => createRenderer({ delimiter: '\\n', format: '%s', ...options })).toThrow(
       `--format and ${other} both say`,
     )
   })

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { linesOf } from '../../src/cli/demo.ts'
+import { readLines } from '../../src/cli/demo.ts'
 import { UsageError } from '../../src/cli/terminal/terminal.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'vltava-demo-file-'))
@@ -11,7 +11,7 @@ afterAll(() => rmSync(directory, { recursive: true }))
 async function read(bytes: Uint8Array): Promise<readonly string[]> {
   const path = join(directory, 'lines.txt')
   writeFileSync(path, bytes)
-  return (await linesOf(path)).map((line) => Buffer.from(line).toString())
+  return (await readLines(path)).map((line) => Buffer.from(line).toString())
 }
 
 describe('demo --file', () => {
@@ -24,7 +24,7 @@ describe('demo --file', () => {
   })
 
   it('a missing, empty or cut file -> an error of usage that names the cause', async () => {
-    await expect(linesOf(join(directory, 'missing'))).rejects.toThrow(UsageError)
+    await expect(readLines(join(directory, 'missing'))).rejects.toThrow(UsageError)
     await expect(read(new Uint8Array(0))).rejects.toThrow('is empty')
     const cut = Buffer.from('\ufeffmost', 'utf16le').subarray(0, -1)
     await expect(read(cut)).rejects.toThrow('ends within a character')

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { lineOf, parseSince, tellStory } from '../../src/cli/explain.ts'
+import { formatEvent, loadHistory, parseSince } from '../../src/cli/explain.ts'
 import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 
@@ -34,7 +34,7 @@ describe('vltava explain', () => {
     await cluster.restart(first)
     await until(cluster, async () => (await admin.describeTopic('orders')).partitions[1]!.isr.length === 3)
 
-    const { story, startOffset } = await tellStory(cluster.client(), 'orders', 1)
+    const { history: story, startOffset } = await loadHistory(cluster.client(), 'orders', 1)
     expect(startOffset).toBe(1)
     const told = story.events.map(({ what }) => what)
     expect(told[0]).toMatch(
@@ -46,13 +46,15 @@ describe('vltava explain', () => {
     for (const event of story.events) {
       expect(event.observerId).toBeGreaterThan(0)
       expect(event.observedAtMs).toBeGreaterThan(Date.UTC(2020, 0, 1))
-      expect(lineOf(event)).toMatch(/^\d{4}-\d\d-\d\dT[\d:.]+Z {2}#\d+ {2}\S.*\(node \d: .+\)$/)
+      expect(formatEvent(event)).toMatch(/^\d{4}-\d\d-\d\dT[\d:.]+Z {2}#\d+ {2}\S.*\(node \d: .+\)$/)
     }
 
-    await expect(tellStory(cluster.client(), 'orders', 2)).rejects.toThrow(/has the partitions 0 to 1, not 2/)
-    await expect(tellStory(cluster.client(), 'nothing', 0)).rejects.toThrow(/There is no topic "nothing"/)
+    await expect(loadHistory(cluster.client(), 'orders', 2)).rejects.toThrow(
+      /has the partitions 0 to 1, not 2/,
+    )
+    await expect(loadHistory(cluster.client(), 'nothing', 0)).rejects.toThrow(/There is no topic "nothing"/)
     await admin.deleteTopic('orders')
-    const after = await tellStory(cluster.client(), 'orders', 1)
-    expect(after.story.events.at(-1)?.what).toBe('Topic orders was deleted.')
+    const after = await loadHistory(cluster.client(), 'orders', 1)
+    expect(after.history.events.at(-1)?.what).toBe('Topic orders was deleted.')
   }, 60_000)
 })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { electionOf, UNCLEAN_RISK } from '../../src/cli/partition.ts'
+import { parseElection, UNCLEAN_RISK } from '../../src/cli/partition.ts'
 import { UsageError } from '../../src/cli/terminal/terminal.ts'
 import { whyOffline } from '../../src/client/cluster/cluster-view.ts'
 
@@ -16,18 +16,18 @@ describe('vltava partition elect', () => {
       { kind: 'unclean', replica: 3 },
     ],
   ])('%j -> %j', (options, election) => {
-    expect(electionOf(options)).toEqual(election)
+    expect(parseElection(options)).toEqual(election)
   })
 
   it('an unclean election without --yes -> refused, with the risk in words', () => {
-    expect(() => electionOf({ unclean: true })).toThrow(new UsageError(UNCLEAN_RISK))
+    expect(() => parseElection({ unclean: true })).toThrow(new UsageError(UNCLEAN_RISK))
     expect(UNCLEAN_RISK).toMatch(/lost for good/)
   })
 
   it.each([{}, { preferred: true, to: '2' }, { preferred: true, unclean: true, yes: true }, { yes: true }])(
     '%j -> says what to give',
     (options) => {
-      expect(() => electionOf(options)).toThrow(/give one of --preferred, --to <broker> or --unclean/)
+      expect(() => parseElection(options)).toThrow(/give one of --preferred, --to <broker> or --unclean/)
     },
   )
 })

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { showQuorum, votersText } from '../../src/cli/quorum.ts'
+import { formatQuorum, votersText } from '../../src/cli/quorum.ts'
 
 describe('vltava quorum describe', () => {
   it('shows who leads, who votes, who follows, and a disk that was never heard', () => {
     const member = { url: null, isVoter: true, endOffset: 1_200, silentMs: 80, isCaughtUp: true }
-    const text = showQuorum({
+    const text = formatQuorum({
       leaderId: 2,
       term: 7,
       committedOffset: 1_200,

@@ -5,22 +5,22 @@ import {
   setThrottle,
   type ThrottleAdmin,
 } from '../../src/cli/move-throttle.ts'
-import { rowOf, throttleOf, wantedOf } from '../../src/cli/reassign.ts'
+import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/reassign.ts'
 import type { ConfigDescription } from '../../src/client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../../src/client/admin/reassign-calls.ts'
 
 describe('the moves that partition reassign asks for', () => {
   it('one partition -> its replicas in the order given', () => {
-    expect(wantedOf({ name: 'orders/2', replicas: '3, 1,2' }, null)).toEqual([
+    expect(parseReassignments({ name: 'orders/2', replicas: '3, 1,2' }, null)).toEqual([
       { topic: 'orders', partition: 2, replicas: [3, 1, 2] },
     ])
   })
 
   it('--cancel -> no replicas, for one partition or those of a plan', () => {
     const cancelled = [{ topic: 'orders', partition: 0, replicas: null }]
-    expect(wantedOf({ name: 'orders/0', cancel: true }, null)).toEqual(cancelled)
+    expect(parseReassignments({ name: 'orders/0', cancel: true }, null)).toEqual(cancelled)
     const plan = JSON.stringify({ partitions: [{ topic: 'orders', partition: 0, replicas: [1] }] })
-    expect(wantedOf({ cancel: true }, plan)).toEqual(cancelled)
+    expect(parseReassignments({ cancel: true }, plan)).toEqual(cancelled)
   })
 
   it('a plan -> all of its entries', () => {
@@ -28,7 +28,7 @@ describe('the moves that partition reassign asks for', () => {
       { topic: 'orders', partition: 0, replicas: [1, 2] },
       { topic: 'users', partition: 3, replicas: [2] },
     ]
-    expect(wantedOf({}, JSON.stringify({ version: 1, partitions }))).toEqual(partitions)
+    expect(parseReassignments({}, JSON.stringify({ version: 1, partitions }))).toEqual(partitions)
   })
 
   it.each([
@@ -48,7 +48,7 @@ describe('the moves that partition reassign asks for', () => {
     ['a plan that is null', {}, 'null', /at least one entry/],
     ['an entry without replicas', {}, '{"partitions":[{"topic":"a","partition":0}]}', /entry 0 needs/],
   ])('%s -> a usage error', (_, options, plan, message) => {
-    expect(() => wantedOf(options, plan)).toThrow(message)
+    expect(() => parseReassignments(options, plan)).toThrow(message)
   })
 
   it('the list names the replicas that a move waits for', () => {
@@ -61,16 +61,24 @@ describe('the moves that partition reassign asks for', () => {
       target: [4, 5],
       observers: [],
     }
-    expect(rowOf(ongoing)).toEqual(['a', '1', '2', '1,2', '4,5', '2,4', '5'])
-    expect(rowOf({ ...ongoing, leader: null, isr: [] })).toEqual(['a', '1', '-', '1,2', '4,5', '-', '4,5'])
-    expect(rowOf({ ...ongoing, observers: [5] }).at(-1)).toBe('-')
+    expect(reassignmentRow(ongoing)).toEqual(['a', '1', '2', '1,2', '4,5', '2,4', '5'])
+    expect(reassignmentRow({ ...ongoing, leader: null, isr: [] })).toEqual([
+      'a',
+      '1',
+      '-',
+      '1,2',
+      '4,5',
+      '-',
+      '4,5',
+    ])
+    expect(reassignmentRow({ ...ongoing, observers: [5] }).at(-1)).toBe('-')
   })
 })
 
 describe('the throttle of moves', () => {
   it('a number of bytes -> goes with moves that begin; 1,024 and more', () => {
-    expect(throttleOf({ throttle: '50000' })).toBe(50_000)
-    expect(throttleOf({})).toBe(null)
+    expect(parseThrottleOption({ throttle: '50000' })).toBe(50_000)
+    expect(parseThrottleOption({})).toBe(null)
     expect(parseThrottle('1024')).toBe(1_024)
     expect(() => parseThrottle('1023')).toThrow(/--throttle/)
     expect(() => parseThrottle('fast')).toThrow(/--throttle/)
@@ -83,7 +91,7 @@ describe('the throttle of moves', () => {
     [{ verify: true, cancel: true }, /--verify shows what is under way/],
     [{ verify: true, list: true }, /--verify shows what is under way/],
   ])('%j -> a usage error', (options, message) => {
-    expect(() => throttleOf(options)).toThrow(message)
+    expect(() => parseThrottleOption(options)).toThrow(message)
   })
 
   /** The admin calls over settings in memory. */

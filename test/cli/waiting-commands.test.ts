@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { runCommand } from '../../src/cli/main.ts'
-import { Sending } from '../../src/cli/records/sending.ts'
+import { ProduceRun } from '../../src/cli/records/sending.ts'
 import { EXIT, type Terminal } from '../../src/cli/terminal/terminal.ts'
 import type { Producer } from '../../src/client/producer/producer.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
@@ -66,7 +66,7 @@ describe('Ctrl-C while the broker is away', () => {
 
 describe('the reports of produce', () => {
   const send = (terminal: Terminal, producer: Producer): Promise<number> =>
-    new Sending({ topic: 't', partition: 0, terminal, producer, word: 'sent', isJson: false }).run(
+    new ProduceRun({ topic: 't', partition: 0, terminal, producer, verb: 'sent', isJson: false }).run(
       terminal.stdin,
     )
 

@@ -5,9 +5,9 @@ import { pathToFileURL } from 'node:url'
 import { afterAll, describe, expect, it } from 'vitest'
 import { ensureLocalTls } from '../../src/cli/local/local-tls.ts'
 import { runCommand } from '../../src/cli/main.ts'
-import { authOf } from '../../src/cli/terminal/login-options.ts'
+import { resolveAuth } from '../../src/cli/terminal/login-options.ts'
 import { type Terminal, wallMs } from '../../src/cli/terminal/terminal.ts'
-import { localCaFileOf, readClientTls, tlsOf } from '../../src/cli/terminal/tls-options.ts'
+import { localCaFileOf, readClientTls, resolveTls } from '../../src/cli/terminal/tls-options.ts'
 import { formatHistory } from '../../src/history/history-file.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { loginConfigOf } from '../../src/server/security/login-config.ts'
@@ -62,7 +62,7 @@ describe('variables from a file with CRLF', () => {
     const ca = localCaFileOf(directory)
     const env = { VLTAVA_USER: 'a\r', VLTAVA_PASSWORD: 'p\r', VLTAVA_CA: `${ca}\r`, VLTAVA_TLS_CERT: '\r' }
     const terminal = { env } as unknown as Terminal
-    expect(await authOf({}, terminal)).toEqual({ user: 'a', password: 'p' })
-    expect(await tlsOf({}, terminal, 'host:1')).toEqual({ ca: readFileSync(ca, 'utf8') })
+    expect(await resolveAuth({}, terminal)).toEqual({ user: 'a', password: 'p' })
+    expect(await resolveTls({}, terminal, 'host:1')).toEqual({ ca: readFileSync(ca, 'utf8') })
   })
 })

@@ -3,7 +3,7 @@ import { truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, describe, expect, it } from 'vitest'
-import { linesOf } from '../../src/cli/demo.ts'
+import { readLines } from '../../src/cli/demo.ts'
 import { runCommand } from '../../src/cli/main.ts'
 import { readSecretOf } from '../../src/server/cluster-secret.ts'
 import { readConfig } from '../../src/server/config.ts'
@@ -62,7 +62,7 @@ describe.each(WRONG_FILES)('%s', (_name, path, cause) => {
   })
 
   it('as the text of the demo -> refused', async () => {
-    await expect(linesOf(path)).rejects.toThrow(/a line of more than|EISDIR/)
+    await expect(readLines(path)).rejects.toThrow(/a line of more than|EISDIR/)
   })
 })
 

@@ -43,7 +43,7 @@ const ROLES: Readonly<
 export function rulesOf(options: AclOptions): readonly Acl[] {
   if (options.resourcePatternType !== undefined)
     parseChoice(options.resourcePatternType, ACL_PATTERNS, '--resource-pattern-type')
-  return filtersOf(options, 'literal').map((filter) => {
+  return parseFilters(options, 'literal').map((filter) => {
     if (filter.principal === undefined) throw new UsageError('give --allow-principal or --deny-principal')
     if (filter.resource === undefined)
       throw new UsageError('give --topic, --group, --transactional-id or --cluster')
@@ -57,29 +57,29 @@ export function rulesOf(options: AclOptions): readonly Acl[] {
 }
 
 /** An omitted flag matches everything. @param pattern the default pattern type for names without a wildcard */
-export function filtersOf(options: AclOptions, pattern: 'literal' | 'match'): readonly AclFilter[] {
-  const callers = [
-    ...(options.principal ?? []).map((name) => ({ principal: principalOf(name) })),
-    ...callersOf('allow', options.allowPrincipal, options.allowHost),
-    ...callersOf('deny', options.denyPrincipal, options.denyHost),
+export function parseFilters(options: AclOptions, pattern: 'literal' | 'match'): readonly AclFilter[] {
+  const principals = [
+    ...(options.principal ?? []).map((name) => ({ principal: parsePrincipal(name) })),
+    ...principalFilters('allow', options.allowPrincipal, options.allowHost),
+    ...principalFilters('deny', options.denyPrincipal, options.denyHost),
   ]
-  const rights = resourcesOf(options, pattern).flatMap((resource) =>
-    combined(
+  const permissions = resourceFilters(options, pattern).flatMap((resource) =>
+    crossProduct(
       [resource],
-      operationsOf(options, resource.resource ?? null).map((operation) => ({ operation })),
+      parseOperations(options, resource.resource ?? null).map((operation) => ({ operation })),
     ),
   )
-  return combined(callers, rights)
+  return crossProduct(principals, permissions)
 }
 
 /** The cross product of two filter lists; an empty list leaves its fields unconstrained. */
-function combined(first: readonly AclFilter[], second: readonly AclFilter[]): readonly AclFilter[] {
+function crossProduct(first: readonly AclFilter[], second: readonly AclFilter[]): readonly AclFilter[] {
   if (first.length === 0 || second.length === 0) return [...first, ...second]
   return first.flatMap((a) => second.map((b) => ({ ...a, ...b })))
 }
 
 /** Adds the `User:` prefix, as rpk does. Other principal types are kept, for the cluster to reject. */
-function principalOf(name: string): string {
+function parsePrincipal(name: string): string {
   // rpk accepts comma-separated lists here, but certificate subjects contain commas too.
   if (/^[^=]*,|,\s*User:/.test(name) && !/^User:(?!.*User:)/.test(name))
     throw new UsageError(
@@ -90,25 +90,25 @@ function principalOf(name: string): string {
   return /^[a-z]+:/i.test(name) ? name.replace(/^user:/i, 'User:') : `User:${name}`
 }
 
-function callersOf(
+function principalFilters(
   permission: AclPermission,
   principals: Names = [],
   hosts: Names = [],
 ): readonly AclFilter[] {
   if (principals.length === 0 && hosts.length > 0)
     throw new UsageError(`--${permission}-host needs --${permission}-principal; '*' stands for everybody`)
-  return combined(
-    principals.map((name) => ({ permission, principal: principalOf(name) })),
+  return crossProduct(
+    principals.map((name) => ({ permission, principal: parsePrincipal(name) })),
     hosts.map((host) => ({ host })),
   )
 }
 
 /** Splits comma-separated lists. Use only for names that cannot contain a comma. */
-export function withoutCommas(lists: Names = []): Names {
+export function splitCommas(lists: Names = []): Names {
   return lists.flatMap((list) => list.split(',').map((name) => name.trim()))
 }
 
-function resourcesOf(options: AclOptions, fallback: 'literal' | 'match'): readonly AclFilter[] {
+function resourceFilters(options: AclOptions, fallback: 'literal' | 'match'): readonly AclFilter[] {
   const { resourcePatternType: type } = options
   const pattern =
     type === undefined
@@ -123,7 +123,7 @@ function resourcesOf(options: AclOptions, fallback: 'literal' | 'match'): readon
         : { resource, name, pattern: fallback }
     })
   const resources = [
-    ...named('topic', withoutCommas(options.topic)),
+    ...named('topic', splitCommas(options.topic)),
     ...named('group', options.group),
     ...named('transactional-id', options.transactionalId),
   ]
@@ -132,10 +132,8 @@ function resourcesOf(options: AclOptions, fallback: 'literal' | 'match'): readon
   return resources.length > 0 ? resources : [typed]
 }
 
-function operationsOf(options: AclOptions, resource: AclResource | null): readonly AclOperation[] {
-  const named = withoutCommas(options.operation).map((name) =>
-    parseChoice(name, ACL_OPERATIONS, '--operation'),
-  )
+function parseOperations(options: AclOptions, resource: AclResource | null): readonly AclOperation[] {
+  const named = splitCommas(options.operation).map((name) => parseChoice(name, ACL_OPERATIONS, '--operation'))
   const roles = (['producer', 'consumer'] as const).filter((role) => options[role] === true)
   if (roles.length === 0) return named
   if (named.length > 0) throw new UsageError(`--${roles[0]} chooses the operations; leave out --operation`)

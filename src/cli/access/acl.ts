@@ -7,7 +7,7 @@ import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/cl
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { repeated } from '../terminal/text-options.ts'
-import { type AclOptions, filtersOf, rulesOf } from './acl-options.ts'
+import { type AclOptions, parseFilters, rulesOf } from './acl-options.ts'
 
 interface Options extends BootstrapOptions, AclOptions {
   readonly yes?: boolean
@@ -21,7 +21,7 @@ Principals, hosts, resources and operations may be repeated. Examples:
   vltava acl list --topic orders.eu
   vltava acl remove --principal shop --yes`
 
-function withRule(command: Command): Command {
+function withAclOptions(command: Command): Command {
   return withBootstrap(command)
     .option('--allow-principal <name>', "alice, User:alice, User:CN=billing, or '*' for everybody", repeated)
     .option('--deny-principal <name>', 'the same for a rule that denies, which always wins', repeated)
@@ -39,7 +39,7 @@ function withRule(command: Command): Command {
 }
 
 function withFilter(command: Command): Command {
-  return withRule(command)
+  return withAclOptions(command)
     .option('--principal <name>', 'rules that allow or deny this principal', repeated)
     .option(
       '--resource-pattern-type <type>',
@@ -48,7 +48,7 @@ function withFilter(command: Command): Command {
 }
 
 export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction): void {
-  withRule(acl.command('add').alias('create'))
+  withAclOptions(acl.command('add').alias('create'))
     .description('add rules')
     .option('--resource-pattern-type <type>', 'literal or prefixed, in place of a * behind each name')
     .action((options: Options) => run(() => add(options, terminal)))
@@ -62,13 +62,13 @@ export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction)
 }
 
 async function add(options: Options, terminal: Terminal): Promise<number> {
-  const rules = unique(rulesOf(options))
+  const acls = unique(rulesOf(options))
   const { isAuthorizerOn } = await withClient(options, terminal, async ({ admin }) => {
-    await admin.acls.add(rules)
+    await admin.acls.add(acls)
     return admin.permissions()
   })
-  print(rules, options, terminal)
-  for (const principal of new Set(rules.map((rule) => rule.principal))) {
+  print(acls, options, terminal)
+  for (const principal of new Set(acls.map((acl) => acl.principal))) {
     const warning = subjectWarning(principal)
     if (warning !== null) say(terminal, warning)
   }
@@ -95,24 +95,24 @@ function subjectWarning(principal: string): string | null {
 }
 
 async function list(options: Options, terminal: Terminal): Promise<number> {
-  const filters = filtersOf(options, 'match')
+  const filters = parseFilters(options, 'match')
   print(await withClient(options, terminal, (client) => matching(client, filters)), options, terminal)
   return EXIT.done
 }
 
 async function remove(options: Options, terminal: Terminal): Promise<number> {
-  const filters = filtersOf(options, 'literal')
+  const filters = parseFilters(options, 'literal')
   if (filters.some(({ principal, resource }) => principal === undefined && resource === undefined))
     throw new UsageError('give a principal or a resource, such as --principal alice or --topic orders')
-  const rules = await withClient(options, terminal, (client) =>
+  const acls = await withClient(options, terminal, (client) =>
     options.yes === true ? client.admin.acls.remove(filters) : matching(client, filters),
   )
-  print(rules, options, terminal)
+  print(acls, options, terminal)
   // Fail if nothing matched, so that after a typo a script does not assume that the permission was revoked.
-  if (rules.length === 0) return EXIT.failed
+  if (acls.length === 0) return EXIT.failed
   if (options.yes !== true)
-    throw new UsageError(`this would remove ${plural(rules.length, 'rule')}; add --yes if you mean it`)
-  if (options.json !== true) say(terminal, `Removed ${plural(rules.length, 'rule')}.`)
+    throw new UsageError(`this would remove ${plural(acls.length, 'rule')}; add --yes if you mean it`)
+  if (options.json !== true) say(terminal, `Removed ${plural(acls.length, 'rule')}.`)
   return EXIT.done
 }
 
@@ -122,14 +122,14 @@ async function matching({ admin }: Client, filters: readonly AclFilter[]): Promi
   return unique(found.flat())
 }
 
-function unique(rules: readonly Acl[]): readonly Acl[] {
-  return [...new Map(rules.map((rule) => [aclKey(rule), rule])).values()]
+function unique(acls: readonly Acl[]): readonly Acl[] {
+  return [...new Map(acls.map((acl) => [aclKey(acl), acl])).values()]
 }
 
-function print(rules: readonly Acl[], options: Options, terminal: Terminal): void {
+function print(acls: readonly Acl[], options: Options, terminal: Terminal): void {
   const fields = ['principal', 'host', 'permission', 'operation', 'resource', 'name', 'pattern'] as const
-  const rows = rules.map((rule) => fields.map((field) => rule[field]))
-  if (options.json === true) terminal.stdout.write(jsonLine(rules))
+  const rows = acls.map((acl) => fields.map((field) => acl[field]))
+  if (options.json === true) terminal.stdout.write(jsonLine(acls))
   else if (rows.length === 0) say(terminal, 'No rule matches.')
   else terminal.stdout.write(table(fields.join(' ').toUpperCase(), rows))
 }

@@ -50,19 +50,21 @@ export function addQuotaCommands(quota: Command, terminal: Terminal, run: RunAct
     .action((options: QuotaOptions) => run(() => describe(options, terminal)))
 }
 
-function eachOnce<Value>(entries: readonly (readonly [string, Value])[]): Readonly<Record<string, Value>> {
-  const twice = entries.find(([name], i) => entries.findIndex(([other]) => other === name) !== i)
-  if (twice !== undefined) throw new UsageError(`${twice[0]} is given twice; give it once`)
+function toUniqueRecord<Value>(
+  entries: readonly (readonly [string, Value])[],
+): Readonly<Record<string, Value>> {
+  const duplicate = entries.find(([name], i) => entries.findIndex(([other]) => other === name) !== i)
+  if (duplicate !== undefined) throw new UsageError(`${duplicate[0]} is given twice; give it once`)
   return Object.fromEntries(entries)
 }
 
-function entityOf(options: QuotaOptions): Partial<QuotaEntity> {
+function parseEntity(options: QuotaOptions): Partial<QuotaEntity> {
   const named = (options.name ?? []).map((pair) => parsePair(pair, '--name'))
   const {
     user,
     'client-id': clientId,
     ip,
-  } = eachOnce([
+  } = toUniqueRecord([
     ...named.map(({ name, value }) => [parseChoice(name, TYPES, '--name'), value] as const),
     ...(options.default ?? []).map((type) => [parseChoice(type, TYPES, '--default'), QUOTA_DEFAULT] as const),
   ])
@@ -73,7 +75,7 @@ function entityOf(options: QuotaOptions): Partial<QuotaEntity> {
   }
 }
 
-function quotaOf(pair: string): readonly [QuotaName, number] {
+function parseQuota(pair: string): readonly [QuotaName, number] {
   const given = parsePair(pair, 'a quota')
   const name = parseChoice(given.name, QUOTA_NAMES, 'a quota')
   const isBytes = name.endsWith('_byte_rate')
@@ -88,7 +90,7 @@ function quotaOf(pair: string): readonly [QuotaName, number] {
 }
 
 async function set(pairs: readonly string[], options: QuotaOptions, terminal: Terminal): Promise<number> {
-  const entity = entityOf(options)
+  const entity = parseEntity(options)
   if (Object.keys(entity).length === 0)
     throw new UsageError(
       'say whose quota it is, such as --name user=alice or --default user; --user is the login',
@@ -98,7 +100,7 @@ async function set(pairs: readonly string[], options: QuotaOptions, terminal: Te
   )
   if (pairs.length + deleted.length === 0)
     throw new UsageError('give a quota such as producer_byte_rate=1MiB, or --delete <quota>')
-  const values = eachOnce<number | null>([...pairs.map(quotaOf), ...deleted])
+  const values = toUniqueRecord<number | null>([...pairs.map(parseQuota), ...deleted])
   await withClient(options, terminal, ({ admin }) => admin.quotas.set(entity, values))
   if (options.json === true) terminal.stdout.write(jsonLine({ entity, values }))
   else say(terminal, `Changed the quotas of ${Object.values(entity).join(' with client id ')}.`)
@@ -106,7 +108,7 @@ async function set(pairs: readonly string[], options: QuotaOptions, terminal: Te
 }
 
 async function describe(options: QuotaOptions, terminal: Terminal): Promise<number> {
-  const filter = entityOf(options)
+  const filter = parseEntity(options)
   const quotas = await withClient(options, terminal, ({ admin }) => admin.quotas.describe(filter))
   const rows = quotas.flatMap(({ entity: { user, clientId, ip }, values }) =>
     listedQuotaValues(values).map(({ name, value }) => [user, clientId, ip, name, value]),

@@ -6,7 +6,7 @@ import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/cl
 import { jsonLine } from '../terminal/output.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseDuration, repeated } from '../terminal/text-options.ts'
-import { withoutCommas } from './acl-options.ts'
+import { splitCommas } from './acl-options.ts'
 
 interface TokenOptions extends BootstrapOptions {
   readonly read?: readonly string[]
@@ -27,7 +27,11 @@ export function addTokenCommands(token: Command, terminal: Terminal, run: RunAct
     .action((options: TokenOptions) => run(() => create(options, terminal)))
 }
 
-function scopesOf(resource: Scope['resource'], access: Scope['access'], names: readonly string[]): Scope[] {
+function parseScopes(
+  resource: Scope['resource'],
+  access: Scope['access'],
+  names: readonly string[],
+): Scope[] {
   if (names.includes('*'))
     throw new UsageError(`a token cannot open every ${resource}; give names, or a prefix such as 'orders.*'`)
   return names.map((name) => ({
@@ -42,18 +46,23 @@ async function create(options: TokenOptions, terminal: Terminal): Promise<number
   if (options.read === undefined && options.write === undefined)
     throw new UsageError('give --read <topic> or --write <topic>')
   const scopes = [
-    ...scopesOf('topic', 'read', withoutCommas(options.read)),
-    ...scopesOf('topic', 'write', withoutCommas(options.write)),
-    ...scopesOf('group', 'read', options.group ?? []),
+    ...parseScopes('topic', 'read', splitCommas(options.read)),
+    ...parseScopes('topic', 'write', splitCommas(options.write)),
+    ...parseScopes('group', 'read', options.group ?? []),
   ]
   const lifetimeMs = parseDuration(options.lifetime, {
     option: '--lifetime',
     minMs: 1_000,
     maxMs: TOKEN_LIFETIME_MAX_MS,
   })
-  const made = await withClient(options, terminal, ({ admin }) => admin.tokens.create({ scopes, lifetimeMs }))
-  terminal.stdout.write(options.json === true ? jsonLine({ ...made, scopes }) : `${made.token}\n`)
+  const created = await withClient(options, terminal, ({ admin }) =>
+    admin.tokens.create({ scopes, lifetimeMs }),
+  )
+  terminal.stdout.write(options.json === true ? jsonLine({ ...created, scopes }) : `${created.token}\n`)
   if (options.json !== true)
-    say(terminal, `The token acts for ${made.principal} until ${new Date(made.expiresAtMs).toISOString()}.`)
+    say(
+      terminal,
+      `The token acts for ${created.principal} until ${new Date(created.expiresAtMs).toISOString()}.`,
+    )
   return EXIT.done
 }

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
-import { drawPassword, readPassword, withHome } from '../terminal/secret-file.ts'
+import { expandHome, randomPassword, readPassword } from '../terminal/secret-file.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 
@@ -40,7 +40,7 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
     .action((name: string, options: UserOptions) => run(() => remove(name, options, terminal)))
 }
 
-async function givenPassword(options: UserOptions, terminal: Terminal): Promise<string | null> {
+async function readNewPassword(options: UserOptions, terminal: Terminal): Promise<string | null> {
   const { newPasswordFile: path } = options
   if (path === undefined && options.password !== undefined)
     throw new UsageError('--password: others can see arguments; use --new-password-file')
@@ -51,7 +51,10 @@ async function givenPassword(options: UserOptions, terminal: Terminal): Promise<
   if (path === undefined) return null
   if (path === '-' && terminal.isInputTty)
     throw new UsageError('--new-password-file: the terminal would show the password; use a pipe or a file')
-  return readPassword({ path: path === '-' ? null : withHome(path), source: '--new-password-file' }, terminal)
+  return readPassword(
+    { path: path === '-' ? null : expandHome(path), source: '--new-password-file' },
+    terminal,
+  )
 }
 
 async function store(
@@ -63,8 +66,8 @@ async function store(
     options.mechanism === undefined
       ? SCRAM_MECHANISMS
       : [parseChoice(options.mechanism, SCRAM_MECHANISMS, '--mechanism')]
-  const given = await givenPassword(options, terminal)
-  const user = { name, mechanisms, password: given ?? drawPassword() }
+  const given = await readNewPassword(options, terminal)
+  const user = { name, mechanisms, password: given ?? randomPassword() }
   await withClient(options, terminal, ({ admin }) =>
     verb === 'create' ? admin.users.create(user) : admin.users.setPassword(user),
   )
@@ -93,7 +96,7 @@ async function list(options: UserOptions, terminal: Terminal): Promise<number> {
 async function remove(name: string, options: UserOptions, terminal: Terminal): Promise<number> {
   if (options.yes !== true)
     throw new UsageError(`deleting user ${JSON.stringify(name)} stops its clients; add --yes if you mean it`)
-  const rules = await withClient(options, terminal, async ({ admin }) => {
+  const aclCount = await withClient(options, terminal, async ({ admin }) => {
     // Count the ACLs first, because the caller may be deleting its own user.
     const { length } = await admin.acls.list({ principal: `User:${name}` })
     await admin.users.delete(name)
@@ -101,10 +104,10 @@ async function remove(name: string, options: UserOptions, terminal: Terminal): P
   })
   if (options.json === true) terminal.stdout.write(jsonLine({ name, deleted: true }))
   else say(terminal, `Deleted user ${name}.`)
-  if (rules > 0)
+  if (aclCount > 0)
     say(
       terminal,
-      `A new user of this name would get its ${plural(rules, 'rule')}; see "vltava acl remove --principal ${name}".`,
+      `A new user of this name would get its ${plural(aclCount, 'rule')}; see "vltava acl remove --principal ${name}".`,
     )
   return EXIT.done
 }

@@ -9,7 +9,7 @@ import {
   parseInteger,
   parsePair,
 } from '../terminal/text-options.ts'
-import type { WantedTopic } from './bench-topic.ts'
+import type { TopicSpec } from './bench-topic.ts'
 import { STAMP_BYTES } from './bench-values.ts'
 import type { Load } from './load.ts'
 
@@ -43,13 +43,13 @@ export interface WritePlan {
   readonly load: Load
   readonly producers: number
   readonly producer: ProducerOptions
-  readonly topic: WantedTopic
+  readonly topic: TopicSpec
 }
 
 /** @throws UsageError */
-export function limitsOf({ records, duration }: BenchOptions): Limits {
+export function parseLimits({ records, duration }: BenchOptions): Limits {
   return {
-    records: countOf(records, '--records', Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY,
+    records: parseCount(records, '--records', Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY,
     durationMs:
       duration === undefined
         ? Number.POSITIVE_INFINITY
@@ -58,14 +58,14 @@ export function limitsOf({ records, duration }: BenchOptions): Limits {
 }
 
 /** @throws UsageError */
-export function writePlanOf(kind: WriteKind, name: string, options: WriteOptions): WritePlan {
+export function parseWritePlan(kind: WriteKind, name: string, options: WriteOptions): WritePlan {
   const min = kind === 'latency' ? STAMP_BYTES : 1
   const configs = options.config.map((pair) => parsePair(pair, '--config'))
   return {
     load: {
-      ...limitsOf(options.records === undefined ? { duration: DEFAULT_DURATION, ...options } : options),
+      ...parseLimits(options.records === undefined ? { duration: DEFAULT_DURATION, ...options } : options),
       sizeBytes: parseInteger(options.size, { option: '--size', min, max: BATCH_ABSOLUTE_MAX_BYTES }),
-      rate: countOf(options.rate, '--rate', 100_000_000),
+      rate: parseCount(options.rate, '--rate', 100_000_000),
     },
     producers: parseInteger(options.producers, { option: '--producers', min: 1, max: PRODUCERS_MAX }),
     producer: {
@@ -75,14 +75,14 @@ export function writePlanOf(kind: WriteKind, name: string, options: WriteOptions
     },
     topic: {
       name,
-      partitions: countOf(options.partitions, '--partitions', 2 ** 31 - 1),
-      replicationFactor: countOf(options.replicationFactor, '--replication-factor', 2 ** 31 - 1),
+      partitions: parseCount(options.partitions, '--partitions', 2 ** 31 - 1),
+      replicationFactor: parseCount(options.replicationFactor, '--replication-factor', 2 ** 31 - 1),
       configs: Object.fromEntries(configs.map((pair) => [pair.name, pair.value])),
-      mayHoldRecords: options.append === true,
+      allowNonEmpty: options.append === true,
     },
   }
 }
 
-function countOf(text: string | undefined, option: string, max: number): number | null {
+function parseCount(text: string | undefined, option: string, max: number): number | null {
   return text === undefined ? null : parseInteger(text, { option, min: 1, max })
 }

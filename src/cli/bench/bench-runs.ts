@@ -9,12 +9,12 @@ import { plural } from '../terminal/output.ts'
 import type { Limits } from './bench-options.ts'
 import type { BenchValues } from './bench-values.ts'
 import { dueRecords, type Load } from './load.ts'
-import type { Tally } from './tally.ts'
+import type { BenchStats } from './tally.ts'
 
 /** Stop waiting after this long without receiving a record, since records sent with acks 0 or 1 may be lost. */
 const SILENCE_MAX_MS = 30_000
 
-export interface Writing {
+export interface WriteRun {
   readonly topic: string
   readonly load: Load
   readonly values: BenchValues
@@ -22,25 +22,25 @@ export interface Writing {
 }
 
 /** @throws VltavaError the error of the first failed record */
-export function runProduce(writing: Writing, tally: Tally): Promise<void> {
-  return sendLoad(writing, {
-    tally,
-    valueAt: () => writing.values.next(),
-    onAcknowledged: (dueMs) => tally.arrive(writing.load.sizeBytes, dueMs),
+export function runProduce(run: WriteRun, stats: BenchStats): Promise<void> {
+  return sendLoad(run, {
+    stats,
+    valueAt: () => run.values.next(),
+    onAcknowledged: (dueMs) => stats.record(run.load.sizeBytes, dueMs),
     isOver: () => false,
   })
 }
 
 /** @param consumer must be positioned at the end of the topic; it is closed afterwards */
 export async function runLatency(
-  writing: Writing,
+  run: WriteRun,
   {
     consumer,
-    tally,
+    stats: tally,
     silenceMaxMs = SILENCE_MAX_MS,
-  }: { readonly consumer: Consumer; readonly tally: Tally; readonly silenceMaxMs?: number },
+  }: { readonly consumer: Consumer; readonly stats: BenchStats; readonly silenceMaxMs?: number },
 ): Promise<void> {
-  const { values, load } = writing
+  const { values, load } = run
   let acknowledged = 0
   let activeMs = 0
   const receive = async (): Promise<void> => {
@@ -48,14 +48,14 @@ export async function runLatency(
       for (const { value } of batch.records) {
         const dueMs = values.dueMsOf(value)
         if (dueMs === null) continue
-        tally.arrive(load.sizeBytes, dueMs)
+        tally.record(load.sizeBytes, dueMs)
         activeMs = performance.now()
       }
     }
   }
   const send = async (): Promise<void> => {
-    await sendLoad(writing, {
-      tally,
+    await sendLoad(run, {
+      stats: tally,
       valueAt: (dueMs) => values.stamped(dueMs),
       onAcknowledged: () => acknowledged++,
       isOver: () => consumer.isClosed,
@@ -64,7 +64,7 @@ export async function runLatency(
     while (tally.records < acknowledged && !consumer.isClosed) {
       if (performance.now() - activeMs >= silenceMaxMs) {
         tally.failed = acknowledged - tally.records
-        const detail = `${plural(tally.failed, 'record')} did not reach the consumer within ${silenceMaxMs / 1_000} s. See "vltava topic describe ${writing.topic}".`
+        const detail = `${plural(tally.failed, 'record')} did not reach the consumer within ${silenceMaxMs / 1_000} s. See "vltava topic describe ${run.topic}".`
         throw new VltavaError('REQUEST_TIMED_OUT', detail)
       }
       await delay(1)
@@ -79,15 +79,15 @@ export async function runLatency(
 }
 
 /** Reads up to the current end of the topic, decoding each record as an application would. */
-export async function runConsume(consumer: Consumer, limits: Limits, tally: Tally): Promise<void> {
+export async function runConsume(consumer: Consumer, limits: Limits, stats: BenchStats): Promise<void> {
   const reading = readTopics([consumer], {
     from: 'beginning',
     exitAtEnd: true,
     quota: { left: limits.records },
     isOutputClosed: () => false,
     print: async (records) => {
-      tally.records += records.length
-      for (const { key, value } of records) tally.bytes += (key?.length ?? 0) + (value?.length ?? 0)
+      stats.records += records.length
+      for (const { key, value } of records) stats.bytes += (key?.length ?? 0) + (value?.length ?? 0)
     },
   })
   const timeUp = Number.isFinite(limits.durationMs)
@@ -96,33 +96,33 @@ export async function runConsume(consumer: Consumer, limits: Limits, tally: Tall
   await Promise.race([reading, ...timeUp])
 }
 
-interface Sending {
-  readonly tally: Tally
+interface SendHooks {
+  readonly stats: BenchStats
   readonly valueAt: (dueMs: number) => Uint8Array
   readonly onAcknowledged: (dueMs: number) => void
   readonly isOver: () => boolean
 }
 
 /** Sends round-robin across the producers. Ctrl-C closes them, which fails the next record and ends the loop. */
-async function sendLoad({ topic, load, producers }: Writing, sending: Sending): Promise<void> {
+async function sendLoad({ topic, load, producers }: WriteRun, hooks: SendHooks): Promise<void> {
   let firstError: VltavaError | null = null
-  let turn = 0
-  const settling =
+  let nextProducer = 0
+  const onSettledFor =
     (dueMs: number): OnSettled =>
     (error) => {
-      if (error === null) sending.onAcknowledged(dueMs)
-      else if (error.code !== 'CLOSED') sending.tally.failed++
+      if (error === null) hooks.onAcknowledged(dueMs)
+      else if (error.code !== 'CLOSED') hooks.stats.failed++
       firstError ??= error
     }
   try {
     for await (const { count, firstMs, gapMs } of dueRecords(load)) {
-      if (firstError !== null || sending.isOver()) break
-      const producer = producers[turn++ % producers.length]!
-      const shared = gapMs === 0 ? settling(firstMs) : null
+      if (firstError !== null || hooks.isOver()) break
+      const producer = producers[nextProducer++ % producers.length]!
+      const shared = gapMs === 0 ? onSettledFor(firstMs) : null
       for (let i = 0; i < count; i++) {
         const dueMs = firstMs + i * gapMs
-        const record = { topic, value: sending.valueAt(dueMs) }
-        const onSettled = shared ?? settling(dueMs)
+        const record = { topic, value: hooks.valueAt(dueMs) }
+        const onSettled = shared ?? onSettledFor(dueMs)
         while (!producer.enqueue(record, onSettled)) await producer.writable()
       }
     }

@@ -5,13 +5,13 @@ import { UsageError } from '../terminal/terminal.ts'
 
 export const DEFAULT_PARTITIONS = 6
 
-export interface WantedTopic {
+export interface TopicSpec {
   readonly name: string
   /** Null accepts an existing topic's count, and uses the default for a new topic. */
   readonly partitions: number | null
   readonly replicationFactor: number | null
   readonly configs: Readonly<Record<string, string>>
-  readonly mayHoldRecords: boolean
+  readonly allowNonEmpty: boolean
 }
 
 export interface TopicShape {
@@ -20,17 +20,17 @@ export interface TopicShape {
 }
 
 /** @throws UsageError if an existing topic has records or does not match the options */
-export async function prepareTopic(admin: Admin, wanted: WantedTopic): Promise<TopicShape> {
-  const { name } = wanted
+export async function prepareTopic(admin: Admin, spec: TopicSpec): Promise<TopicShape> {
+  const { name } = spec
   const { partitions, replicationFactor } = await admin.createTopic({
     name,
-    configs: wanted.configs,
+    configs: spec.configs,
     ifNotExists: true,
-    partitions: wanted.partitions ?? DEFAULT_PARTITIONS,
-    ...(wanted.replicationFactor === null ? {} : { replicationFactor: wanted.replicationFactor }),
+    partitions: spec.partitions ?? DEFAULT_PARTITIONS,
+    ...(spec.replicationFactor === null ? {} : { replicationFactor: spec.replicationFactor }),
   })
   const topic = await admin.describeTopic(name)
-  for (const { partition, logStartOffset, logEndOffset } of wanted.mayHoldRecords ? [] : topic.partitions) {
+  for (const { partition, logStartOffset, logEndOffset } of spec.allowNonEmpty ? [] : topic.partitions) {
     if (logStartOffset === null || logEndOffset === null) {
       const detail = `${name}/${partition} may hold records: no leader answers for it. See "vltava topic describe ${name}".`
       throw new VltavaError('LEADER_NOT_AVAILABLE', detail)
@@ -47,9 +47,9 @@ export async function prepareTopic(admin: Admin, wanted: WantedTopic): Promise<T
       `${option}: topic ${name} exists with ${found}, got ${given}; name a new topic, or leave the option out`,
     )
   }
-  check('--partitions', wanted.partitions, partitions)
-  check('--replication-factor', wanted.replicationFactor, replicationFactor)
-  for (const [key, value] of Object.entries(wanted.configs))
+  check('--partitions', spec.partitions, partitions)
+  check('--replication-factor', spec.replicationFactor, replicationFactor)
+  for (const [key, value] of Object.entries(spec.configs))
     check(`--config ${key}`, value, topic.configs[key] ?? 'the default')
   return { partitions, replicationFactor }
 }

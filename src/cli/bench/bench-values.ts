@@ -12,7 +12,7 @@ export const STAMP_BYTES = 16
 export class BenchValues {
   readonly #values: readonly Buffer[]
   /** The benchmark's start time, which distinguishes its records from those of other producers. */
-  readonly #mark = performance.timeOrigin + performance.now()
+  readonly #runId = performance.timeOrigin + performance.now()
   #taken = 0
 
   constructor(sizeBytes: number) {
@@ -27,7 +27,7 @@ export class BenchValues {
 
   stamped(dueMs: number): Buffer {
     const value = Buffer.from(this.next())
-    value.writeDoubleBE(this.#mark, 0)
+    value.writeDoubleBE(this.#runId, 0)
     value.writeDoubleBE(dueMs, 8)
     return value
   }
@@ -36,7 +36,7 @@ export class BenchValues {
   dueMsOf(value: Uint8Array | null): number | null {
     if (value === null || value.length < STAMP_BYTES) return null
     const view = new DataView(value.buffer, value.byteOffset, STAMP_BYTES)
-    return view.getFloat64(0) === this.#mark ? view.getFloat64(8) : null
+    return view.getFloat64(0) === this.#runId ? view.getFloat64(8) : null
   }
 }
 

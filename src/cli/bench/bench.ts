@@ -9,20 +9,20 @@ import { byteSize, count, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { COMPRESSION_OPTION } from '../terminal/text-options.ts'
-import { WaitNotice } from '../terminal/wait-notice.ts'
+import { StallNotice } from '../terminal/wait-notice.ts'
 import {
   type BenchOptions,
   DEFAULT_DURATION,
-  limitsOf,
   PRODUCERS_MAX,
+  parseLimits,
+  parseWritePlan,
   type WriteKind,
   type WriteOptions,
-  writePlanOf,
 } from './bench-options.ts'
 import { runConsume, runLatency, runProduce } from './bench-runs.ts'
 import { DEFAULT_PARTITIONS, prepareTopic } from './bench-topic.ts'
 import { BenchValues } from './bench-values.ts'
-import { liveText, reportText, Tally } from './tally.ts'
+import { BenchStats, liveText, reportText } from './tally.ts'
 
 interface Call<Options> {
   readonly topic: string
@@ -74,7 +74,7 @@ function withWriteOptions(command: Command): Command {
 
 function benchWrite(kind: WriteKind, call: Call<WriteOptions>): Promise<number> {
   const { topic, options, terminal } = call
-  const plan = writePlanOf(kind, topic, options)
+  const plan = parseWritePlan(kind, topic, options)
   const { sizeBytes, rate } = plan.load
   const codec = options.compression === 'none' ? '' : ` in ${options.compression}`
   // Each client listens for Ctrl-C, and Node warns above ten listeners.
@@ -85,7 +85,7 @@ function benchWrite(kind: WriteKind, call: Call<WriteOptions>): Promise<number> 
     // Connect to the leaders before timing starts.
     await Promise.all(writers.map(({ admin }) => admin.describeTopic(topic)))
     const consumer = kind === 'latency' ? await openConsumer(reader!, 'end', call) : null
-    const writing = { topic, producers, load: plan.load, values: new BenchValues(sizeBytes) }
+    const writeRun = { topic, producers, load: plan.load, values: new BenchValues(sizeBytes) }
     say(
       terminal,
       `${topic}: ${plural(shape.partitions, 'partition')}, ${plural(shape.replicationFactor, 'replica')}, ${plural(plan.producers, 'producer')}, ` +
@@ -103,15 +103,15 @@ function benchWrite(kind: WriteKind, call: Call<WriteOptions>): Promise<number> 
       },
       goal: consumer !== null ? 'read' : plan.producer.acks === 0 ? 'sent' : 'acknowledged',
       producers,
-      run: (tally) =>
-        consumer === null ? runProduce(writing, tally) : runLatency(writing, { consumer, tally }),
+      run: (stats) =>
+        consumer === null ? runProduce(writeRun, stats) : runLatency(writeRun, { consumer, stats }),
     })
   })
 }
 
 function benchConsume(call: Call<BenchOptions>): Promise<number> {
   const { topic, options, terminal } = call
-  const limits = limitsOf(options)
+  const limits = parseLimits(options)
   return withClient(options, terminal, async (client) => {
     const { partitions } = await client.admin.describeTopic(topic)
     if (
@@ -125,7 +125,7 @@ function benchConsume(call: Call<BenchOptions>): Promise<number> {
       goal: 'read',
       producers: [],
       // A consumer prefetches as soon as it opens, so open it only after timing has started.
-      run: async (tally) => runConsume(await openConsumer(client, 'beginning', call), limits, tally),
+      run: async (stats) => runConsume(await openConsumer(client, 'beginning', call), limits, stats),
     })
   })
 }
@@ -161,7 +161,7 @@ interface Measurement {
   readonly settings: Readonly<Record<string, unknown>>
   readonly goal: string
   readonly producers: readonly Producer[]
-  readonly run: (tally: Tally) => Promise<void>
+  readonly run: (stats: BenchStats) => Promise<void>
 }
 
 /** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
@@ -169,14 +169,14 @@ async function measure(
   { options, terminal }: Call<BenchOptions>,
   { settings, goal, producers, run }: Measurement,
 ): Promise<number> {
-  const tally = new Tally()
-  const progress = new ProgressLine(terminal, () => liveText(tally.figures()))
-  const notices = producers.map((producer) => new WaitNotice(producer, (line) => progress.say(line)))
+  const stats = new BenchStats()
+  const progress = new ProgressLine(terminal, () => liveText(stats.stats()))
+  const notices = producers.map((producer) => new StallNotice(producer, (line) => progress.say(line)))
   try {
-    await run(tally)
+    await run(stats)
   } finally {
     for (const shown of [...notices, progress]) shown.end()
-    const figures = tally.figures()
+    const figures = stats.stats()
     const all = { ...settings, interrupted: terminal.interrupted.aborted, ...figures }
     await write(
       terminal.stdout,

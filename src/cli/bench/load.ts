@@ -16,23 +16,23 @@ export interface Load {
 }
 
 /** Records to send now. Record `i` was scheduled for `firstMs + i * gapMs`. */
-export interface Due {
+export interface DueRecords {
   readonly count: number
   readonly firstMs: number
   readonly gapMs: number
 }
 
-export interface LoadTime {
+export interface LoadClock {
   nowMs(): number
   pause(ms: number): Promise<void>
 }
 
-const REAL_TIME: LoadTime = {
+const REAL_TIME: LoadClock = {
   nowMs: () => performance.now(),
   pause: (ms) => (ms > 0 ? delay(Math.ceil(ms)) : nextTurn()),
 }
 
-export async function* dueRecords(load: Load, time: LoadTime = REAL_TIME): AsyncGenerator<Due> {
+export async function* dueRecords(load: Load, time: LoadClock = REAL_TIME): AsyncGenerator<DueRecords> {
   const gapMs = load.rate === null ? 0 : 1_000 / load.rate
   const stepRecords = Math.min(STEP_RECORDS_MAX, Math.ceil(STEP_MAX_BYTES / load.sizeBytes))
   const startMs = time.nowMs()

@@ -4,7 +4,7 @@ import { Latencies, type LatencySummary } from './latencies.ts'
 
 const BAR_WIDTH = 40
 
-export interface Figures {
+export interface BenchResult {
   readonly records: number
   /** Uncompressed bytes of keys and values. */
   readonly bytes: number
@@ -17,7 +17,7 @@ export interface Figures {
 }
 
 /** The counters of one benchmark run. Timing starts at construction. */
-export class Tally {
+export class BenchStats {
   records = 0
   bytes = 0
   failed = 0
@@ -26,13 +26,13 @@ export class Tally {
   readonly #startUsage = process.cpuUsage()
 
   /** Counts a completed record, measuring its latency from its scheduled send time. */
-  arrive(bytes: number, dueMs: number): void {
+  record(bytes: number, dueMs: number): void {
     this.records++
     this.bytes += bytes
     this.latencies.add(performance.now() - dueMs)
   }
 
-  figures(): Figures {
+  stats(): BenchResult {
     const { records, bytes, failed } = this
     const durationMs = Math.max(1, Math.round(performance.now() - this.#startMs))
     const { user, system } = process.cpuUsage(this.#startUsage)
@@ -49,16 +49,16 @@ export class Tally {
   }
 }
 
-function rateText({ records, durationMs, recordsPerSecond, bytesPerSecond }: Figures): string {
+function rateText({ records, durationMs, recordsPerSecond, bytesPerSecond }: BenchResult): string {
   return `${plural(records, 'record')} in ${seconds(durationMs)}: ${count(recordsPerSecond)}/s, ${byteSize(bytesPerSecond)}/s`
 }
 
-export function liveText(figures: Figures): string {
+export function liveText(figures: BenchResult): string {
   return rateText(figures) + (figures.latency === null ? '' : `, p99 ${msText(figures.latency.p99Ms)}`)
 }
 
 /** @param goal the event that completes a record, such as "acknowledged" */
-export function reportText(figures: Figures, goal: string): string {
+export function reportText(figures: BenchResult, goal: string): string {
   const { latency, failed } = figures
   const lines = [
     `${goal} ${rateText(figures)}`,

@@ -10,7 +10,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
 }
 
 /** Runs `read`, and turns common file errors such as ENOENT and EACCES into a UsageError that names the path. */
-export async function explainingAccess<T>(path: string, read: () => Promise<T>): Promise<T> {
+export async function withFileErrors<T>(path: string, read: () => Promise<T>): Promise<T> {
   try {
     return await read()
   } catch (error) {

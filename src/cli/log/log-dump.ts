@@ -10,7 +10,7 @@ import { encodeBytes } from '../records/record-json.ts'
 import { plural } from '../terminal/output.ts'
 import { EXIT, jsonForOutput, say, type Terminal, write } from '../terminal/terminal.ts'
 import { parseInteger } from '../terminal/text-options.ts'
-import { explainingAccess } from './log-access.ts'
+import { withFileErrors } from './log-access.ts'
 import { overviewAsText } from './log-overview.ts'
 import { smallFileAsText } from './log-small-file.ts'
 
@@ -35,13 +35,13 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
   const items = dump({ fileSystem, cpu, path: resolve(path), records: options.records === true, fromOffset })
   const render = (item: DumpItem): string =>
     options.json === true ? jsonForOutput(terminal, asJson(item)) : printable(asText(item))
-  let isDamaged = false
+  let foundCorruption = false
   let printed = 0
   let text = ''
-  await explainingAccess(path, async () => {
+  await withFileErrors(path, async () => {
     for await (const item of items) {
       terminal.interrupted.throwIfAborted()
-      isDamaged ||= isDamage(item)
+      foundCorruption ||= isCorrupt(item)
       text += `${render(withoutCredentials(item))}\n`
       if (++printed >= limit) break
       if (text.length < CHUNK_CHARACTERS) continue
@@ -50,7 +50,7 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
     }
   })
   await write(terminal.stdout, text)
-  if (!isDamaged) return EXIT.done
+  if (!foundCorruption) return EXIT.done
   say(terminal, 'Something here is damaged. vltava log verify tells a torn tail from damage, and what to do.')
   return EXIT.failed
 }
@@ -64,7 +64,7 @@ function withoutCredentials(item: DumpItem): DumpItem {
   return { type: 'unshown', count: 1, reason: 'it holds the credentials of a user' }
 }
 
-function isDamage(item: DumpItem): boolean {
+function isCorrupt(item: DumpItem): boolean {
   if (item.type === 'garbage') return true
   if (item.type === 'batch') return !item.isCrcRight
   return item.type === 'small-file' && item.content.status === 'damaged'
@@ -126,7 +126,7 @@ function asText(item: DumpItem): string {
     case 'offset-entry':
       return `offset ${item.entry.offset}  position ${item.entry.position}`
     case 'time-entry':
-      return `before offset ${item.entry.offset}  no later than ${timeOf(item.entry.timestampMs)}`
+      return `before offset ${item.entry.offset}  no later than ${formatTime(item.entry.timestampMs)}`
     case 'small-file':
       return smallFileAsText(item.name, item.content)
     case 'lock':
@@ -149,8 +149,8 @@ function batchAsText({
   const { baseTimestampMs, maxTimestampMs, producerId, producerEpoch, baseSequence } = header
   const times =
     baseTimestampMs === maxTimestampMs
-      ? timeOf(maxTimestampMs)
-      : `${timeOf(baseTimestampMs)} to ${timeOf(maxTimestampMs)}`
+      ? formatTime(maxTimestampMs)
+      : `${formatTime(baseTimestampMs)} to ${formatTime(maxTimestampMs)}`
   return [
     `@${position}`,
     `offsets ${baseOffset}..${baseOffset + lastOffsetDelta}`,
@@ -170,7 +170,7 @@ function batchAsText({
 function recordAsText({ offset, timestampMs, key, value, headers }: RecordView): string {
   const parts = [
     `    ${offset}`,
-    timeOf(timestampMs),
+    formatTime(timestampMs),
     `key ${bytesAsText(key)}`,
     `value ${bytesAsText(value)}`,
   ]
@@ -191,6 +191,6 @@ function bytesAsText(bytes: Uint8Array | null): string {
 }
 
 /** Formats a timestamp as ISO 8601, or as a number if it is negative or out of Date's range. */
-function timeOf(ms: number): string {
+function formatTime(ms: number): string {
   return ms >= 0 && ms <= 8.64e15 ? new Date(ms).toISOString() : String(ms)
 }

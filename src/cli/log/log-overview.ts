@@ -7,8 +7,9 @@ export function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, logs, foreign } = overview
   const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]
   // Skip the checkpoint files, whose content appears in the table below.
-  const told = smallFiles.filter(({ name }) => name !== 'recovery-points' && name !== 'high-watermarks')
-  if (told.length > 0) parts.push(told.map(({ name, content }) => smallFileAsText(name, content)).join('\n'))
+  const shown = smallFiles.filter(({ name }) => name !== 'recovery-points' && name !== 'high-watermarks')
+  if (shown.length > 0)
+    parts.push(shown.map(({ name, content }) => smallFileAsText(name, content)).join('\n'))
   if (isDataDirectory) parts.push(logsAsText(logs))
   else parts.push(...logs.map(logAsText))
   if (foreign.length > 0) parts.push(`left alone, as they are nothing of Vltava's:\n${foreign.join('\n')}`)
@@ -37,10 +38,10 @@ function logAsText({ segments, recoveryPoint, highWatermark, smallFiles }: LogOv
     offsetEntries === null ? '-' : String(offsetEntries),
     timeEntries === null ? '-' : String(timeEntries),
   ])
-  const marks = `flushed below ${recoveryPoint ?? 'unknown'}, high watermark ${highWatermark ?? 'unknown'}`
+  const offsets = `flushed below ${recoveryPoint ?? 'unknown'}, high watermark ${highWatermark ?? 'unknown'}`
   const files = smallFiles.map(({ name, content }) => smallFileAsText(name, content))
   return [
-    `${plural(segments.length, 'segment')}, ${byteSize(totalBytes(segments))}; ${marks}`,
+    `${plural(segments.length, 'segment')}, ${byteSize(totalBytes(segments))}; ${offsets}`,
     ...files,
     columns([header, ...rows]),
   ].join('\n')

@@ -13,7 +13,7 @@ import type { Finding, Severity } from '../../storage/inspect/findings.ts'
 import { byteSize, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
-import { explainingAccess } from './log-access.ts'
+import { withFileErrors } from './log-access.ts'
 
 export interface LogVerifyOptions {
   readonly json?: boolean
@@ -35,7 +35,7 @@ export async function verifyLogs(
   const { fileSystem, cpu, process } = createNodeEnvironment(silentLog)
   let report: VerifyReport
   try {
-    report = await explainingAccess(path, () =>
+    report = await withFileErrors(path, () =>
       verifyDirectory({
         fileSystem,
         cpu,
@@ -67,23 +67,23 @@ function asText({ path, inUseBy, checked, counts, findings }: VerifyReport): str
   const ordered = (['damage', 'warning', 'note'] as const).flatMap((severity) =>
     findings.filter((finding) => finding.severity === severity),
   )
-  if (ordered.length > 0) parts.push(ordered.slice(0, FINDINGS_SHOWN).map(inWords).join('\n'))
+  if (ordered.length > 0) parts.push(ordered.slice(0, FINDINGS_SHOWN).map(formatFinding).join('\n'))
   const total = counts.damage + counts.warning + counts.note
   if (total > FINDINGS_SHOWN) parts.push(`${FINDINGS_SHOWN} of ${total} findings are shown; --json has more.`)
-  parts.push(verdictOf(counts))
+  parts.push(formatVerdict(counts))
   return printable(`${parts.join('\n\n')}\n`)
 }
 
-function inWords({ severity, path, position, offset, what, advice }: Finding): string {
-  const places = [
+function formatFinding({ severity, path, position, offset, what, advice }: Finding): string {
+  const details = [
     ...(position === null ? [] : [`position ${position}`]),
     ...(offset === null ? [] : [`offset ${offset}`]),
   ]
-  const place = places.length === 0 ? path : `${path}, ${places.join(', ')}`
-  return `${LABELS[severity]}  ${place}: ${what}.${advice === null ? '' : `\n    ${advice}`}`
+  const location = details.length === 0 ? path : `${path}, ${details.join(', ')}`
+  return `${LABELS[severity]}  ${location}: ${what}.${advice === null ? '' : `\n    ${advice}`}`
 }
 
-function verdictOf({ damage, warning, note }: VerifyReport['counts']): string {
+function formatVerdict({ damage, warning, note }: VerifyReport['counts']): string {
   const rest = [
     ...(warning > 0 ? [plural(warning, 'warning')] : []),
     ...(note > 0 ? [plural(note, 'note')] : []),

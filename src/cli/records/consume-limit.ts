@@ -6,7 +6,7 @@ import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 type Offsets = ReadonlyMap<number, number>
 
 /** The remaining --max-records budget, shared by all topics. */
-export interface RecordQuota {
+export interface RecordBudget {
   left: number
 }
 
@@ -16,14 +16,14 @@ export class ConsumeLimit {
   readonly #ends: Offsets | null
   /** The partitions that have not reached their end. */
   readonly #pending: Set<number>
-  readonly #quota: RecordQuota
+  readonly #quota: RecordBudget
 
   constructor(limit: {
     /** The offset at which to stop in each partition; null to read indefinitely. */
     readonly ends: Offsets | null
     /** The start offset of each partition; a missing partition starts at 0. */
     readonly positions: Offsets
-    readonly quota: RecordQuota
+    readonly quota: RecordBudget
   }) {
     const { ends, positions, quota } = limit
     this.#ends = ends
@@ -42,9 +42,9 @@ export class ConsumeLimit {
   take(batch: Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'records'>): readonly ConsumerRecord[] {
     const { partition, nextOffset } = batch
     const end = this.#ends === null ? Number.POSITIVE_INFINITY : (this.#ends.get(partition) ?? 0)
-    const counting = nextOffset > end ? batch.records.filter(({ offset }) => offset < end) : batch.records
+    const inRange = nextOffset > end ? batch.records.filter(({ offset }) => offset < end) : batch.records
     const { left } = this.#quota
-    const records = counting.length > left ? counting.slice(0, left) : counting
+    const records = inRange.length > left ? inRange.slice(0, left) : inRange
     this.#quota.left -= records.length
     if (nextOffset >= end) this.#pending.delete(partition)
     return records

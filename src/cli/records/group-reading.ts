@@ -13,9 +13,9 @@ import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { say, type Terminal } from '../terminal/terminal.ts'
 
 /** Polling interval for --exit-at-end, since a rebalance can satisfy it without any record arriving. */
-const LOOK_MS = 100
+const POLL_INTERVAL_MS = 100
 
-export interface GroupReadingOptions {
+export interface GroupReaderOptions {
   readonly group: string
   readonly topics: readonly string[]
   readonly from: StartPosition
@@ -29,11 +29,11 @@ export interface GroupReadingOptions {
 
 type Offsets = ReadonlyMap<string, Offset>
 
-const nameOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
+const partitionName = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
 
-export class GroupReading {
+export class GroupReader {
   readonly #client: Client
-  readonly #options: GroupReadingOptions
+  readonly #options: GroupReaderOptions
   readonly #terminal: Terminal
   readonly #consumer: GroupConsumer
   /** Stops the consumer at the end offsets. Unlike `close`, aborting still commits a write that is in progress. */
@@ -41,7 +41,7 @@ export class GroupReading {
   /** The last printed offset of each partition that is not committed yet. */
   readonly #uncommitted = new Map<string, Offset>()
 
-  constructor(client: Client, options: GroupReadingOptions, terminal: Terminal) {
+  constructor(client: Client, options: GroupReaderOptions, terminal: Terminal) {
     this.#client = client
     this.#options = options
     this.#terminal = terminal
@@ -67,8 +67,8 @@ export class GroupReading {
       },
       onCommitted: (positions) => {
         for (const position of positions)
-          if (position.offset > (this.#uncommitted.get(nameOf(position)) ?? -1))
-            this.#uncommitted.delete(nameOf(position))
+          if (position.offset > (this.#uncommitted.get(partitionName(position)) ?? -1))
+            this.#uncommitted.delete(partitionName(position))
       },
     })
   }
@@ -80,7 +80,7 @@ export class GroupReading {
       const printing = this.#print(ends)
       await (ends === null ? printing : Promise.race([printing, this.#stopAt(ends).then(() => printing)]))
     } catch (error) {
-      throw withRemedy(error)
+      throw withResetAdvice(error)
     } finally {
       await this.#consumer.close()
     }
@@ -95,34 +95,34 @@ export class GroupReading {
 
   async #ends(): Promise<Offsets> {
     await this.#consumer.ready()
-    return new Map((await this.#consumer.endOffsets()).map((end) => [nameOf(end), end.offset]))
+    return new Map((await this.#consumer.endOffsets()).map((end) => [partitionName(end), end.offset]))
   }
 
   async #print(ends: Offsets | null): Promise<void> {
     let left = this.#options.maxRecords
     for await (const batch of this.#consumer.batches()) {
-      const end = ends === null ? Number.POSITIVE_INFINITY : (ends.get(nameOf(batch)) ?? 0)
+      const end = ends === null ? Number.POSITIVE_INFINITY : (ends.get(partitionName(batch)) ?? 0)
       const records = batch.records.filter(({ offset }, i) => offset < end && i < left)
       // Leaving the loop here keeps the current batch uncommitted.
       if (!(await confirmedWrite(this.#terminal, this.#options.render(records)))) return
-      if (records.length > 0) this.#uncommitted.set(nameOf(batch), records.at(-1)!.offset)
+      if (records.length > 0) this.#uncommitted.set(partitionName(batch), records.at(-1)!.offset)
       left -= records.length
-      if (left === 0 || records.length < batch.records.length) this.#stopWithin(batch, records.length)
+      if (left === 0 || records.length < batch.records.length) this.#seekToUnprinted(batch, records.length)
       if (left === 0) return
     }
   }
 
   /** Seeks to the first unprinted record, so that only the printed part of the batch is committed. */
-  #stopWithin(batch: ConsumerBatch, writtenCount: number): void {
-    const held = this.#consumer.assignment().find((one) => nameOf(one) === nameOf(batch))
-    if (held === undefined) return
+  #seekToUnprinted(batch: ConsumerBatch, writtenCount: number): void {
+    const assigned = this.#consumer.assignment().find((one) => partitionName(one) === partitionName(batch))
+    if (assigned === undefined) return
     const offset = batch.records[writtenCount]?.offset ?? batch.nextOffset
-    this.#consumer.pause([held])
-    this.#consumer.seek(held, { offset, leaderEpoch: batch.leaderEpoch })
+    this.#consumer.pause([assigned])
+    this.#consumer.seek(assigned, { offset, leaderEpoch: batch.leaderEpoch })
   }
 
   async #stopAt(ends: Offsets): Promise<void> {
-    while (!(this.#consumer.isClosed || (await this.#hasReached(ends)))) await delay(LOOK_MS)
+    while (!(this.#consumer.isClosed || (await this.#hasReached(ends)))) await delay(POLL_INTERVAL_MS)
     this.#atEnd.abort()
   }
 
@@ -130,20 +130,21 @@ export class GroupReading {
   async #hasReached(ends: Offsets): Promise<boolean> {
     const open = new Set(ends.keys())
     for (const position of await this.#consumer.positions()) {
-      if (position.offset < (ends.get(nameOf(position)) ?? 0)) return false
-      open.delete(nameOf(position))
+      if (position.offset < (ends.get(partitionName(position)) ?? 0)) return false
+      open.delete(partitionName(position))
     }
     if (open.size === 0) return true
     const { state, members } = await this.#client.admin.groups.describe(this.#options.group)
     const { memberId } = this.#consumer.health()
     const others = members.filter((member) => member.isConnected && member.memberId !== memberId)
-    for (const partition of others.flatMap(({ assignment }) => assignment)) open.delete(nameOf(partition))
+    for (const partition of others.flatMap(({ assignment }) => assignment))
+      open.delete(partitionName(partition))
     return state === 'stable' && open.size === 0
   }
 }
 
 /** Replaces the client's advice to seek: --from does not override a committed offset, but `group reset` does. */
-function withRemedy(error: unknown): unknown {
+function withResetAdvice(error: unknown): unknown {
   if (!(error instanceof VltavaError && ['OFFSET_OUT_OF_RANGE', 'LOG_TRUNCATED'].includes(error.code)))
     return error
   const detail = `${error.message.replace(/ Seek .*$/, '')} "vltava group reset" moves the stored positions.`

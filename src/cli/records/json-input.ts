@@ -81,7 +81,7 @@ class JsonInput {
     const line = ++this.#line
     if (this.#document === null && bytes !== null) {
       if (bytes.every(isJsonSpace)) return []
-      if (this.#beginsDocument(bytes))
+      if (this.#startsDocument(bytes))
         this.#document = new JsonSplitter({ firstLine: line, valueMaxBytes: this.#valueMaxBytes })
       this.#hasRecord = true
     }
@@ -91,7 +91,7 @@ class JsonInput {
     return this.#document.push(bytes).concat(this.#document.push(LINE_END))
   }
 
-  #beginsDocument(line: Uint8Array): boolean {
+  #startsDocument(line: Uint8Array): boolean {
     // Fast path: avoid decoding ordinary JSON lines.
     const first = line.find((byte) => !isJsonSpace(byte))
     if (first !== OPEN_BRACKET && line.findLast((byte) => !isJsonSpace(byte)) === CLOSE_BRACE) return false

@@ -5,13 +5,13 @@ import { UsageError } from '../terminal/terminal.ts'
 import { parseDelimiter } from '../terminal/text-options.ts'
 
 /** Escapes record data for output. Not applied to the literal text of the format string. */
-type Show = (bytes: Uint8Array) => Uint8Array
-type Part = (record: ConsumerRecord, nullText: Uint8Array, show: Show) => Uint8Array
+type Escape = (bytes: Uint8Array) => Uint8Array
+type Part = (record: ConsumerRecord, nullText: Uint8Array, escaper: Escape) => Uint8Array
 
-export const unchanged: Show = (bytes) => bytes
+export const unchanged: Escape = (bytes) => bytes
 
 /** Escapes for a TTY: control characters except tab are escaped, and invalid UTF-8 becomes U+FFFD. */
-export const printableBytes: Show = (bytes) =>
+export const printableBytes: Escape = (bytes) =>
   Buffer.from(printable(Buffer.from(bytes).toString()).replaceAll('\n', '\\u000a'))
 
 const EMPTY = new Uint8Array(0)
@@ -19,7 +19,7 @@ const text = (value: string | number): Uint8Array => Buffer.from(String(value))
 /** kcat shows the length of null as -1. */
 const lengthOf = (bytes: Uint8Array | null): Uint8Array => text(bytes === null ? -1 : bytes.length)
 
-const LETTERS: Readonly<Record<string, (record: ConsumerRecord, nullText: Uint8Array) => Uint8Array>> = {
+const PLACEHOLDERS: Readonly<Record<string, (record: ConsumerRecord, nullText: Uint8Array) => Uint8Array>> = {
   s: ({ value }, nullText) => value ?? nullText,
   S: ({ value }) => lengthOf(value),
   k: ({ key }, nullText) => key ?? nullText,
@@ -36,10 +36,10 @@ const LETTERS: Readonly<Record<string, (record: ConsumerRecord, nullText: Uint8A
 }
 
 /** The placeholder list shown in `--help`. */
-export const FORMAT_LETTERS =
+export const PLACEHOLDER_HELP =
   '%s value, %k key, %h headers, %t topic, %p partition, %o offset, %T timestamp, %S and %K lengths'
 
-export type RecordFormat = (record: ConsumerRecord, nullText?: Uint8Array, show?: Show) => Uint8Array
+export type RecordFormat = (record: ConsumerRecord, nullText?: Uint8Array, escaper?: Escape) => Uint8Array
 
 /** Compiles a format string such as `%k %s`. @throws UsageError for an unknown placeholder */
 export function parseFormat(format: string): RecordFormat {
@@ -48,13 +48,13 @@ export function parseFormat(format: string): RecordFormat {
       const bytes = parseDelimiter(piece, '--format')
       return () => bytes
     }
-    const part = Object.hasOwn(LETTERS, piece.slice(1)) ? LETTERS[piece.slice(1)] : undefined
-    if (part !== undefined) return (record, nullText, show) => show(part(record, nullText))
+    const part = Object.hasOwn(PLACEHOLDERS, piece.slice(1)) ? PLACEHOLDERS[piece.slice(1)] : undefined
+    if (part !== undefined) return (record, nullText, escaper) => escaper(part(record, nullText))
     throw new UsageError(
-      `--format: there is no ${JSON.stringify(piece)}; there are ${FORMAT_LETTERS}, and %% for a %`,
+      `--format: there is no ${JSON.stringify(piece)}; there are ${PLACEHOLDER_HELP}, and %% for a %`,
     )
   })
   if (parts.length === 0) throw new UsageError('--format: must not be empty')
-  return (record, nullText = EMPTY, show = unchanged) =>
-    Buffer.concat(parts.map((part) => part(record, nullText, show)))
+  return (record, nullText = EMPTY, escaper = unchanged) =>
+    Buffer.concat(parts.map((part) => part(record, nullText, escaper)))
 }

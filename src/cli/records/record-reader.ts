@@ -21,7 +21,7 @@ export interface ReaderOptions {
 }
 
 /** A parsed input record (without its topic), or the reason why it could not be parsed. */
-export interface ReadRecord {
+export interface InputRecord {
   /** The 1-based line on which the record starts; with a custom delimiter, the record number. */
   readonly line: number
   /** The record's 1-based index in a JSON array. */
@@ -34,14 +34,14 @@ export interface ReadRecord {
 /** Parses a byte stream or a list of whole records, and yields the records of each chunk. */
 export type RecordReader = (
   input: AsyncIterable<Uint8Array> | readonly Uint8Array[],
-) => AsyncIterable<readonly ReadRecord[]>
+) => AsyncIterable<readonly InputRecord[]>
 
 export function recordReader(options: ReaderOptions): RecordReader {
   const lineMaxBytes = options.isJson ? JSON_LINE_MAX_BYTES : BATCH_ABSOLUTE_MAX_BYTES
   const hasJsonLines = options.isJson && /^\r?\n$/.test(Buffer.from(options.delimiter).toString('latin1'))
   return async function* read(input) {
     let line = 0
-    const next = (bytes: Uint8Array | null): ReadRecord | null => readRecord(bytes, ++line, options)
+    const next = (bytes: Uint8Array | null): InputRecord | null => readRecord(bytes, ++line, options)
     if (Array.isArray(input)) {
       yield input.map(next).filter((read) => read !== null)
       return
@@ -53,7 +53,7 @@ export function recordReader(options: ReaderOptions): RecordReader {
     }
     const splitter = new RecordSplitter(options.delimiter, lineMaxBytes)
     for await (const chunk of input as AsyncIterable<Uint8Array>) {
-      const records: ReadRecord[] = []
+      const records: InputRecord[] = []
       splitter.push(chunk, (bytes) => {
         const read = next(bytes)
         if (read !== null) records.push(read)
@@ -69,14 +69,14 @@ export function recordReader(options: ReaderOptions): RecordReader {
 function readJsonValue(
   { line, element, bytes, problem }: JsonValue,
   options: ReaderOptions,
-): ReadRecord | null {
+): InputRecord | null {
   const read =
     problem === undefined ? readRecord(bytes, line, options) : { line, bytes: 0, record: null, problem }
   return read === null || element === undefined ? read : { ...read, element }
 }
 
 /** Returns null for a blank line in JSON input. */
-function readRecord(bytes: Uint8Array | null, line: number, options: ReaderOptions): ReadRecord | null {
+function readRecord(bytes: Uint8Array | null, line: number, options: ReaderOptions): InputRecord | null {
   if (bytes === null) {
     const problem = options.isJson
       ? `is longer than ${JSON_LINE_MAX_BYTES} bytes, the limit of a record as JSON; it was left out`

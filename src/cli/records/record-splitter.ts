@@ -9,8 +9,8 @@ export class RecordSplitter {
   /** Whether the current record is too long. Its bytes are dropped up to the next delimiter. */
   #isSkipping = false
   /** Holds a record that spans chunks. Grows geometrically, so that a long record is not copied for every chunk. */
-  #memory: Uint8Array = new Uint8Array(0)
-  #memoryUsed = 0
+  #buffer: Uint8Array = new Uint8Array(0)
+  #bufferUsed = 0
 
   /**
    * @param delimiter one byte or more
@@ -47,16 +47,16 @@ export class RecordSplitter {
   #restWith(chunk: Uint8Array): Uint8Array {
     const rest = this.#rest
     const length = rest.length + chunk.length
-    const isInMemory = rest.buffer === this.#memory.buffer
-    if (!isInMemory || this.#memoryUsed + chunk.length > this.#memory.length) {
-      this.#memory = new Uint8Array(rest.length > chunk.length ? 2 * length : length)
-      this.#memory.set(rest)
-      this.#memoryUsed = rest.length
+    const isInBuffer = rest.buffer === this.#buffer.buffer
+    if (!isInBuffer || this.#bufferUsed + chunk.length > this.#buffer.length) {
+      this.#buffer = new Uint8Array(rest.length > chunk.length ? 2 * length : length)
+      this.#buffer.set(rest)
+      this.#bufferUsed = rest.length
     }
     // Append after the records already returned, because they are views of the same buffer.
-    this.#memory.set(chunk, this.#memoryUsed)
-    this.#memoryUsed += chunk.length
-    return this.#memory.subarray(this.#memoryUsed - length, this.#memoryUsed)
+    this.#buffer.set(chunk, this.#bufferUsed)
+    this.#bufferUsed += chunk.length
+    return this.#buffer.subarray(this.#bufferUsed - length, this.#bufferUsed)
   }
 
   /** Returns the record after the last delimiter: undefined if there is none, null if it is too long. */

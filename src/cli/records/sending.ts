@@ -3,37 +3,37 @@
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
-import { inOptionWords } from '../terminal/option-words.ts'
+import { withFlagNames } from '../terminal/option-words.ts'
 import { byteSize, count, plural, seconds } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, say, type Terminal } from '../terminal/terminal.ts'
-import { WaitNotice } from '../terminal/wait-notice.ts'
-import type { ReadRecord } from './record-reader.ts'
-import type { WrittenToken } from './tokens.ts'
+import { StallNotice } from '../terminal/wait-notice.ts'
+import type { InputRecord } from './record-reader.ts'
+import type { TokenBuilder } from './tokens.ts'
 
 /** Only this many failed records are listed individually; the rest are counted. */
-const NAMED_FAILURES_MAX = 10
+const LISTED_FAILURES_MAX = 10
 
-export interface SendingOptions {
+export interface ProduceRunOptions {
   readonly topic: string
   /** The --partition for all records; if undefined, the record or the partitioner chooses. */
   readonly partition: number | undefined
   readonly terminal: Terminal
   readonly producer: Producer
   /** The verb for completed records in the summary. */
-  readonly word: 'sent' | 'acknowledged'
+  readonly verb: 'sent' | 'acknowledged'
   /** Whether to print the summary as JSON too. */
   readonly isJson: boolean
   /** The --depends-on token, attached to every record. */
   readonly dependsOn?: string | undefined
   /** Collects the acknowledgements for --print-token. */
-  readonly written?: WrittenToken | undefined
+  readonly written?: TokenBuilder | undefined
 }
 
-type Place = Pick<ReadRecord, 'line' | 'element'>
+type InputLocation = Pick<InputRecord, 'line' | 'element'>
 
-export class Sending {
-  readonly #options: SendingOptions
+export class ProduceRun {
+  readonly #options: ProduceRunOptions
   readonly #startMs = performance.now()
   readonly #failures: string[] = []
   #acknowledged = 0
@@ -41,15 +41,15 @@ export class Sending {
   #failed = 0
   #unknown = 0
 
-  constructor(options: SendingOptions) {
+  constructor(options: ProduceRunOptions) {
     this.#options = options
   }
 
-  async run(input: AsyncIterable<readonly ReadRecord[]>): Promise<number> {
+  async run(input: AsyncIterable<readonly InputRecord[]>): Promise<number> {
     const { terminal, producer } = this.#options
     const { interrupted } = terminal
     const progress = new ProgressLine(terminal, () => this.#progressText(), { readsInput: true })
-    const notice = new WaitNotice(producer, (line) => progress.say(line))
+    const notice = new StallNotice(producer, (line) => progress.say(line))
     let inputError: unknown = null
     try {
       for await (const records of input) {
@@ -69,7 +69,7 @@ export class Sending {
     return this.#failed > 0 ? EXIT.failed : EXIT.done
   }
 
-  async #send({ line, element, bytes, record, problem }: ReadRecord): Promise<void> {
+  async #send({ line, element, bytes, record, problem }: InputRecord): Promise<void> {
     if (record === null) {
       this.#fail({ line, element }, { message: problem ?? '', definite: true })
       return
@@ -90,7 +90,7 @@ export class Sending {
     }
   }
 
-  #settled(error: VltavaError | null, read: Place & { readonly bytes: number }): void {
+  #settled(error: VltavaError | null, read: InputLocation & { readonly bytes: number }): void {
     if (error === null) {
       this.#acknowledged++
       this.#acknowledgedBytes += read.bytes
@@ -99,12 +99,15 @@ export class Sending {
     this.#fail(read, error)
   }
 
-  #fail({ line, element }: Place, { message, definite }: Pick<VltavaError, 'message' | 'definite'>): void {
+  #fail(
+    { line, element }: InputLocation,
+    { message, definite }: Pick<VltavaError, 'message' | 'definite'>,
+  ): void {
     this.#failed++
     if (!definite) this.#unknown++
-    if (this.#failures.length === NAMED_FAILURES_MAX) return
-    const place = element === undefined ? `line ${line}` : `line ${line}, array element ${element}`
-    this.#failures.push(`${place}: ${inOptionWords(message)}`)
+    if (this.#failures.length === LISTED_FAILURES_MAX) return
+    const location = element === undefined ? `line ${line}` : `line ${line}, array element ${element}`
+    this.#failures.push(`${location}: ${withFlagNames(message)}`)
   }
 
   #progressText(): string {
@@ -113,7 +116,7 @@ export class Sending {
   }
 
   #report(): void {
-    const { terminal, word, isJson, written } = this.#options
+    const { terminal, verb, isJson, written } = this.#options
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
     for (const failure of this.#failures) say(terminal, failure)
     if (this.#failed > this.#failures.length)
@@ -125,7 +128,7 @@ export class Sending {
         : `; ${count(this.#failed)} failed, of which ${count(this.#unknown)} may still appear`
     say(
       terminal,
-      `${plural(this.#acknowledged, 'record')} ${word}, ${byteSize(this.#acknowledgedBytes)} in ${seconds(elapsedMs)} (${count(rate)} records/s)${failed}`,
+      `${plural(this.#acknowledged, 'record')} ${verb}, ${byteSize(this.#acknowledgedBytes)} in ${seconds(elapsedMs)} (${count(rate)} records/s)${failed}`,
     )
     const token = written?.text()
     if (isJson) {

@@ -7,7 +7,7 @@ import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
 /** Validates a token option before connecting. @throws UsageError */
-export function tokenGiven(token: string | undefined, option: string): string | undefined {
+export function parseTokenOption(token: string | undefined, option: string): string | undefined {
   try {
     if (token !== undefined) parseToken(token)
     return token
@@ -17,7 +17,7 @@ export function tokenGiven(token: string | undefined, option: string): string | 
 }
 
 /** Builds one token that covers all acknowledged records, keeping the highest offset per partition and leader epoch. */
-export class WrittenToken {
+export class TokenBuilder {
   readonly #receipts = new Map<string, Receipt>()
 
   add(receipt: Receipt): void {

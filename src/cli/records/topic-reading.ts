@@ -4,15 +4,15 @@ import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { ConsumeLimit, type RecordQuota } from './consume-limit.ts'
+import { ConsumeLimit, type RecordBudget } from './consume-limit.ts'
 
 type Offsets = ReadonlyMap<number, number>
 export type TopicConsumer = Pick<Consumer, 'positions' | 'endOffsets' | 'batches'>
 
-export interface Reading {
+export interface ReadOptions {
   readonly from: StartPosition
   readonly exitAtEnd: boolean
-  readonly quota: RecordQuota
+  readonly quota: RecordBudget
   readonly print: (records: readonly ConsumerRecord[]) => Promise<void>
   readonly isOutputClosed: () => boolean
 }
@@ -21,19 +21,19 @@ export interface Reading {
  * Reads all topics concurrently. Exhausting the shared record budget stops all of them, even one that is still waiting for its
  * leader. The caller closes the consumers.
  */
-export async function readTopics(consumers: readonly TopicConsumer[], reading: Reading): Promise<void> {
-  const isUsedUp = deferred<void>()
+export async function readTopics(consumers: readonly TopicConsumer[], options: ReadOptions): Promise<void> {
+  const exhausted = deferred<void>()
   const all = consumers.map(async (consumer) => {
-    await readTopic(consumer, reading)
-    if (reading.quota.left <= 0) isUsedUp.resolve()
+    await readTopic(consumer, options)
+    if (options.quota.left <= 0) exhausted.resolve()
   })
-  await Promise.race([Promise.all(all), isUsedUp.promise])
+  await Promise.race([Promise.all(all), exhausted.promise])
 }
 
-async function readTopic(consumer: TopicConsumer, reading: Reading): Promise<void> {
-  const { quota, print, isOutputClosed } = reading
-  const range = reading.exitAtEnd
-    ? await rangeOf(consumer, reading.from)
+async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise<void> {
+  const { quota, print, isOutputClosed } = options
+  const range = options.exitAtEnd
+    ? await resolveRange(consumer, options.from)
     : { positions: new Map(), ends: null }
   const limit = new ConsumeLimit({ ...range, quota })
   if (limit.isReached) return
@@ -44,7 +44,7 @@ async function readTopic(consumer: TopicConsumer, reading: Reading): Promise<voi
 }
 
 /** Resolves the start and end offsets. The end is fixed up front, or a busy topic would never finish. */
-async function rangeOf(
+async function resolveRange(
   consumer: TopicConsumer,
   start: StartPosition,
 ): Promise<{ readonly positions: Offsets; readonly ends: Offsets }> {
@@ -53,11 +53,11 @@ async function rangeOf(
   const ends = await consumer.endOffsets()
   checkPositions(positions, ends)
   const countMax = countFromEnd(start)
-  const nearer = [...ends].map(([partition, end]): readonly [number, number] => {
+  const capped = [...ends].map(([partition, end]): readonly [number, number] => {
     const position = positions.get(partition)
     return [partition, position === undefined ? end : Math.min(end, position + countMax)]
   })
-  return { positions, ends: new Map(nearer) }
+  return { positions, ends: new Map(capped) }
 }
 
 /** The maximum number of offsets to read per partition when starting relative to the end; otherwise Infinity. */

@@ -3,10 +3,10 @@ import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { authOf, type LoginOptions, withLogin } from './login-options.ts'
+import { type AuthOptions, resolveAuth, withAuth } from './login-options.ts'
 import { warnOfStaleMetadata } from './stale-warning.ts'
 import { type Terminal, UsageError } from './terminal.ts'
-import { type TlsOptions, tlsOf, withTls } from './tls-options.ts'
+import { resolveTls, type TlsOptions, withTls } from './tls-options.ts'
 
 const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
 /** Shorter than the client's default, because commands are interactive. */
@@ -17,7 +17,7 @@ const STALE_CHECK_TIMEOUT_MS = 10_000
 /** How long the client may take to close after Ctrl-C. */
 const INTERRUPTED_CLOSE_MS = 2_000
 
-export interface BootstrapOptions extends TlsOptions, LoginOptions {
+export interface BootstrapOptions extends TlsOptions, AuthOptions {
   readonly bootstrap?: string
   readonly bootstrapServer?: string
 }
@@ -31,11 +31,11 @@ export function withBootstrap(command: Command): Command {
       `brokers to start from, with commas; VLTAVA_BOOTSTRAP (default ${DEFAULT_BOOTSTRAP})`,
     )
     .option('--bootstrap-server <urls>', 'the same as --bootstrap')
-  return withLogin(withTls(command)).optionsGroup('Options:')
+  return withAuth(withTls(command)).optionsGroup('Options:')
 }
 
 /** The bootstrap servers from the options, else the environment, else the first broker of a local cluster. */
-function bootstrapOf(options: BootstrapOptions, terminal: Terminal): string {
+function resolveBootstrap(options: BootstrapOptions, terminal: Terminal): string {
   if (options.bootstrap !== undefined && options.bootstrapServer !== undefined) {
     throw new UsageError('--bootstrap and --bootstrap-server mean the same; use one of them')
   }
@@ -53,11 +53,11 @@ export async function withClient<T>(
   terminal: Terminal,
   task: (client: Client) => Promise<T>,
 ): Promise<T> {
-  const bootstrap = bootstrapOf(options, terminal)
+  const bootstrap = resolveBootstrap(options, terminal)
   const client = createClient({
     bootstrap,
-    tls: await tlsOf(options, terminal, bootstrap),
-    auth: await authOf(options, terminal),
+    tls: await resolveTls(options, terminal, bootstrap),
+    auth: await resolveAuth(options, terminal),
     bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     // Commands print their own error messages.

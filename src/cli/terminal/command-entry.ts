@@ -2,16 +2,16 @@ import type { Command } from 'commander'
 import type { RunAction, Terminal } from './terminal.ts'
 
 /** Adds options, subcommands and actions to a command. */
-export type FillCommand = (command: Command, terminal: Terminal, run: RunAction) => void
+export type ConfigureCommand = (command: Command, terminal: Terminal, run: RunAction) => void
 
 export interface CommandEntry {
   /** The command name and arguments in Commander syntax. */
   readonly usage: string
   readonly summary: string
-  readonly load: () => Promise<FillCommand>
+  readonly load: () => Promise<ConfigureCommand>
 }
 
 /** `consume <topics...>` -> `consume`. */
-export function nameOf({ usage }: CommandEntry): string {
+export function commandName({ usage }: CommandEntry): string {
   return usage.split(' ', 1)[0]!
 }

@@ -3,11 +3,11 @@ import { statSync } from 'node:fs'
 import { type Command, Option } from 'commander'
 import type { Auth } from '../../client/common/auth.ts'
 import { SCRAM_MECHANISMS } from '../../model/users.ts'
-import { readPassword, readToken, withHome } from './secret-file.ts'
-import { type Terminal, UsageError, variable, wallMs } from './terminal.ts'
+import { expandHome, readPassword, readToken } from './secret-file.ts'
+import { envVar, type Terminal, UsageError, wallMs } from './terminal.ts'
 import { parseChoice } from './text-options.ts'
 
-export interface LoginOptions {
+export interface AuthOptions {
   readonly user?: string
   readonly password?: string
   readonly passwordFile?: string
@@ -16,7 +16,7 @@ export interface LoginOptions {
   readonly clusterSecretFile?: string
 }
 
-export function withLogin(command: Command): Command {
+export function withAuth(command: Command): Command {
   return command
     .option('--user <name>', 'log in as this user; VLTAVA_USER')
     .option('--password-file <file>', 'with the password of --user; VLTAVA_PASSWORD_FILE, or VLTAVA_PASSWORD')
@@ -30,22 +30,24 @@ export function withLogin(command: Command): Command {
 }
 
 /** The credentials from the options, else from the environment; null if there are none. @throws UsageError */
-export async function authOf(options: LoginOptions, terminal: Terminal): Promise<Auth | null> {
+export async function resolveAuth(options: AuthOptions, terminal: Terminal): Promise<Auth | null> {
   const { user, passwordFile, tokenFile, clusterSecretFile } = options
   if (options.password !== undefined)
     throw new UsageError('--password: others can see arguments; use --password-file or VLTAVA_PASSWORD')
-  const ways = [user ?? passwordFile, tokenFile, clusterSecretFile].filter((way) => way !== undefined)
-  if (ways.length > 1)
+  const methods = [user ?? passwordFile, tokenFile, clusterSecretFile].filter(
+    (method) => method !== undefined,
+  )
+  if (methods.length > 1)
     throw new UsageError('give one login: --user with --password-file, --token-file or --cluster-secret-file')
   // Never read this from the environment: on a broker host, every command would send a super user token to any --bootstrap.
   if (clusterSecretFile !== undefined)
-    return operatorAuth(withHome(clusterSecretFile), '--cluster-secret-file')
-  if (tokenFile !== undefined) return tokenAuth(withHome(tokenFile), '--token-file', terminal)
-  const tokenPath = ways.length === 0 ? variable(terminal, 'VLTAVA_TOKEN_FILE') : undefined
+    return operatorAuth(expandHome(clusterSecretFile), '--cluster-secret-file')
+  if (tokenFile !== undefined) return tokenAuth(expandHome(tokenFile), '--token-file', terminal)
+  const tokenPath = methods.length === 0 ? envVar(terminal, 'VLTAVA_TOKEN_FILE') : undefined
   if (tokenPath === undefined) return passwordAuth(options, terminal)
-  if (variable(terminal, 'VLTAVA_USER') !== undefined)
+  if (envVar(terminal, 'VLTAVA_USER') !== undefined)
     throw new UsageError('VLTAVA_USER and VLTAVA_TOKEN_FILE are both set; unset one of them')
-  return tokenAuth(withHome(tokenPath), 'VLTAVA_TOKEN_FILE', terminal)
+  return tokenAuth(expandHome(tokenPath), 'VLTAVA_TOKEN_FILE', terminal)
 }
 
 /** Authenticates with tokens signed with the cluster secret; the secret itself is never sent. */
@@ -57,20 +59,20 @@ export async function operatorAuth(path: string, source: string): Promise<Auth> 
   return { token: () => operatorToken(secret, wallMs()) }
 }
 
-async function passwordAuth(options: LoginOptions, terminal: Terminal): Promise<Auth | null> {
-  const user = options.user ?? variable(terminal, 'VLTAVA_USER')
-  const path = options.passwordFile ?? variable(terminal, 'VLTAVA_PASSWORD_FILE')
-  const password = variable(terminal, 'VLTAVA_PASSWORD')
+async function passwordAuth(options: AuthOptions, terminal: Terminal): Promise<Auth | null> {
+  const user = options.user ?? envVar(terminal, 'VLTAVA_USER')
+  const path = options.passwordFile ?? envVar(terminal, 'VLTAVA_PASSWORD_FILE')
+  const password = envVar(terminal, 'VLTAVA_PASSWORD')
   if (user === '') throw new UsageError('--user: must not be empty')
   if (user === undefined) {
     if (path === undefined && password === undefined) return null
     throw new UsageError('a password needs its user: give --user or VLTAVA_USER')
   }
-  const named = options.saslMechanism ?? variable(terminal, 'VLTAVA_SASL_MECHANISM')
+  const named = options.saslMechanism ?? envVar(terminal, 'VLTAVA_SASL_MECHANISM')
   const mechanism = named === undefined ? undefined : parseChoice(named, SCRAM_MECHANISMS, '--sasl-mechanism')
   const source = options.passwordFile === undefined ? 'VLTAVA_PASSWORD_FILE' : '--password-file'
   if (path !== undefined)
-    return { user, mechanism, password: await readPassword({ path: withHome(path), source }, terminal) }
+    return { user, mechanism, password: await readPassword({ path: expandHome(path), source }, terminal) }
   if (password !== undefined) return { user, mechanism, password }
   throw new UsageError(
     `the user ${JSON.stringify(user)} needs a password: give --password-file, VLTAVA_PASSWORD_FILE or VLTAVA_PASSWORD`,

@@ -1,14 +1,14 @@
 // Decodes text with a byte order mark (BOM), often UTF-16, as saved by Windows tools and spreadsheets.
 import { VltavaError } from '../../model/errors.ts'
 
-export type TextMark = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE'
+export type BomEncoding = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE'
 
-const UTF8_MARK_BYTES = 3
+const UTF8_BOM_BYTES = 3
 const LF = 0x0a
 const CR = 0x0d
 
 /** Detects the encoding from a leading BOM; null if there is none. */
-export function markOf(bytes: Uint8Array): TextMark | null {
+export function detectBom(bytes: Uint8Array): BomEncoding | null {
   if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) return 'UTF-8'
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'UTF-16LE'
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return 'UTF-16BE'
@@ -22,52 +22,52 @@ export function looksLikeUtf16(bytes: Uint8Array): boolean {
 }
 
 /** Distinguishes text from binary data that happens to start with BOM bytes: text contains no NUL. */
-function isText(start: Uint8Array, mark: TextMark): boolean {
-  if (mark === 'UTF-8') return !start.includes(0)
+function isText(start: Uint8Array, bom: BomEncoding): boolean {
+  if (bom === 'UTF-8') return !start.includes(0)
   for (let i = 0; i + 1 < start.length; i += 2) if (start[i] === 0 && start[i + 1] === 0) return false
   return true
 }
 
-export interface MarkedTextOptions {
+export interface BomTextOptions {
   /** Converts CRLF to LF in text that has a BOM. Only valid if the record delimiter is a single LF. */
-  readonly makesLf: boolean
+  readonly convertCrlf: boolean
   /** Called with the encoding before the first chunk. */
-  readonly onMark: (mark: TextMark) => void
+  readonly onBom: (bom: BomEncoding) => void
   /** Called if the input ends in the middle of a character, which is dropped. */
-  readonly onHalfCharacter: (problem: VltavaError) => void
+  readonly onTruncated: (problem: VltavaError) => void
 }
 
 /**
  * Strips the BOM and converts UTF-16 to UTF-8. Binary input and input without a BOM pass through unchanged.
  * @throws VltavaError INVALID_RECORD at invalid UTF-16, after yielding everything before it
  */
-export async function* withoutMark(
+export async function* stripBom(
   input: AsyncIterable<Uint8Array>,
-  options: MarkedTextOptions,
+  options: BomTextOptions,
 ): AsyncGenerator<Uint8Array> {
-  const chunks = startingWhole(input)
+  const chunks = coalesceStart(input)
   const { value: first, done } = await chunks.next()
   if (done === true) return
-  const mark = markOf(first)
-  if (mark === null || !isText(first, mark)) {
+  const bom = detectBom(first)
+  if (bom === null || !isText(first, bom)) {
     yield first
     yield* chunks
     return
   }
-  options.onMark(mark)
+  options.onBom(bom)
   const bytes =
-    mark === 'UTF-8'
-      ? following(first.subarray(UTF8_MARK_BYTES), chunks)
-      : decoded(following(first, chunks), mark, options.onHalfCharacter)
-  yield* options.makesLf ? withLf(bytes) : bytes
+    bom === 'UTF-8'
+      ? prepend(first.subarray(UTF8_BOM_BYTES), chunks)
+      : utf16ToUtf8(prepend(first, chunks), bom, options.onTruncated)
+  yield* options.convertCrlf ? crlfToLf(bytes) : bytes
 }
 
-async function* following(first: Uint8Array, rest: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* prepend(first: Uint8Array, rest: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   yield first
   yield* rest
 }
 
-export async function* withLf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* crlfToLf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   /** Whether a CR at the end of the last chunk is held back until the next chunk shows whether LF follows. */
   let isHeld = false
   for await (const chunk of input) {
@@ -94,38 +94,38 @@ function withoutCr(bytes: Uint8Array): Uint8Array {
 }
 
 /** Converts UTF-16 with a BOM to UTF-8 without one. */
-async function* decoded(
+async function* utf16ToUtf8(
   input: AsyncIterable<Uint8Array>,
-  mark: Exclude<TextMark, 'UTF-8'>,
-  onHalfCharacter: MarkedTextOptions['onHalfCharacter'],
+  bom: Exclude<BomEncoding, 'UTF-8'>,
+  onTruncated: BomTextOptions['onTruncated'],
 ): AsyncGenerator<Uint8Array> {
   /** The first bytes of a character that continues in the next chunk. */
   let rest: Uint8Array = new Uint8Array(0)
   let position = 0
   let line = 1
   const problem = (what: string): VltavaError =>
-    new VltavaError('INVALID_RECORD', `Line ${line} of the ${mark} text, byte ${position}: ${what}`)
+    new VltavaError('INVALID_RECORD', `Line ${line} of the ${bom} text, byte ${position}: ${what}`)
   for await (const chunk of input) {
     const bytes = Buffer.concat([rest, chunk])
     const units = bytes.subarray(0, bytes.length - (bytes.length % 2))
-    const text = (mark === 'UTF-16BE' ? Buffer.from(units).swap16() : units).toString('utf16le')
+    const text = (bom === 'UTF-16BE' ? Buffer.from(units).swap16() : units).toString('utf16le')
     const whole = /[\ud800-\udbff]$/.test(text) ? text.slice(0, -1) : text
     // With the u flag, only an unpaired surrogate matches.
-    const faultAt = whole.search(/\p{Surrogate}/u)
-    const right = faultAt < 0 ? whole : whole.slice(0, faultAt)
+    const invalidAt = whole.search(/\p{Surrogate}/u)
+    const valid = invalidAt < 0 ? whole : whole.slice(0, invalidAt)
     // Skip the BOM, which decodes to U+FEFF.
-    yield Buffer.from(position === 0 ? right.slice(1) : right)
-    position += 2 * right.length
-    line += right.split('\n').length - 1
-    if (faultAt >= 0)
+    yield Buffer.from(position === 0 ? valid.slice(1) : valid)
+    position += 2 * valid.length
+    line += valid.split('\n').length - 1
+    if (invalidAt >= 0)
       throw problem('half a character. The lines before it were read; mend it and go on there.')
     rest = bytes.subarray(2 * whole.length)
   }
-  if (rest.length > 0) onHalfCharacter(problem('the text ends within a character, which was left out.'))
+  if (rest.length > 0) onTruncated(problem('the text ends within a character, which was left out.'))
 }
 
 /** Merges leading chunks until the first has the three bytes needed to detect a BOM. */
-async function* startingWhole(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* coalesceStart(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let start: Uint8Array | null = new Uint8Array(0)
   for await (const chunk of input) {
     if (start === null) {

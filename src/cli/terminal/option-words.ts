@@ -1,6 +1,6 @@
 // Rewrites client API option names in error messages to the matching CLI flags.
 
-const WORDS: readonly (readonly [RegExp, string])[] = [
+const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/\b(?:deliveryTimeoutMs|maxBlockMs)\b/g, '--delivery-timeout'],
   [
     /Seek to another offset, or set autoOffsetReset to "earliest" or "latest"\./g,
@@ -14,6 +14,6 @@ const WORDS: readonly (readonly [RegExp, string])[] = [
   [/^(?:admin\.)?(?:users|acls|quotas|tokens)\.\w+: /, ''],
 ]
 
-export function inOptionWords(message: string): string {
-  return WORDS.reduce((text, [pattern, option]) => text.replace(pattern, option), message)
+export function withFlagNames(message: string): string {
+  return REPLACEMENTS.reduce((text, [pattern, option]) => text.replace(pattern, option), message)
 }

@@ -3,7 +3,7 @@ import { UsageError } from './terminal.ts'
 import { parseInteger } from './text-options.ts'
 
 /** Parses "orders/3" into a topic and a partition. @throws UsageError */
-export function partitionNameOf(name: string): { readonly topic: string; readonly partition: number } {
+export function parsePartitionName(name: string): { readonly topic: string; readonly partition: number } {
   const at = name.lastIndexOf('/')
   if (at < 1) {
     throw new UsageError(`name the partition as topic/number, such as orders/0, got ${JSON.stringify(name)}`)

@@ -21,9 +21,9 @@ export async function readPassword(file: SecretFile, terminal: Terminal): Promis
   const [line = '', ...more] = (await readText(file, terminal))
     .split(/[\r\n]/)
     .filter((one) => one.trim() !== '')
-  if (more.length > 0) throw unusable(file, 'has several lines; keep only the password')
+  if (more.length > 0) throw invalidFile(file, 'has several lines; keep only the password')
   // cmd.exe appends a space in `echo secret > file`. Reject rather than guess, which could set an unintended password.
-  if (line !== line.trim()) throw unusable(file, 'has a blank before or behind the password; remove it')
+  if (line !== line.trim()) throw invalidFile(file, 'has a blank before or behind the password; remove it')
   return line
 }
 
@@ -34,28 +34,28 @@ export async function readToken(file: SecretFile, terminal: Terminal): Promise<s
   const token = text.replace(/^bearer\s/i, '').replaceAll(/\s/g, '')
   // The bearer token syntax of RFC 6750, section 2.1.
   if (!/^[\w.~+/-]+=*$/.test(token))
-    throw unusable(file, 'has characters that no token has; keep only the token')
+    throw invalidFile(file, 'has characters that no token has; keep only the token')
   return token
 }
 
 /** A random 192-bit password that needs no quoting in a shell or a Kafka client config. */
-export function drawPassword(): string {
+export function randomPassword(): string {
   return randomBytes(24).toString('hex')
 }
 
 /** Shells do not expand ~ in --password-file=~/secret. */
-export function withHome(path: string): string {
+export function expandHome(path: string): string {
   return path.replace(/^~(?=[/\\])/, homedir)
 }
 
 async function readText(file: SecretFile, terminal: Terminal): Promise<string> {
   const bytes = await readBytes(file, terminal)
   if (bytes.length > FILE_MAX_BYTES)
-    throw unusable(file, `has more than ${FILE_MAX_BYTES} bytes; name a file of one line`)
+    throw invalidFile(file, `has more than ${FILE_MAX_BYTES} bytes; name a file of one line`)
   const text = decodeText(bytes)
-  if (text.trim() === '') throw unusable(file, 'is empty')
+  if (text.trim() === '') throw invalidFile(file, 'is empty')
   if (/[^\P{Cc}\r\n\t]|\ufffd/u.test(text))
-    throw unusable(file, 'is no text in UTF-8 or UTF-16; save it as UTF-8')
+    throw invalidFile(file, 'is no text in UTF-8 or UTF-16; save it as UTF-8')
   return text
 }
 
@@ -75,6 +75,6 @@ async function readBytes({ path, source }: SecretFile, terminal: Terminal): Prom
   }
 }
 
-function unusable({ path, source }: SecretFile, problem: string): UsageError {
+function invalidFile({ path, source }: SecretFile, problem: string): UsageError {
   return new UsageError(`${source}: ${path ?? 'standard input'} ${problem}`)
 }

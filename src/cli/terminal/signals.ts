@@ -3,24 +3,24 @@ import { closeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
 /** Besides Ctrl-C and kill: Ctrl-\, process supervisors, host power failure, and Ctrl-Break on Windows. */
-const STOPS = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR2', 'SIGPWR', 'SIGBREAK'] as const
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR2', 'SIGPWR', 'SIGBREAK'] as const
 /** npm forwards Ctrl-C to a child that already got it from the terminal, so repeats within this window count as one signal. */
 const SAME_SIGNAL_MS = 500
 
 /** Disables the immediate exit on a second signal. The listener is called for each signal that is ignored. */
-export type StopInOrder = (onIgnored: (signal: string) => void) => void
+export type RequireGracefulStop = (onIgnored: (signal: string) => void) => void
 
 export interface SignalSource {
   readonly listen: (signal: string, listener: () => void) => void
-  readonly exitAtOnce: () => void
+  readonly exitNow: () => void
   readonly nowMs: () => number
   /** Whether the process is attached to a terminal, i.e. not running under nohup. */
   readonly hasTerminal: boolean
 }
 
 /** Aborts the controller on the first termination signal. A second signal exits immediately, unless that is disabled. */
-export function listenForSignals(controller: AbortController, source: SignalSource): StopInOrder {
-  const { listen, exitAtOnce, nowMs, hasTerminal } = source
+export function listenForSignals(controller: AbortController, source: SignalSource): RequireGracefulStop {
+  const { listen, exitNow, nowMs, hasTerminal } = source
   let first = { signal: '', atMs: 0 }
   let onIgnored: ((signal: string) => void) | null = null
   const stop = (signal: string): void => {
@@ -28,9 +28,9 @@ export function listenForSignals(controller: AbortController, source: SignalSour
       first = { signal, atMs: nowMs() }
       controller.abort()
     } else if (onIgnored !== null) onIgnored(signal)
-    else if (signal !== first.signal || nowMs() - first.atMs > SAME_SIGNAL_MS) exitAtOnce()
+    else if (signal !== first.signal || nowMs() - first.atMs > SAME_SIGNAL_MS) exitNow()
   }
-  for (const signal of STOPS) listen(signal, () => stop(signal))
+  for (const signal of STOP_SIGNALS) listen(signal, () => stop(signal))
   listen('SIGHUP', () => {
     // Node resets nohup's SIG_IGN at startup, so detect nohup by the missing terminal. A closing terminal sends SIGHUP twice
     // (shell and kernel), so it never counts as a second signal.
@@ -45,10 +45,10 @@ export function listenForSignals(controller: AbortController, source: SignalSour
 /** The signals of the real process. */
 export function processSignals(exitCode: number): SignalSource {
   const terminals = [0, 1, 2].filter((fd) => isatty(fd))
-  process.on('exit', () => leaveClosed(terminals))
+  process.on('exit', () => closeDeadTerminals(terminals))
   return {
     listen: (signal, listener) => void process.on(signal, listener),
-    exitAtOnce: () => process.exit(exitCode),
+    exitNow: () => process.exit(exitCode),
     nowMs: () => performance.now(),
     // nohup redirects all three streams on Linux, but leaves stdin on the terminal on BSD and macOS.
     hasTerminal: terminals.some((fd) => fd > 0 || process.platform === 'linux'),
@@ -59,6 +59,6 @@ export function processSignals(exitCode: number): SignalSource {
  * At exit Node restores the terminal modes, and aborts if a terminal is gone (ResetStdio in its src/node.cc). It skips closed
  * file descriptors, so close those first.
  */
-function leaveClosed(terminals: readonly number[]): void {
+function closeDeadTerminals(terminals: readonly number[]): void {
   for (const fd of terminals) if (!isatty(fd)) closeSync(fd)
 }

@@ -1,7 +1,7 @@
 // A command's standard streams, environment and signals. Data goes to stdout; all other output goes to stderr.
 import type { Readable, Writable } from 'node:stream'
 import { printable, printableLine } from '../../base/printable.ts'
-import { listenForSignals, processSignals, type StopInOrder } from './signals.ts'
+import { listenForSignals, processSignals, type RequireGracefulStop } from './signals.ts'
 
 export interface Terminal {
   readonly stdin: Readable
@@ -13,7 +13,7 @@ export interface Terminal {
   /** Aborted by a termination signal. A second signal exits immediately, unless `requireGracefulStop` was called. */
   readonly interrupted: AbortSignal
   /** For commands that run nodes: disables the immediate exit on a second signal. */
-  readonly stopInOrder: StopInOrder
+  readonly stopInOrder: RequireGracefulStop
   /** Whether the reader has closed stdout, as in `vltava consume t | head`. */
   isOutputClosed(): boolean
 }
@@ -45,7 +45,7 @@ export function write(stream: Writable, data: string | Uint8Array): Promise<void
 }
 
 /** Reads an environment variable. As in node settings, blank means unset and trailing newlines are stripped. */
-export function variable({ env }: Terminal, name: string): string | undefined {
+export function envVar({ env }: Terminal, name: string): string | undefined {
   return env[name]?.trim() === '' ? undefined : env[name]?.replace(/[\r\n]+$/, '')
 }
 
@@ -84,7 +84,7 @@ export function printJson(terminal: Terminal, value: unknown): void {
  * Whether a stdout error just means that the reader went away: EPIPE from a closed pipe, or EIO from a closed terminal. EIO on a
  * file is a real disk error.
  */
-export function hasReaderGone(code: string | undefined, isTty: boolean): boolean {
+export function isBrokenPipe(code: string | undefined, isTty: boolean): boolean {
   return code === 'EPIPE' || (code === 'EIO' && isTty)
 }
 
@@ -93,7 +93,7 @@ export function processTerminal(): Terminal {
   const controller = new AbortController()
   let outputClosed = false
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (hasReaderGone(error.code, process.stdout.isTTY === true)) outputClosed = true
+    if (isBrokenPipe(error.code, process.stdout.isTTY === true)) outputClosed = true
     else {
       process.stderr.write(`vltava: stdout cannot be written: ${error.message}\n`)
       process.on('exit', () => {

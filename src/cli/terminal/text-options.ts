@@ -74,12 +74,12 @@ export function parseFrom(text: string, nowMs: number, option = '--from'): Start
 /** Parses an integer option. @throws UsageError naming the option, the value and the range. */
 export function parseInteger(
   text: string,
-  rule: { readonly option: string; readonly min: number; readonly max: number },
+  spec: { readonly option: string; readonly min: number; readonly max: number },
 ): number {
   const value = /^-?\d+$/.test(text) ? Number(text) : Number.NaN
-  if (Number.isSafeInteger(value) && value >= rule.min && value <= rule.max) return value
+  if (Number.isSafeInteger(value) && value >= spec.min && value <= spec.max) return value
   throw new UsageError(
-    `${rule.option}: must be an integer from ${rule.min} to ${rule.max}, got ${JSON.stringify(text)}`,
+    `${spec.option}: must be an integer from ${spec.min} to ${spec.max}, got ${JSON.stringify(text)}`,
   )
 }
 
@@ -103,12 +103,12 @@ export function parsePair(text: string, option: string): { readonly name: string
  */
 export function parseDuration(
   text: string,
-  rule: { readonly option: string; readonly minMs: number; readonly maxMs: number },
+  spec: { readonly option: string; readonly minMs: number; readonly maxMs: number },
 ): number {
   const ms = durationMs(text)
-  if (ms !== null && ms >= rule.minMs && ms <= rule.maxMs) return ms
+  if (ms !== null && ms >= spec.minMs && ms <= spec.maxMs) return ms
   throw new UsageError(
-    `${rule.option}: must be a time such as 500ms, 60s, 2m or 1h, from ${rule.minMs / 1_000} s to ${rule.maxMs / 1_000} s, got ${JSON.stringify(text)}`,
+    `${spec.option}: must be a time such as 500ms, 60s, 2m or 1h, from ${spec.minMs / 1_000} s to ${spec.maxMs / 1_000} s, got ${JSON.stringify(text)}`,
   )
 }
 

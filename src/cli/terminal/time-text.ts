@@ -25,16 +25,16 @@ const DATE_TIME =
  */
 export function parseTime(text: string, nowMs: number): number | null {
   const given = text.trim()
-  if (/^\d+$/.test(given)) return sinceEpochMs(given)
+  if (/^\d+$/.test(given)) return parseUnixTime(given)
   const agoMs = durationMs(given)
   return agoMs === null ? dateTimeMs(given) : Math.max(0, nowMs - agoMs)
 }
 
 /** Parses a Unix timestamp, inferring seconds, milliseconds, microseconds or nanoseconds from its magnitude. */
-function sinceEpochMs(digits: string): number | null {
+function parseUnixTime(digits: string): number | null {
   const value = Number(digits)
   // Up to 8 digits are probably a duration without a unit or a date such as 20261210, so reject them, except for 0.
-  if ((value > 0 && digits.length <= 8) || isDateWithoutSigns(digits)) return null
+  if ((value > 0 && digits.length <= 8) || isCompactDate(digits)) return null
   if (value < 1e11) return value * 1_000
   if (value < 1e14) return value
   if (value < 1e17) return Math.floor(value / 1e3)
@@ -42,11 +42,11 @@ function sinceEpochMs(digits: string): number | null {
 }
 
 /** Detects dates such as 202612100930 or 20261210093000, which as timestamps would mean 1976 and 2612. */
-function isDateWithoutSigns(digits: string): boolean {
+function isCompactDate(digits: string): boolean {
   const match = /^((?:19|20)\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:(\d\d)(?:\d{3})?)?$/.exec(digits)
   if (match === null) return false
   const [, year, month, day, hour, minute, second = '0'] = match
-  return isOnCalendar([year, month, day, hour, minute, second].map(Number) as DateParts)
+  return isValidDate([year, month, day, hour, minute, second].map(Number) as DateParts)
 }
 
 /** Parses a duration such as `90s`, `1.5h`, `1h30m` or `2d` into milliseconds; null if it is invalid. */
@@ -63,7 +63,7 @@ function dateTimeMs(text: string): number | null {
   if (match === null) return null
   const [, year, , month, day, hour = '0', minute = '0', second = '0', fraction = '', zone] = match
   const parts = [year, month, day, hour, minute, second].map(Number) as DateParts
-  if (!isOnCalendar(parts)) return null
+  if (!isValidDate(parts)) return null
   const milliseconds = Number(fraction.slice(0, 3).padEnd(3, '0'))
   const [y, mo, d, h, mi, s] = parts
   if (zone === undefined) return nonNegative(new Date(y, mo - 1, d, h, mi, s, milliseconds).getTime())
@@ -71,7 +71,7 @@ function dateTimeMs(text: string): number | null {
 }
 
 /** Without this check `Date` would turn 30 February into 2 March. */
-function isOnCalendar([year, month, day, hour, minute, second]: DateParts): boolean {
+function isValidDate([year, month, day, hour, minute, second]: DateParts): boolean {
   if (month < 1 || month > 12 || hour > 23 || minute > 59 || second > 59) return false
   return day >= 1 && day <= new Date(Date.UTC(year, month, 0)).getUTCDate()
 }

@@ -5,8 +5,8 @@ import type { Command } from 'commander'
 import { listEntries } from '../../base/text-list.ts'
 import type { ClientTls } from '../../client/node.ts'
 import type { TlsFiles } from '../../server/security/tls-files.ts'
-import { withHome } from './secret-file.ts'
-import { type Terminal, variable, wallMs } from './terminal.ts'
+import { expandHome } from './secret-file.ts'
+import { envVar, type Terminal, wallMs } from './terminal.ts'
 
 /** The default data directory of a local cluster. */
 export const DEFAULT_DATA_DIR = './.vltava'
@@ -31,17 +31,17 @@ export function localCaFileOf(dataDir: string): string {
 }
 
 /** The client's TLS config from the options, environment or local cluster. If undefined, the URL scheme decides. */
-export async function tlsOf(
+export async function resolveTls(
   options: TlsOptions,
   terminal: Terminal,
   bootstrap: string,
 ): Promise<ClientTls | undefined> {
   const paths = {
-    ca: options.ca ?? variable(terminal, 'VLTAVA_CA') ?? localAuthorityFor(bootstrap, DEFAULT_DATA_DIR),
-    cert: options.tlsCert ?? variable(terminal, 'VLTAVA_TLS_CERT') ?? null,
-    key: options.tlsKey ?? variable(terminal, 'VLTAVA_TLS_KEY') ?? null,
+    ca: options.ca ?? envVar(terminal, 'VLTAVA_CA') ?? localAuthorityFor(bootstrap, DEFAULT_DATA_DIR),
+    cert: options.tlsCert ?? envVar(terminal, 'VLTAVA_TLS_CERT') ?? null,
+    key: options.tlsKey ?? envVar(terminal, 'VLTAVA_TLS_KEY') ?? null,
   }
-  const servername = options.tlsServername ?? variable(terminal, 'VLTAVA_TLS_SERVERNAME')
+  const servername = options.tlsServername ?? envVar(terminal, 'VLTAVA_TLS_SERVERNAME')
   if (servername !== undefined) return { ...(await readClientTls(paths)), servername }
   return Object.values(paths).every((path) => path === null) ? undefined : await readClientTls(paths)
 }
@@ -49,7 +49,7 @@ export async function tlsOf(
 /** @throws VltavaError INVALID_ARGUMENT that names the option and the file */
 export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promise<ClientTls> {
   const files: TlsFiles = {
-    paths: { ca: ca && withHome(ca), cert: cert && withHome(cert), key: key && withHome(key) },
+    paths: { ca: ca && expandHome(ca), cert: cert && expandHome(cert), key: key && expandHome(key) },
     names: { ca: '--ca', cert: '--tls-cert', key: '--tls-key' },
     code: 'INVALID_ARGUMENT',
   }

@@ -6,7 +6,7 @@ const CHECK_INTERVAL_MS = 1_000
 const NOTICE_AFTER_MS = 10_000
 
 /** While a producer is stalled, prints the reason every NOTICE_AFTER_MS. */
-export class WaitNotice {
+export class StallNotice {
   readonly #timer: NodeJS.Timeout
   #nextMs = NOTICE_AFTER_MS
 

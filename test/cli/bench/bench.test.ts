@@ -2,7 +2,7 @@ import { Readable, Writable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runLatency } from '../../../src/cli/bench/bench-runs.ts'
 import { BenchValues } from '../../../src/cli/bench/bench-values.ts'
-import { Tally } from '../../../src/cli/bench/tally.ts'
+import { BenchStats } from '../../../src/cli/bench/tally.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
@@ -148,7 +148,7 @@ describe('vltava bench', () => {
     consumer.pause()
     const load = { records: 3, durationMs: Infinity, sizeBytes: 16, rate: null }
     const writing = { topic: 'silent', load, values: new BenchValues(16), producers: [client.producer()] }
-    await expect(runLatency(writing, { consumer, tally: new Tally(), silenceMaxMs: 0 })).rejects.toThrow(
+    await expect(runLatency(writing, { consumer, stats: new BenchStats(), silenceMaxMs: 0 })).rejects.toThrow(
       '3 records did not reach',
     )
   })

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { type Due, dueRecords, type Load } from '../../../src/cli/bench/load.ts'
+import { type DueRecords, dueRecords, type Load } from '../../../src/cli/bench/load.ts'
 
 const ENDLESS: Load = { records: Infinity, durationMs: Infinity, sizeBytes: 100, rate: null }
 
 /** @param costsMs the time that the sender needs for each step */
-async function stepsOf(load: Partial<Load>, costsMs: readonly number[] = []): Promise<readonly Due[]> {
+async function stepsOf(load: Partial<Load>, costsMs: readonly number[] = []): Promise<readonly DueRecords[]> {
   let nowMs = 0
   const pause = async (ms: number): Promise<void> => {
     nowMs += ms
   }
-  const steps: Due[] = []
+  const steps: DueRecords[] = []
   for await (const due of dueRecords({ ...ENDLESS, ...load }, { nowMs: () => nowMs, pause })) {
     expect(due.firstMs + (due.count - 1) * due.gapMs).toBeLessThanOrEqual(nowMs)
     nowMs += costsMs[steps.length] ?? 0

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { explainingAccess } from '../../../src/cli/log/log-access.ts'
+import { withFileErrors } from '../../../src/cli/log/log-access.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import { type Terminal, UsageError } from '../../../src/cli/terminal/terminal.ts'
 import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
@@ -257,7 +257,7 @@ describe('vltava log verify', () => {
 
   it.each(['EACCES', 'EPERM'])('%s at a file -> exit 2 with its name and what to do', async (code) => {
     const denied = Object.assign(new Error(`${code}: denied`), { code, path: '/data/x/leader-epochs' })
-    const reading = explainingAccess('/data', () => Promise.reject(denied))
+    const reading = withFileErrors('/data', () => Promise.reject(denied))
     await expect(reading).rejects.toThrow(
       new UsageError(
         '/data/x/leader-epochs: may not be read by this user; run the command as the user of the node',
@@ -267,7 +267,7 @@ describe('vltava log verify', () => {
 
   it('another error of the disk -> passed on as it is', async () => {
     const broken = Object.assign(new Error('EIO: i/o error'), { code: 'EIO' })
-    await expect(explainingAccess('/data', () => Promise.reject(broken))).rejects.toBe(broken)
+    await expect(withFileErrors('/data', () => Promise.reject(broken))).rejects.toBe(broken)
   })
 
   it('an interrupt -> exit 130', async () => {

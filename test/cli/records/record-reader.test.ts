@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import { recordToJson } from '../../../src/cli/records/record-json.ts'
-import { type ReaderOptions, type ReadRecord, recordReader } from '../../../src/cli/records/record-reader.ts'
+import { type InputRecord, type ReaderOptions, recordReader } from '../../../src/cli/records/record-reader.ts'
 
 const PLAIN: ReaderOptions = {
   ...{ isJson: false, delimiter: Buffer.from('\n'), key: null, keySeparator: null },
   ...{ headers: [], emptyIsNull: false },
 }
 
-async function read(text: string, options: Partial<ReaderOptions> = {}): Promise<readonly ReadRecord[]> {
+async function read(text: string, options: Partial<ReaderOptions> = {}): Promise<readonly InputRecord[]> {
   const source = async function* (): AsyncGenerator<Uint8Array> {
     yield Buffer.from(text)
   }
-  const records: ReadRecord[] = []
+  const records: InputRecord[] = []
   for await (const some of recordReader({ ...PLAIN, ...options })(source())) records.push(...some)
   return records
 }

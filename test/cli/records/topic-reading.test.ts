@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Reading, readTopics, type TopicConsumer } from '../../../src/cli/records/topic-reading.ts'
+import { type ReadOptions, readTopics, type TopicConsumer } from '../../../src/cli/records/topic-reading.ts'
 import type { StartPosition } from '../../../src/client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 import type { ConsumerBatch } from '../../../src/client/consumer/consumer.ts'
@@ -31,9 +31,12 @@ function busyTopic(start: StartPosition): TopicConsumer {
   }
 }
 
-function readingOf(options: Partial<Reading>): { readonly reading: Reading; readonly offsets: number[] } {
+function readingOf(options: Partial<ReadOptions>): {
+  readonly reading: ReadOptions
+  readonly offsets: number[]
+} {
   const offsets: number[] = []
-  const reading: Reading = {
+  const reading: ReadOptions = {
     ...{ from: 'beginning', exitAtEnd: true, quota: { left: Number.POSITIVE_INFINITY } },
     print: (records) => {
       offsets.push(...records.map(({ offset }) => offset))

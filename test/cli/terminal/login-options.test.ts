@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { authOf, type LoginOptions } from '../../../src/cli/terminal/login-options.ts'
+import { type AuthOptions, resolveAuth } from '../../../src/cli/terminal/login-options.ts'
 import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
 import { unknownVariables } from '../../../src/server/setting-names.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
@@ -15,13 +15,11 @@ function file(content: string | Buffer, name = 'secret'): string {
   return join(directory, name)
 }
 
-const auth = (options: LoginOptions, env: Terminal['env'] = {}): ReturnType<typeof authOf> =>
-  authOf(options, { env, interrupted: new AbortController().signal } as Terminal)
+const auth = (options: AuthOptions, env: Terminal['env'] = {}): ReturnType<typeof resolveAuth> =>
+  resolveAuth(options, { env, interrupted: new AbortController().signal } as Terminal)
 
-const tokenSource = async (
-  options: LoginOptions,
-  env: Terminal['env'] = {},
-): Promise<() => Promise<string>> => ((await auth(options, env)) as { token: () => Promise<string> }).token
+const tokenSource = async (options: AuthOptions, env: Terminal['env'] = {}): Promise<() => Promise<string>> =>
+  ((await auth(options, env)) as { token: () => Promise<string> }).token
 
 describe('files with secrets', () => {
   it.each<[string, (text: string) => string | Buffer]>([
@@ -84,7 +82,7 @@ describe('the login of a command', () => {
     expect(await auth({}, env)).toBeNull()
   })
 
-  it.each<[string, LoginOptions, Terminal['env']]>([
+  it.each<[string, AuthOptions, Terminal['env']]>([
     ['others can see arguments', { user: 'a', password: 'hidden' }, {}],
     ['cannot be read (ENOENT', { user: 'a', passwordFile: 'hidden' }, {}],
     ['cannot be read (EISDIR', { tokenFile: directory }, {}],

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { withoutMark } from '../../../src/cli/terminal/marked-text.ts'
+import { stripBom } from '../../../src/cli/terminal/marked-text.ts'
 
 const TEXT = 'příliš\r\nžluťoučký\r\n\u{1f30a}\r'
 
@@ -15,7 +15,7 @@ interface Result {
   readonly problem: string | null
 }
 
-async function read(bytes: Uint8Array, chunkBytes: number, makesLf = true): Promise<Result> {
+async function read(bytes: Uint8Array, chunkBytes: number, convertCrlf = true): Promise<Result> {
   const source = async function* (): AsyncGenerator<Uint8Array> {
     for (let i = 0; i < bytes.length; i += chunkBytes) yield bytes.subarray(i, i + chunkBytes)
   }
@@ -24,15 +24,15 @@ async function read(bytes: Uint8Array, chunkBytes: number, makesLf = true): Prom
   const parts: Uint8Array[] = []
   try {
     const options = {
-      makesLf,
-      onMark: (found: string) => {
+      convertCrlf,
+      onBom: (found: string) => {
         mark = found
       },
-      onHalfCharacter: ({ message }: Error) => {
+      onTruncated: ({ message }: Error) => {
         problem = message
       },
     }
-    for await (const part of withoutMark(source(), options)) parts.push(part)
+    for await (const part of stripBom(source(), options)) parts.push(part)
   } catch (error) {
     problem = (error as Error).message
   }

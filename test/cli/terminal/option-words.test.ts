@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { inOptionWords } from '../../../src/cli/terminal/option-words.ts'
+import { withFlagNames } from '../../../src/cli/terminal/option-words.ts'
 import { parseBootstrap } from '../../../src/client/cluster/bootstrap.ts'
 import { DeliveryHistory } from '../../../src/client/producer/delivery-history.ts'
 
@@ -16,10 +16,10 @@ describe('inOptionWords', () => {
   it('a record that was given up -> names the option of the command, not that of the API', () => {
     const { message } = new DeliveryHistory().timeoutError({ topic: 't', partition: 0 }, 1_000)
     expect(message).toContain('deliveryTimeoutMs')
-    expect(inOptionWords(message)).toContain('within 1000 ms (--delivery-timeout)')
+    expect(withFlagNames(message)).toContain('within 1000 ms (--delivery-timeout)')
   })
 
   it('a wrong address -> the same', () => {
-    expect(inOptionWords(messageOf(() => parseBootstrap('http://x')))).toMatch(/^--bootstrap: /)
+    expect(withFlagNames(messageOf(() => parseBootstrap('http://x')))).toMatch(/^--bootstrap: /)
   })
 })

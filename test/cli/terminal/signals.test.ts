@@ -8,7 +8,7 @@ function signals(options: { readonly hasTerminal: boolean; readonly stopInOrder?
   const seen = { nowMs: 0, exits: 0, ignored: [] as string[] }
   const stopInOrder = listenForSignals(controller, {
     listen: (signal, listener) => void listeners.set(signal, listener),
-    exitAtOnce: () => void seen.exits++,
+    exitNow: () => void seen.exits++,
     nowMs: () => seen.nowMs,
     hasTerminal: options.hasTerminal,
   })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { hasReaderGone } from '../../../src/cli/terminal/terminal.ts'
+import { isBrokenPipe } from '../../../src/cli/terminal/terminal.ts'
 
 describe('a write to stdout that fails', () => {
   it.each([
@@ -9,6 +9,6 @@ describe('a write to stdout that fails', () => {
     ['ENOSPC', false, false],
     ['ENOSPC', true, false],
   ])('%s, on a terminal: %s -> the reader has gone: %s', (code, isTty, expected) => {
-    expect(hasReaderGone(code, isTty)).toBe(expected)
+    expect(isBrokenPipe(code, isTty)).toBe(expected)
   })
 })
