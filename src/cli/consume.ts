@@ -6,7 +6,7 @@ import type { StartPosition as ClientPosition } from '../client/cluster/start-po
 import type { ConsumerRecord } from '../client/common/records.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
 import type { ReadFrom } from '../client/reads/replica-choice.ts'
-import { GroupReader } from './records/group-reading.ts'
+import { GroupReader } from './records/group-reader.ts'
 import {
   PLACEHOLDER_HELP,
   parseFormat,
@@ -16,7 +16,7 @@ import {
 } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
 import { parseTokenOption, whenCommitted } from './records/tokens.ts'
-import { readTopics } from './records/topic-reading.ts'
+import { readTopics } from './records/topic-reader.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import {
   EXIT,

@@ -12,7 +12,7 @@ import { LocalCluster } from './local/local-cluster.ts'
 import { RecordSplitter } from './records/record-splitter.ts'
 import { STORIES, storyList, storyNamed } from './stories/catalog.ts'
 import type { Story } from './stories/story.ts'
-import { stripBom } from './terminal/marked-text.ts'
+import { stripBom } from './terminal/bom-text.ts'
 import { byteSize, count, plural, seconds } from './terminal/output.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 

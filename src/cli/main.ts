@@ -6,7 +6,7 @@ import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMANDS } from './commands.ts'
 import { commandName } from './terminal/command-entry.ts'
-import { withFlagNames } from './terminal/option-words.ts'
+import { withFlagNames } from './terminal/flag-names.ts'
 import {
   EXIT,
   processTerminal,

@@ -8,11 +8,11 @@ import type { Producer } from '../client/producer/producer.ts'
 import type { VltavaError } from '../model/errors.ts'
 import type { CompressionType } from '../record/batch-format.ts'
 import { expectsLf, withLineEndWarning } from './records/line-ends.ts'
+import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
-import { ProduceRun } from './records/sending.ts'
 import { parseTokenOption, TokenBuilder } from './records/tokens.ts'
+import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/marked-text.ts'
 import { type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,

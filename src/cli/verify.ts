@@ -9,7 +9,7 @@ import { type CheckedHistory, checkHistory, type HistoryStatistics } from '../hi
 import { CHECK_NAMES, CHECKS, type CheckName, type Finding } from '../history/finding.ts'
 import { type HistoryFile, HistoryParser } from '../history/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
-import { stripBom } from './terminal/marked-text.ts'
+import { stripBom } from './terminal/bom-text.ts'
 import { columns, count, plural, seconds } from './terminal/output.ts'
 import {
   EXIT,

@@ -6,7 +6,7 @@ import type { AccessChanged, AccessContext, AuthorizerConfig } from '../metadata
 import { decideCreateAcls, decideDeleteAcls } from '../metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../metadata/security/decide-quotas.ts'
 import { decideAlterUser } from '../metadata/security/decide-user.ts'
-import { Paginator } from '../metadata/security/pages.ts'
+import { Paginator } from '../metadata/security/paginator.ts'
 import { aclMatcher } from '../model/acl-filter.ts'
 import { listedQuotaValues, quotaMatcher } from '../model/quotas.ts'
 import { listingOf } from '../model/users.ts'

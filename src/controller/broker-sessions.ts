@@ -4,7 +4,7 @@
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
-import { BrokerHealth, type HealthReport } from '../metadata/broker-conditions.ts'
+import { BrokerHealth, type HealthReport } from '../metadata/broker-health.ts'
 import { BrokerLiveness, type ExpiredBroker, type LivenessSettings } from '../metadata/broker-liveness.ts'
 import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
 import type { ContactState } from '../metadata/decisions/decide-broker-removal.ts'

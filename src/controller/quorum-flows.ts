@@ -16,8 +16,8 @@ import { SchemaError } from '../schema/schema.ts'
 import { peerIdentity } from './broker-flows.ts'
 import type { Controller } from './controller.ts'
 import type { RaftDriver } from './raft-driver.ts'
+import { transferError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
-import { transferError } from './refusals.ts'
 
 /** Polling interval while waiting for a leadership transfer. */
 const TRANSFER_POLL_MS = 5

@@ -59,7 +59,7 @@ export interface Entry {
 }
 export type VoterKey = Infer<typeof voterKeySchema>
 
-const entrySchema: Schema<Entry> = omitNullVoters(
+const entrySchema: Schema<Entry> = absentWhereNull(
   struct({
     /** Starts at 1, without gaps. */
     index: integer(1, Number.MAX_SAFE_INTEGER),
@@ -74,7 +74,7 @@ const entrySchema: Schema<Entry> = omitNullVoters(
 type WireEntry = Omit<Entry, 'voters'> & { readonly voters: readonly VoterKey[] | null }
 
 /** Maps `voters: null` on the wire to an absent property in memory, since few entries change the voters. */
-function omitNullVoters(schema: Schema<WireEntry>): Schema<Entry> {
+function absentWhereNull(schema: Schema<WireEntry>): Schema<Entry> {
   return {
     encode: (entry) => schema.encode({ ...entry, voters: entry.voters ?? null }),
     decode(wire, path) {

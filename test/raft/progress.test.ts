@@ -97,7 +97,7 @@ describe('Progress', () => {
     expect(progress.paused).toBe(true)
   })
 
-  it('lacksCommit: the follower learns as far as what was sent reaches', () => {
+  it('needsCommitUpdate: the follower learns as far as what was sent reaches', () => {
     const progress = replicating(3)
     expect(progress.needsCommitUpdate(9)).toBe(true)
     progress.onAppendSent(3, 9)

@@ -44,7 +44,7 @@ describe('RaftLog', () => {
     expect(new RaftLog([]).isUpToDate({ index: 0, term: 0 })).toBe(true)
   })
 
-  it('lastAtMost: any log and bound -> as by looking from the end', () => {
+  it('findConflictByTerm: any log and bound -> as by looking from the end', () => {
     fc.assert(
       fc.property(
         termsArbitrary,
@@ -190,7 +190,7 @@ describe('RaftLog with a snapshot', () => {
     expect(() => applied().compact(snapshotAt(5, 2), 0)).toThrow(AssertionError)
   })
 
-  it('lastAtMost: below what is kept -> the bound itself, which no entry contradicts', () => {
+  it('findConflictByTerm: below what is kept -> the bound itself, which no entry contradicts', () => {
     const log = applied()
     log.compact(snapshotAt(5, 3), 1)
     expect(log.findConflictByTerm({ index: 2, term: 9 })).toEqual({ index: 2, term: 9 })

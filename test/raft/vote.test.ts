@@ -19,7 +19,7 @@ function followerOf2(options: LoneNodeOptions = {}): LoneNode {
   return node
 }
 
-describe('answerVote', () => {
+describe('handleVote', () => {
   it('RAFT-01: granted -> the answer waits until term and vote are durable', () => {
     const node = new LoneNode()
     node.step(vote({ from: 2, term: 5 }))
@@ -126,7 +126,7 @@ describe('answerVote', () => {
   })
 })
 
-describe('answerPreVote', () => {
+describe('handlePreVote', () => {
   it('RAFT-11: granted -> term and vote stay, nothing is written, and the answer carries the future term', () => {
     const node = new LoneNode({ hardState: { term: 2, votedFor: 3 } })
     node.step(preVote({ term: 6, campaignTerm: 7 }))

@@ -17,7 +17,7 @@ describe('FollowerProgress', () => {
     expect(progress.countedOffset).toBe(8)
   })
 
-  it('seenInBrokerEpoch: a newer run -> offsets unknown again; the same or an older one -> no change', () => {
+  it('updateBrokerEpoch: a newer run -> offsets unknown again; the same or an older one -> no change', () => {
     const progress = new FollowerProgress(2, never)
     progress.updateBrokerEpoch(5)
     progress.fetched({ fetchOffset: 8, flushedOffset: 8 }, { logEndOffset: 10, nowMs: 1 })
@@ -57,7 +57,7 @@ describe('FollowerProgress', () => {
     expect(progress.hasBeenCaughtUp({ logEndOffset: 105, nowMs: 100 }, 100)).toBe(true)
   })
 
-  it('leaderAppends: had all until now -> lags from now on; was behind -> no change', () => {
+  it('beforeLeaderAppend: had all until now -> lags from now on; was behind -> no change', () => {
     const idle = new FollowerProgress(2, 0)
     idle.fetched({ fetchOffset: 5, flushedOffset: 5 }, { logEndOffset: 5, nowMs: 10 })
     idle.beforeLeaderAppend({ logEndOffset: 5, nowMs: 90_000 })

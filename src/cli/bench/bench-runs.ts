@@ -4,12 +4,12 @@ import type { OnSettled } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { readTopics } from '../records/topic-reading.ts'
+import { readTopics } from '../records/topic-reader.ts'
 import { plural } from '../terminal/output.ts'
 import type { Limits } from './bench-options.ts'
+import type { BenchStats } from './bench-stats.ts'
 import type { BenchValues } from './bench-values.ts'
 import { dueRecords, type Load } from './load.ts'
-import type { BenchStats } from './tally.ts'
 
 /** Stop waiting after this long without receiving a record, since records sent with acks 0 or 1 may be lost. */
 const SILENCE_MAX_MS = 30_000

@@ -7,9 +7,9 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { withBootstrap, withClient } from '../terminal/client-options.ts'
 import { byteSize, count, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
+import { StallNotice } from '../terminal/stall-notice.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { COMPRESSION_OPTION } from '../terminal/text-options.ts'
-import { StallNotice } from '../terminal/wait-notice.ts'
 import {
   type BenchOptions,
   DEFAULT_DURATION,
@@ -20,9 +20,9 @@ import {
   type WriteOptions,
 } from './bench-options.ts'
 import { runConsume, runLatency, runProduce } from './bench-runs.ts'
+import { BenchStats, liveText, reportText } from './bench-stats.ts'
 import { DEFAULT_PARTITIONS, prepareTopic } from './bench-topic.ts'
 import { BenchValues } from './bench-values.ts'
-import { BenchStats, liveText, reportText } from './tally.ts'
 
 interface Call<Options> {
   readonly topic: string

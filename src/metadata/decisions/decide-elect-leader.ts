@@ -4,7 +4,7 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
-import type { BrokerHealth } from '../broker-conditions.ts'
+import type { BrokerHealth } from '../broker-health.ts'
 import {
   type ClusterImage,
   isActive,

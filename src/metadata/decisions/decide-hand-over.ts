@@ -1,7 +1,7 @@
 // Replaces a live leader that cannot commit, because its disk is full or it cannot reach enough followers. Leadership moves only
 // to an eligible replica that can commit, so it does not flap while conditions stay the same.
 import type { NodeId } from '../../model/ids.ts'
-import type { BrokerHealth } from '../broker-conditions.ts'
+import type { BrokerHealth } from '../broker-health.ts'
 import { type ClusterImage, isEligible, type PartitionImage, votersOf } from '../cluster-image.ts'
 import { minIsrsOf } from '../eligible-replicas.ts'
 import type { MetadataRecord } from '../metadata-records.ts'

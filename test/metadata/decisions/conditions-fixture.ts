@@ -1,4 +1,4 @@
-import { BrokerHealth, type HealthReport } from '../../../src/metadata/broker-conditions.ts'
+import { BrokerHealth, type HealthReport } from '../../../src/metadata/broker-health.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 
 /** The brokers' own reports, by their ids. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { BrokerHealth } from '../../../src/metadata/broker-conditions.ts'
+import { BrokerHealth } from '../../../src/metadata/broker-health.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import {
   decideElectLeaders,

@@ -5,7 +5,7 @@ import { checkMetadataVersion, downgradeRecords, recordsAt } from '../../../src/
 import { decideCreateAcls, decideDeleteAcls } from '../../../src/metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../../../src/metadata/security/decide-quotas.ts'
 import { decideAlterUser, type UserChange } from '../../../src/metadata/security/decide-user.ts'
-import { Paginator } from '../../../src/metadata/security/pages.ts'
+import { Paginator } from '../../../src/metadata/security/paginator.ts'
 import { snapshotRecordSchema } from '../../../src/metadata/snapshot-records.ts'
 import type { AclQuery } from '../../../src/model/acl-filter.ts'
 import type { Acl } from '../../../src/model/acls.ts'

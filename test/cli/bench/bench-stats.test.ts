@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { BenchStats, reportText } from '../../../src/cli/bench/tally.ts'
+import { BenchStats, reportText } from '../../../src/cli/bench/bench-stats.ts'
 
 it('the report of a benchmark: a few slow records -> in the percentiles and in the histogram', () => {
   const tally = new BenchStats()

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { withFlagNames } from '../../../src/cli/terminal/option-words.ts'
+import { withFlagNames } from '../../../src/cli/terminal/flag-names.ts'
 import { parseBootstrap } from '../../../src/client/cluster/bootstrap.ts'
 import { DeliveryHistory } from '../../../src/client/producer/delivery-history.ts'
 
@@ -12,7 +12,7 @@ function messageOf(action: () => unknown): string {
   throw new Error('it threw nothing')
 }
 
-describe('inOptionWords', () => {
+describe('withFlagNames', () => {
   it('a record that was given up -> names the option of the command, not that of the API', () => {
     const { message } = new DeliveryHistory().timeoutError({ topic: 't', partition: 0 }, 1_000)
     expect(message).toContain('deliveryTimeoutMs')

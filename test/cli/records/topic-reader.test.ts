@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type ReadOptions, readTopics, type TopicConsumer } from '../../../src/cli/records/topic-reading.ts'
+import { type ReadOptions, readTopics, type TopicConsumer } from '../../../src/cli/records/topic-reader.ts'
 import type { StartPosition } from '../../../src/client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 import type { ConsumerBatch } from '../../../src/client/consumer/consumer.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { stripBom } from '../../../src/cli/terminal/marked-text.ts'
+import { stripBom } from '../../../src/cli/terminal/bom-text.ts'
 
 const TEXT = 'příliš\r\nžluťoučký\r\n\u{1f30a}\r'
 
@@ -39,7 +39,7 @@ async function read(bytes: Uint8Array, chunkBytes: number, convertCrlf = true): 
   return { text: Buffer.concat(parts), mark, problem }
 }
 
-describe('withoutMark', () => {
+describe('stripBom', () => {
   const expected = TEXT.replaceAll('\r\n', '\n')
 
   it.each([

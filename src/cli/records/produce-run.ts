@@ -3,11 +3,11 @@
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
-import { withFlagNames } from '../terminal/option-words.ts'
+import { withFlagNames } from '../terminal/flag-names.ts'
 import { byteSize, count, plural, seconds } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
+import { StallNotice } from '../terminal/stall-notice.ts'
 import { EXIT, say, type Terminal } from '../terminal/terminal.ts'
-import { StallNotice } from '../terminal/wait-notice.ts'
 import type { InputRecord } from './record-reader.ts'
 import type { TokenBuilder } from './tokens.ts'
 
