@@ -70,18 +70,18 @@ export async function runDemoStory(story: DemoStory): Promise<DemoResult> {
 }
 
 async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult> {
-  const { client, cluster, narrate: tell } = story
+  const { client, cluster, narrate } = story
   await client.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 })
   await workers.start()
   const leaderBefore = await currentLeader(client)
-  tell(
+  narrate(
     `topic "${TOPIC}": 1 partition, 3 replicas, acks=all, fsync before each acknowledgement; broker ${leaderBefore} leads`,
   )
   const acks = new Acknowledgements()
   const startMs = performance.now()
   const killed = delay(KILL_AFTER_MS, undefined, { signal: story.signal }).then(() => {
     cluster.signal(leaderBefore, 'SIGKILL')
-    tell(
+    narrate(
       `SIGKILL to broker ${leaderBefore}, the leader, after ${count(acks.numbers.size)} acknowledged records`,
     )
     return waitForNewLeader(story, leaderBefore)
@@ -91,7 +91,7 @@ async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult>
   )
   const [leaderAfter] = await Promise.all([killed, workerKilled, stream(story, acks)])
   const streamMs = performance.now() - startMs
-  tell(
+  narrate(
     `stream ended: ${count(acks.numbers.size)} records acknowledged, the longest gap was ${seconds(acks.longestGapMs)}`,
   )
   const rejoinMs = await rejoin(story, leaderBefore)
@@ -118,16 +118,13 @@ async function currentLeader(client: Client): Promise<number> {
 }
 
 /** Waits until a different broker is the leader, and returns its id. */
-async function waitForNewLeader(
-  { client, narrate: tell, signal }: DemoStory,
-  previous: number,
-): Promise<number> {
+async function waitForNewLeader({ client, narrate, signal }: DemoStory, previous: number): Promise<number> {
   const startMs = performance.now()
   while (performance.now() - startMs < LEADER_TIMEOUT_MS) {
     signal.throwIfAborted()
     const leader = await currentLeader(client).catch(() => previous)
     if (leader !== previous) {
-      tell(`broker ${leader} leads, ${seconds(performance.now() - startMs)} after the kill`)
+      narrate(`broker ${leader} leads, ${seconds(performance.now() - startMs)} after the kill`)
       return leader
     }
     await delay(20)
@@ -164,7 +161,7 @@ async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgemen
 }
 
 /** Restarts the killed broker and returns how long it took to rejoin the ISR. */
-async function rejoin({ client, cluster, narrate: tell, signal }: DemoStory, id: number): Promise<number> {
+async function rejoin({ client, cluster, narrate, signal }: DemoStory, id: number): Promise<number> {
   const startMs = performance.now()
   cluster.start(id)
   while (performance.now() - startMs < REJOIN_TIMEOUT_MS) {
@@ -172,7 +169,7 @@ async function rejoin({ client, cluster, narrate: tell, signal }: DemoStory, id:
     const topic = await client.admin.describeTopic(TOPIC).catch(() => null)
     if (topic?.partitions[0]?.isr.includes(id) === true) {
       const tookMs = performance.now() - startMs
-      tell(`broker ${id} was started again and is back in the in-sync set after ${seconds(tookMs)}`)
+      narrate(`broker ${id} was started again and is back in the in-sync set after ${seconds(tookMs)}`)
       return tookMs
     }
     await delay(20)
@@ -184,7 +181,7 @@ async function rejoin({ client, cluster, narrate: tell, signal }: DemoStory, id:
 }
 
 async function readBack(
-  { client, narrate: tell }: DemoStory,
+  { client, narrate }: DemoStory,
   acks: Acknowledgements,
 ): Promise<Pick<DemoResult, 'lost' | 'duplicates' | 'reordered'>> {
   const consumer = client.consumer({ topic: TOPIC, from: 'beginning' })
@@ -207,6 +204,6 @@ async function readBack(
   await consumer.close()
   let lost = 0
   for (const number of acks.numbers) if (!seen.has(number)) lost++
-  tell(`read back ${count(end)} records and compared them with the acknowledgements`)
+  narrate(`read back ${count(end)} records and compared them with the acknowledgements`)
   return { lost, duplicates, reordered }
 }

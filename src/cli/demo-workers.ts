@@ -73,13 +73,13 @@ export class DemoWorkers {
 
   /** Waits until the group has committed the log end, then compares the workers' output with the log. */
   async result(): Promise<DemoGroupResult> {
-    const { client, topic, narrate: tell } = this.#options
+    const { client, topic, narrate } = this.#options
     const end = (await client.admin.listOffsets({ topic })).get(0)!.highWatermark
     await this.#until('reach the end', async () => (await this.#describe())?.partitions[0]?.position === end)
     await this.stop()
     let lost = 0
     for (let offset = 0; offset < end; offset++) if (!this.#offsets.has(offset)) lost++
-    tell(`the group has committed offset ${count(end)}; compared the output of its workers with the log`)
+    narrate(`the group has committed offset ${count(end)}; compared the output of its workers with the log`)
     const processed = this.#offsets.size
     return {
       processed,

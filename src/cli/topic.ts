@@ -97,7 +97,7 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
   const configs = Object.fromEntries(
     options.config.map((pair) => parsePair(pair, '--config')).map((pair) => [pair.name, pair.value]),
   )
-  const { created, away: offline } = await withClient(options, terminal, async ({ admin }) => {
+  const { created, offline } = await withClient(options, terminal, async ({ admin }) => {
     const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
     const made = await admin.createTopic({
       name,
@@ -105,7 +105,7 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
       ifNotExists: options.ifNotExists === true,
       ...size,
     })
-    return { created: made, away: await fencedReplicaBrokers(admin, made.replicationFactor + observers) }
+    return { created: made, offline: await fencedReplicaBrokers(admin, made.replicationFactor + observers) }
   })
   if (options.json === true) {
     printJson(terminal, {

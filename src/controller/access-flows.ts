@@ -73,13 +73,13 @@ function readImage({ controller }: AccessFlowsOptions, { timeoutMs }: WithTimeou
  * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
 async function commitChange<Response extends AccessChanged>(
-  { controller: current, clock, rules }: AccessFlowsOptions,
+  { controller: current, clock, rules: authorizer }: AccessFlowsOptions,
   { timeoutMs }: WithTimeout,
   decide: (context: AccessContext) => Decision<Response>,
 ): Promise<{ readonly body: Response }> {
   const controller = current()
   const deadlineMs = clock.monotonicMs() + timeoutMs
-  const body = await controller.runOnce((context) => decide({ ...context, authorizer: rules }), timeoutMs)
+  const body = await controller.runOnce((context) => decide({ ...context, authorizer }), timeoutMs)
   // The change is committed. Wait at most half the remaining time, so that a slow broker cannot cause a request timeout.
   const waitMs = Math.min(APPLIED_WAIT_MS, Math.max(0, deadlineMs - clock.monotonicMs()) / 2)
   await controller.sessions?.whenApplied(body.metadataOffset, waitMs)

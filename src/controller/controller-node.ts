@@ -253,7 +253,7 @@ export class ControllerNode {
       incarnationId,
       directoryId: directory.directoryId,
       url,
-      configuredVoters: voters.map((listed) => listed.nodeId),
+      configuredVoters: voters.map((peer) => peer.nodeId),
       settings,
       connectPeer,
       ...parts,

@@ -35,7 +35,7 @@ export class PendingCommands {
 
   /**
    * Resolves when the entry of this term at the offset is committed.
-   * @throws VltavaError REQUEST_TIMED_OUT, NOT_CONTROLLER; definite only where nothing was proposed
+   * @throws VltavaError REQUEST_TIMED_OUT, NOT_CONTROLLER; the outcome is unknown if records were proposed
    */
   wait({ offset, proposed, timeoutMs }: CommitWait): Promise<void> {
     assert(offset >= (this.#pending.at(-1)?.offset ?? 0), 'commands wait in the order of the log')

@@ -18,7 +18,7 @@ export class PendingReads {
 
   /**
    * Resolves when the read is confirmed.
-   * @throws VltavaError NOT_CONTROLLER, REQUEST_TIMED_OUT; both definite, since a read changes nothing
+   * @throws VltavaError NOT_CONTROLLER, REQUEST_TIMED_OUT; both safe to retry, since a read changes nothing
    */
   wait(read: number, timeoutMs: number): Promise<void> {
     return new Promise((resolve, reject) => {

@@ -70,13 +70,13 @@ export class SnapshotGenerator {
   }
 
   async #make(state: SnapshotState): Promise<void> {
-    const { clock, cpu, files, log, process, onWritten: onMade } = this.#options
+    const { clock, cpu, files, log, process, onWritten } = this.#options
     const id = { index: state.image.metadataOffset, term: state.term }
     try {
       const data = await files.write(id, encodeSnapshot(state, { cpu, wallMs: clock.wallMs() }))
       if (this.#stopped) return
       log.info('metadata-snapshot-made', { ...id, bytes: data.length })
-      onMade({ ...id, data })
+      onWritten({ ...id, data })
     } catch (error) {
       if (this.#stopped) return
       // Not fatal, since the log is still complete. The next snapshot is attempted after the usual interval.

@@ -106,11 +106,11 @@ export class Voter {
 }
 
 function createRaftNode(options: VoterOptions, config: RaftConfig): RaftNode {
-  const { environment, nodeId, directoryId, configuredVoters: listed, formation, stored } = options
+  const { environment, nodeId, directoryId, configuredVoters, formation, stored } = options
   return new RaftNode({
     id: nodeId,
     directoryId,
-    contacts: listed,
+    contacts: configuredVoters,
     voters: formation.voters.map((voter) => ({ id: voter.nodeId, directoryId: voter.directoryId })),
     hardState: stored.hardState,
     snapshot: stored.loaded?.snapshot ?? null,

@@ -42,7 +42,7 @@ const directoryId = text(DIRECTORY_ID_MAX_CHARACTERS)
 export const voterKeySchema = struct({
   /** The node id. */
   id: nodeId,
-  /** The directory id of its disk. */
+  /** The id of the voter's data directory. */
   directoryId,
 })
 const voters = nullable(list(voterKeySchema, VOTERS_ABSOLUTE_MAX))

@@ -28,7 +28,7 @@ export interface Leadership {
 interface CatchUp {
   index: number
   nextIndex: number
-  /** When nextIndex becomes index. */
+  /** When `index` next advances to `nextIndex`. */
   dueMs: number
 }
 

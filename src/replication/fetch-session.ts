@@ -162,9 +162,9 @@ export function newsOf(
   partition: { readonly isAnswered: boolean; readonly told: SentOffsets | null },
   bounds: SentOffsets,
 ): { readonly isOpen: boolean; readonly isHighWatermarkNew: boolean } {
-  const { told, isAnswered } = partition
+  const { told: lastSent, isAnswered: hasResponse } = partition
   return {
-    isOpen: !isAnswered || told?.logStartOffset !== bounds.logStartOffset,
-    isHighWatermarkNew: told?.highWatermark !== bounds.highWatermark,
+    isOpen: !hasResponse || lastSent?.logStartOffset !== bounds.logStartOffset,
+    isHighWatermarkNew: lastSent?.highWatermark !== bounds.highWatermark,
   }
 }

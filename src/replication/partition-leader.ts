@@ -356,7 +356,7 @@ export class PartitionLeader {
     return Math.min(this.#minInsyncReplicas, voters)
   }
 
-  /** The lowest counted offset of the replicas that a record must reach before it is committed. */
+  /** The candidate high watermark: the lowest counted offset among the replicas required for a commit. */
   #minCountedOffset(): Offset {
     let lowest = this.#countedOffset
     for (const follower of this.#followers) {

@@ -129,7 +129,7 @@ export class JsonSplitter {
 
   #break(problem: string): JsonValue {
     this.#isBroken = true
-    const place = { line: this.#valueLine!, element: this.#elements ?? undefined }
-    return { ...place, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT}` }
+    const location = { line: this.#valueLine!, element: this.#elements ?? undefined }
+    return { ...location, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT}` }
   }
 }

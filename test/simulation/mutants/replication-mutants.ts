@@ -38,8 +38,9 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'REP-18',
     edit: {
       file: 'src/replication/isr.ts',
-      text: "return { ...state, kind: 'pending-expand', maximalIsr: wanted, proposal }",
-      replacement: "return { ...state, kind: 'pending-expand', isr: wanted, maximalIsr: wanted, proposal }",
+      text: "return { ...state, kind: 'pending-expand', maximalIsr: proposed, proposal }",
+      replacement:
+        "return { ...state, kind: 'pending-expand', isr: proposed, maximalIsr: proposed, proposal }",
     },
     killer: { kind: 'simulation', expected: /INV-6\b/ },
   },
@@ -50,7 +51,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     edit: {
       file: 'src/replication/isr.ts',
       text: "return { ...state, kind: 'pending-shrink', maximalIsr: state.isr, proposal }",
-      replacement: "return { ...state, kind: 'pending-shrink', maximalIsr: wanted, proposal }",
+      replacement: "return { ...state, kind: 'pending-shrink', maximalIsr: proposed, proposal }",
     },
     killer: { kind: 'simulation', expected: /INV-(5|6|13)\b|REP-20\b/ },
   },
