@@ -111,7 +111,7 @@ export class FetchSession<S> {
 
   /** Call on each fetch request. @returns the partitions that changed since the last request and are not listed in this one. */
   heard(): readonly SessionPartition<S>[] {
-    const changed = [...this.#changedSinceRequest].filter(({ isWatched }) => isWatched)
+    const changed = [...this.#changedSinceRequest].filter((entry) => entry.isWatched)
     this.#changedSinceRequest.clear()
     return changed
   }
