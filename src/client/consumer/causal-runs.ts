@@ -1,5 +1,5 @@
-// Cuts fetched batches into the runs of records that causal order lets pass, and keeps room in the buffer for the records
-// that the others wait for.
+// Splits fetched batches into runs of consecutive records whose causal dependencies are met, and keeps buffer space free for the
+// records that blocked partitions wait for.
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -7,7 +7,7 @@ import type { Offset } from '../../model/ids.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { CausalOrder, type CausalOrderOptions } from './causal-order.ts'
-import { BatchRecords, type BatchRest } from './consumer-batch.ts'
+import { BatchRecords, type BatchSlice } from './consumer-batch.ts'
 import type { ConsumerProblem, ResolvedConsumerOptions } from './consumer-options.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
@@ -20,22 +20,22 @@ export interface CausalRunsOptions {
   readonly onDue: () => void
 }
 
-/** A part of a batch. `rest.nextOffset` is where it ends. */
+/** The deliverable part of a batch. It ends at `slice.nextOffset`. */
 export interface Run {
-  readonly rest: BatchRest
+  readonly slice: BatchSlice
   readonly records: readonly ConsumerRecord[]
 }
 
-/** A batch that was read up to a record that has to wait. */
+/** The saved cursor of a batch that was read up to a blocked record. */
 interface Bookmark {
-  readonly rest: BatchRest
+  readonly slice: BatchSlice
   readonly cursor: BatchRecords
   readonly record: ConsumerRecord | null
-  /** The position of the partition once the run before the record is handed out. */
+  /** The partition's position once the records before the blocked one are delivered. */
   readonly offset: Offset
 }
 
-/** null for a consumer without causal order. */
+/** @returns null unless the `causal` option is set. */
 export function causalRunsOf(
   environment: ClientEnvironment,
   options: Pick<ResolvedConsumerOptions, 'causal' | 'causalWaitMs' | 'maxBufferedBytes' | 'onProblem'>,
@@ -43,77 +43,80 @@ export function causalRunsOf(
 ): CausalRuns | null {
   const { causal, causalWaitMs, maxBufferedBytes, onProblem } = options
   if (!causal) return null
-  const onGaveUp = (problem: ConsumerProblem): void => {
+  const onUnmet = (problem: ConsumerProblem): void => {
     environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
-    // Apart from the loop, so that an error it throws surfaces as an uncaught one. It still runs before the record arrives.
+    // In a microtask, so that an error in the callback is uncaught. It still runs before the record is delivered.
     if (onProblem !== null) queueMicrotask(() => onProblem(problem))
   }
-  const order = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onGaveUp })
+  const order = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onUnmet })
   return new CausalRuns({ environment, order, maxBufferedBytes, onDue })
 }
 
 export class CausalRuns {
   readonly #options: CausalRunsOptions
   readonly #timer: WakeTimer
-  /** Without them, two partitions that answer each other would expand and scan a batch again for each record. */
+  /** Without bookmarks, two interdependent partitions would decompress and rescan a batch for every record. */
   readonly #bookmarks = new Map<PartitionState, Bookmark>()
-  #expandedBytes = 0
+  #decompressedBytes = 0
 
   constructor(options: CausalRunsOptions) {
     this.#options = options
     this.#timer = new WakeTimer(options.environment.clock, options.onDue)
   }
 
-  get gaveUp(): number {
-    return this.#options.order.gaveUp
+  get unmetCount(): number {
+    return this.#options.order.unmetCount
   }
 
   /**
-   * @param open expands the batch.
-   * @returns a run without records when the first one has to wait. It may still pass offsets that compaction has emptied.
+   * @param open decompresses the batch.
+   * @returns an empty run if the first record is blocked. The run may still skip offsets removed by compaction.
    * @throws VltavaError INVALID_RECORD
    */
-  next({ state, batch }: TakenBatch, open: () => BatchRest): Run {
+  next({ state, batch }: TakenBatch, open: () => BatchSlice): Run {
     const { environment, order, maxBufferedBytes } = this.#options
     const { firstOffset } = batch
     const kept = this.#takeBookmark(state)
     const bookmark =
-      kept?.rest.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#begin(open())
-    const { rest, cursor } = bookmark
+      kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#begin(open())
+    const { slice, cursor } = bookmark
     const records: ConsumerRecord[] = []
     let { record } = bookmark
-    // The position first moves up to a record that may wait, because others may depend on the offsets before it.
+    // Advance over a compaction gap before blocking: other partitions may depend on the offsets in the gap.
     let passes = record?.offset === firstOffset && order.admit(state, record, environment.clock.monotonicMs())
     while (passes) {
       records.push(record!)
       record = cursor.next()
-      passes = record !== null && order.isFree(state, record)
+      passes = record !== null && order.isSatisfied(state, record)
     }
     const nextOffset = record?.offset ?? batch.nextOffset
-    const bytes = rest.expanded?.length ?? 0
-    if (record !== null && this.#expandedBytes + bytes <= maxBufferedBytes / 2) {
-      this.#bookmarks.set(state, { rest, cursor, record, offset: nextOffset })
-      this.#expandedBytes += bytes
+    const bytes = slice.decompressed?.length ?? 0
+    if (record !== null && this.#decompressedBytes + bytes <= maxBufferedBytes / 2) {
+      this.#bookmarks.set(state, { slice, cursor, record, offset: nextOffset })
+      this.#decompressedBytes += bytes
     }
-    return { rest: { ...rest, firstOffset, nextOffset }, records }
+    return { slice: { ...slice, firstOffset, nextOffset }, records }
   }
 
-  /** Ends the waits that are over. Call it before a batch is taken. @returns whether any has ended. */
-  review(): boolean {
+  /** Call before taking a batch. @returns whether any partition was unblocked. */
+  checkWaits(): boolean {
     const { order, environment } = this.#options
-    const { size } = order.held
-    if (size > 0) this.#timer.arm(order.review(environment.clock.monotonicMs()))
-    return order.held.size < size
+    const { size } = order.blocked
+    if (size > 0) this.#timer.arm(order.checkWaits(environment.clock.monotonicMs()))
+    return order.blocked.size < size
   }
 
   /**
-   * Call it when no batch can be taken. Fetches get half of the buffer, so waiting partitions give up their batches beyond
-   * the other half, and fetch them again later.
-   * @param maxBufferedBytes the part of the buffer that this subscription has.
+   * Call when no batch can be taken. Fetches need half of the buffer, so blocked partitions drop their batches until the other
+   * half suffices, and refetch them later.
+   * @param maxBufferedBytes this topic's share of the buffer.
    */
-  makeRoom(subscription: SubscriptionState, maxBufferedBytes: number = this.#options.maxBufferedBytes): void {
+  evictBlocked(
+    subscription: SubscriptionState,
+    maxBufferedBytes: number = this.#options.maxBufferedBytes,
+  ): void {
     const { order } = this.#options
-    for (const state of order.held) {
+    for (const state of order.blocked) {
       if (subscription.bufferedBytes <= maxBufferedBytes / 2) return
       if (subscription.partition(state.partition) !== state) continue
       this.#takeBookmark(state)
@@ -121,7 +124,7 @@ export class CausalRuns {
     }
   }
 
-  /** The partition is not read any more. */
+  /** Call when the partition is unassigned. */
   forget(state: PartitionState): void {
     this.#takeBookmark(state)
   }
@@ -130,15 +133,15 @@ export class CausalRuns {
     this.#timer.cancel()
   }
 
-  #begin(rest: BatchRest): Bookmark {
-    const cursor = new BatchRecords(rest, this.#options.environment.cpu)
-    return { rest, cursor, record: cursor.next(), offset: rest.firstOffset }
+  #begin(slice: BatchSlice): Bookmark {
+    const cursor = new BatchRecords(slice, this.#options.environment.cpu)
+    return { slice, cursor, record: cursor.next(), offset: slice.firstOffset }
   }
 
   #takeBookmark(state: PartitionState): Bookmark | undefined {
     const bookmark = this.#bookmarks.get(state)
     this.#bookmarks.delete(state)
-    this.#expandedBytes -= bookmark?.rest.expanded?.length ?? 0
+    this.#decompressedBytes -= bookmark?.slice.decompressed?.length ?? 0
     return bookmark
   }
 }

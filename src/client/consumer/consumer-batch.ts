@@ -1,19 +1,18 @@
-// The records and batches that a consumer hands out.
 import type { Cpu } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { baseOffsetOf, lastOffsetDeltaOf, maxTimestampOf, recordsCountOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 
-/** A fetched batch, from the first offset that was not handed out yet. */
-export interface BatchRest {
+/** The part of a fetched batch that has not been delivered yet. */
+export interface BatchSlice {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** One record batch. */
+  /** One encoded record batch. */
   readonly bytes: Uint8Array
-  /** Its records, if they are compressed in `bytes`. */
-  readonly expanded: Uint8Array | undefined
-  /** The first offset to hand out. */
+  /** The decompressed records; undefined if the batch is not compressed. */
+  readonly decompressed: Uint8Array | undefined
+  /** The first offset to deliver. */
   readonly firstOffset: Offset
   readonly nextOffset: Offset
   readonly leaderEpoch: LeaderEpoch
@@ -21,25 +20,25 @@ export interface BatchRest {
   readonly highWatermark: Offset
 }
 
-/** Reads the records of one batch, one at a time. */
+/** Decodes the records of one batch, one at a time. */
 export class BatchRecords {
-  readonly #rest: BatchRest
+  readonly #slice: BatchSlice
   readonly #cpu: Cpu
   readonly #cursor: RecordCursor
 
   /** @throws VltavaError INVALID_RECORD */
-  constructor(rest: BatchRest, cpu: Cpu) {
-    this.#rest = rest
+  constructor(slice: BatchSlice, cpu: Cpu) {
+    this.#slice = slice
     this.#cpu = cpu
-    this.#cursor = new RecordCursor(rest.bytes, rest.expanded)
+    this.#cursor = new RecordCursor(slice.bytes, slice.decompressed)
   }
 
-  /** @returns null behind the last record. @throws VltavaError INVALID_RECORD */
+  /** @returns null after the last record. @throws VltavaError INVALID_RECORD */
   next(): ConsumerRecord | null {
     const cursor = this.#cursor
     do if (!cursor.next()) return null
-    while (cursor.offset < this.#rest.firstOffset)
-    const { topic, partition, leaderEpoch } = this.#rest
+    while (cursor.offset < this.#slice.firstOffset)
+    const { topic, partition, leaderEpoch } = this.#slice
     return {
       topic,
       partition,
@@ -53,80 +52,79 @@ export class BatchRecords {
   }
 }
 
-/** The records of one batch as it was written, or those not handed out yet, in the order of their offsets. */
+/** The records of one batch in offset order: the batch as it was produced, minus any records already consumed. */
 export class ConsumerBatch {
-  readonly #rest: BatchRest
+  readonly #slice: BatchSlice
   readonly #cpu: Cpu
   #records: readonly ConsumerRecord[] | null
 
-  /** For the consumer. @param records those of `rest`, if they were read already. */
-  constructor(rest: BatchRest, cpu: Cpu, records: readonly ConsumerRecord[] | null = null) {
+  /** Internal. @param records the records of `slice`, if they are already decoded. */
+  constructor(slice: BatchSlice, cpu: Cpu, records: readonly ConsumerRecord[] | null = null) {
     this.#records = records
-    this.#rest = rest
+    this.#slice = slice
     this.#cpu = cpu
   }
 
-  /** For the consumer: the position before the batch, and the newest time in it. */
+  /** Internal: the batch's start position and its maximum timestamp. */
   static startOf(batch: ConsumerBatch): Pick<ConsumerRecord, 'offset' | 'leaderEpoch' | 'timestampMs'> {
-    const { firstOffset, leaderEpoch, bytes } = batch.#rest
+    const { firstOffset, leaderEpoch, bytes } = batch.#slice
     return { offset: firstOffset, leaderEpoch, timestampMs: maxTimestampOf(bytes, 0) }
   }
 
   get topic(): string {
-    return this.#rest.topic
+    return this.#slice.topic
   }
 
   get partition(): PartitionIndex {
-    return this.#rest.partition
+    return this.#slice.partition
   }
 
   /** The offset of the first record; `nextOffset` if compaction has removed all of them. */
   get firstOffset(): Offset {
-    return this.#isWhole ? this.#firstDue : (this.records[0]?.offset ?? this.nextOffset)
+    return this.#isUncompacted ? this.#firstUnread : (this.records[0]?.offset ?? this.nextOffset)
   }
 
-  /** The offset behind the last record, where the next batch begins. */
+  /** The offset after the last record, where the next batch begins. */
   get nextOffset(): Offset {
-    return this.#rest.nextOffset
+    return this.#slice.nextOffset
   }
 
   /** The epoch of the leader that wrote the batch. */
   get leaderEpoch(): LeaderEpoch {
-    return this.#rest.leaderEpoch
+    return this.#slice.leaderEpoch
   }
 
   /** The high watermark when the batch was fetched; `highWatermark - nextOffset` more offsets were committed then. */
   get highWatermark(): Offset {
-    return this.#rest.highWatermark
+    return this.#slice.highWatermark
   }
 
-  /** Bytes of the whole record batch, compressed as it is stored. */
+  /** Stored (compressed) size of the whole record batch, in bytes. */
   get sizeBytes(): number {
-    return this.#rest.bytes.length
+    return this.#slice.bytes.length
   }
 
   get recordsCount(): number {
-    return this.#isWhole ? this.nextOffset - this.#firstDue : this.records.length
+    return this.#isUncompacted ? this.nextOffset - this.#firstUnread : this.records.length
   }
 
   /**
-   * The records, read when this is first used. Their bytes are views; see ConsumerRecord.
-   * @throws VltavaError INVALID_RECORD when a record breaks the format
+   * The records, decoded on first access. Their keys and values are views, not copies; see ConsumerRecord.
+   * @throws VltavaError INVALID_RECORD if a record is malformed
    */
   get records(): readonly ConsumerRecord[] {
-    this.#records ??= readAll(new BatchRecords(this.#rest, this.#cpu))
+    this.#records ??= readAll(new BatchRecords(this.#slice, this.#cpu))
     return this.#records
   }
 
-  /** Whether the batch has all records that were written; compaction may remove some. */
-  get #isWhole(): boolean {
-    const { bytes } = this.#rest
+  /** Whether compaction has removed none of the batch's records. */
+  get #isUncompacted(): boolean {
+    const { bytes } = this.#slice
     return recordsCountOf(bytes, 0) > lastOffsetDeltaOf(bytes, 0)
   }
 
-  /** The first offset of the batch that was not handed out yet. */
-  get #firstDue(): Offset {
-    return Math.max(this.#rest.firstOffset, baseOffsetOf(this.#rest.bytes, 0))
+  get #firstUnread(): Offset {
+    return Math.max(this.#slice.firstOffset, baseOffsetOf(this.#slice.bytes, 0))
   }
 
   [Symbol.iterator](): Iterator<ConsumerRecord> {

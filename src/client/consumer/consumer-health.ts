@@ -5,45 +5,45 @@ import type { SubscriptionState } from './subscription-state.ts'
 
 export interface PartitionHealth {
   readonly partition: PartitionIndex
-  /** The next offset to hand out; null while it is not known. */
+  /** The offset of the next record to deliver; null until it is known. */
   readonly position: Offset | null
-  /** From the newest answer; null before. */
+  /** From the latest fetch response; null before the first one. */
   readonly highWatermark: Offset | null
-  /** Offsets from the position to the high watermark; null while either is not known. */
+  /** High watermark minus position; null while either is unknown. */
   readonly lagRecords: number | null
   readonly isPaused: boolean
-  /** The partition is not read until `seek`. */
+  /** Whether a non-retriable error stopped the partition. `seek` restarts it. */
   readonly hasFailed: boolean
-  /** Milliseconds since the first error in a row; 0 while there is none. */
+  /** Milliseconds since the first of the current consecutive errors; 0 if the last request succeeded. */
   readonly failingForMs: number
-  /** The broker that the partition is read from, or was last; null before the first request. */
+  /** The broker that the partition is (or was last) fetched from; null before the first request. */
   readonly brokerId: NodeId | null
-  /** Records of the leader that this broker lacks. The leader is asked each second; null while it has not told. */
+  /** How many records that broker is behind the leader. Polled from the leader about once a second; null if unknown. */
   readonly replicaLagRecords: number | null
-  /** Milliseconds since this broker was last caught up; 0 for the leader, null like `replicaLagRecords`. */
+  /** Milliseconds since that broker was last caught up; 0 for the leader, null if unknown. */
   readonly replicaLagMs: number | null
-  /** With `causal`: the record that the next one waits for. */
+  /** With `causal`: the dependency that the partition's next record is waiting for. */
   readonly waitsFor: { readonly partition: PartitionIndex; readonly offset: Offset } | null
-  /** The newest error; null once a request has succeeded since. */
+  /** The latest error; null once a later request has succeeded. */
   readonly lastError: VltavaError | null
 }
 
-/** How a consumer is doing, for health checks and to find out why no records come. */
+/** A consumer's status, for health checks and for diagnosing why no records arrive. */
 export interface ConsumerHealth {
-  /** It is open, and no error has ended it. */
+  /** The consumer is open and has had no fatal error. */
   readonly live: boolean
   /**
-   * Live, and every partition that is not paused can be read, or has been failing for less than `problemAfterMs`. This
-   * stays true without new records, and while the user takes none: see `isWaitingForUser`.
+   * The consumer is live, and no unpaused partition has failed or has been retrying for `problemAfterMs` or longer. Stays true
+   * when there are no new records, or when the application is not reading (see `isWaitingForUser`).
    */
   readonly progressing: boolean
-  /** Fetched records wait to be taken. */
+  /** Records are buffered and waiting for the application to read them. */
   readonly isWaitingForUser: boolean
-  /** Bytes of fetched messages that are held in memory. */
+  /** Bytes of fetch responses held in memory. */
   readonly bufferedBytes: number
-  /** The error that ended the consumer, or else the `lastError` of a partition. */
+  /** The consumer's fatal error, or else the `lastError` of a partition. */
   readonly lastError: VltavaError | null
-  /** With `causal`: how often the consumer gave up waiting for a record. */
+  /** With `causal`: how many times the consumer gave up waiting for a dependency. */
   readonly unmetDependencies: number
   readonly partitions: readonly PartitionHealth[]
 }
@@ -66,7 +66,7 @@ export function consumerHealth(consumer: {
     live,
     progressing: live && !partitions.some(isStuck),
     isWaitingForUser: states.some(
-      ({ batches, isPaused, hold }) => !isPaused && hold === null && batches.length > 0,
+      ({ batches, isPaused, blockedOn }) => !isPaused && blockedOn === null && batches.length > 0,
     ),
     bufferedBytes: subscription?.bufferedBytes ?? 0,
     lastError: fatal ?? partitions.findLast(({ lastError }) => lastError !== null)?.lastError ?? null,
@@ -76,8 +76,8 @@ export function consumerHealth(consumer: {
 }
 
 export function partitionHealth(state: PartitionState, nowMs: number): PartitionHealth {
-  const { partition, isPaused, fetch, source, hold, lastError } = state
-  const { highWatermark, trouble } = fetch
+  const { partition, isPaused, fetch, source, blockedOn, lastError } = state
+  const { highWatermark, errorStreak } = fetch
   const position = state.position.offset < 0 ? null : state.position.offset
   return {
     partition,
@@ -86,11 +86,11 @@ export function partitionHealth(state: PartitionState, nowMs: number): Partition
     lagRecords: position === null || highWatermark === null ? null : Math.max(0, highWatermark - position),
     isPaused,
     hasFailed: state.phase === 'failed',
-    failingForMs: trouble === null ? 0 : nowMs - trouble.sinceMs,
+    failingForMs: errorStreak === null ? 0 : nowMs - errorStreak.sinceMs,
     brokerId: source.brokerId,
     replicaLagRecords: source.lag.lagRecords,
     replicaLagMs: source.lag.lagMs,
-    waitsFor: hold && { partition: hold.mark.partition, offset: hold.mark.offset - 1 },
+    waitsFor: blockedOn && { partition: blockedOn.mark.partition, offset: blockedOn.mark.offset - 1 },
     lastError,
   }
 }

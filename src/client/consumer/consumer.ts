@@ -229,7 +229,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       isOpen: !this.#isClosed,
       fatal: this.#fetcher?.fatal ?? null,
       subscription: this.#fetcher?.subscription ?? null,
-      unmetDependencies: this.#causal?.gaveUp ?? 0,
+      unmetDependencies: this.#causal?.unmetCount ?? 0,
       problemAfterMs: this.#options.problemAfterMs,
       nowMs: this.#context.environment.clock.monotonicMs(),
     })

@@ -1,16 +1,16 @@
-// Decides which partitions a consumer asks of which broker, and how many bytes it asks for. Pure: it reads no clock and
-// sends nothing, but updates the partitions where metadata changed.
+// Decides which partitions to fetch from which broker, and how many bytes to request. Pure: it reads no clock and sends nothing,
+// but it updates partition state when the metadata has changed.
 import type { LeaderEpoch, NodeId } from '../../model/ids.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { type ReadFrom, readableReplicas } from '../reads/replica-choice.ts'
 import type { PartitionState, ReadSourceContext } from './partition-state.ts'
 
-/** The partitions to ask one broker about. */
+/** The requests due to one broker. */
 interface BrokerPlan {
   readonly broker: BrokerView
-  /** Partitions whose start is not known yet. The broker leads them: no other replica knows where a log ends. */
+  /** Partitions that need an offset lookup. These always go to the leader, since only it knows the log end. */
   readonly locate: PartitionState[]
-  /** Partitions whose token the broker has to confirm first. */
+  /** Partitions for which the broker must first confirm that it has the `after` token's records. */
   readonly confirm: PartitionState[]
   readonly fetch: PartitionState[]
 }
@@ -19,17 +19,17 @@ export interface FetchPlan {
   readonly byBroker: ReadonlyMap<NodeId, BrokerPlan>
   /** Due partitions without a reachable leader. */
   readonly leaderless: readonly PartitionState[]
-  /** Due partitions whose newest known leader was replaced before the last fetched record was written. */
+  /** Due partitions whose known leader epoch is older than the epoch of their last fetched record. */
   readonly outdated: readonly PartitionState[]
-  /** When the next pausing partition is due; infinite when none pauses. */
+  /** When the earliest retry backoff ends; Infinity if no partition is backing off. */
   readonly dueMs: number
-  /** Whether fresh metadata may show a replica to read from in place of a leader. */
+  /** Whether a preferred replica is out of sync, so that the metadata should be refreshed. */
   readonly lacksReplica: boolean
   /** How many brokers the partitions are read from. */
   readonly brokersCount: number
 }
 
-const STEP_OF = { locating: 'locate', fetching: 'fetch' } as const
+const STEP_BY_PHASE = { locating: 'locate', fetching: 'fetch' } as const
 
 export function planFetches(
   partitions: Iterable<PartitionState>,
@@ -48,12 +48,12 @@ export function planFetches(
     if (phase === 'failed' || (phase === 'fetching' && state.isPaused)) continue
     const leaderEpoch = topic.partitions[partition]?.leaderEpoch ?? -1
     fetch.retry.tryNewLeader(leaderEpoch, nowMs)
-    if (isVoid(state, leaderEpoch, context)) fetch.end()
+    if (isObsolete(state, leaderEpoch, context)) fetch.end()
     if (fetch.inFlight !== null) {
       brokers.add(fetch.inFlight.brokerId)
       continue
     }
-    const step = awaitsToken(state) ? 'confirm' : STEP_OF[phase]
+    const step = awaitsToken(state) ? 'confirm' : STEP_BY_PHASE[phase]
     const broker = step === 'locate' ? leaderOf(view, topic, partition) : source.choose(context)
     if (broker !== null) brokers.add(broker.brokerId)
     if (fetch.retry.notBeforeMs > nowMs) {
@@ -69,16 +69,16 @@ export function planFetches(
       plan[step].push(state)
       if (phase === 'fetching' && source.lacksReplica(context)) {
         lacksReplica = true
-        // Asks for fresh metadata only once in this time.
-        source.readLeader(nowMs, random)
+        // The fallback period also limits how often this triggers a metadata refresh.
+        source.fallBackToLeader(nowMs, random)
       }
     }
   }
   return { byBroker, leaderless, outdated, dueMs, lacksReplica, brokersCount: brokers.size }
 }
 
-/** Whether the request in flight may never be answered: the leader was replaced, or the replica fell behind. */
-function isVoid(
+/** Whether the in-flight request may never get a response: the leader changed, or the replica is no longer readable. */
+function isObsolete(
   { partition, fetch: { inFlight } }: PartitionState,
   leaderEpoch: LeaderEpoch,
   { view, topic }: ReadSourceContext,
@@ -92,30 +92,30 @@ function isVoid(
 }
 
 /**
- * How many bytes the next fetch may bring. The buffer is shared out among the brokers, so that a quiet one whose fetch
- * is parked cannot keep the others from fetching.
- * @returns null when there is no room worth a fetch.
+ * The byte limit of the next fetch. The buffer is divided among the brokers, so that a long poll at an idle broker cannot block
+ * fetches from the others.
+ * @returns null if too little of the buffer is free.
  */
-export function fetchBytes(room: {
+export function fetchBytes(buffer: {
   readonly maxBufferedBytes: number
-  /** Bytes in the buffer and of fetches in flight. */
+  /** Bytes that are buffered or reserved by in-flight fetches. */
   readonly takenBytes: number
   readonly brokersCount: number
   readonly maxBytes: number
   readonly maxPartitionBytes: number
 }): number | null {
-  const { maxBufferedBytes, takenBytes, brokersCount, maxBytes, maxPartitionBytes } = room
+  const { maxBufferedBytes, takenBytes, brokersCount, maxBytes, maxPartitionBytes } = buffer
   const shareBytes = Math.max(1, Math.floor(maxBufferedBytes / Math.max(1, brokersCount)))
   const freeBytes = Math.min(shareBytes, maxBufferedBytes - takenBytes)
-  // Room for less than one partition is not worth the round trip: wait until the user has taken more.
+  // Less than one partition's limit is not worth a round trip: wait until the application has consumed more.
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
 /**
- * A causal consumer needs the next records of all partitions at once. So it fetches into half of the buffer, which waiting
- * records cannot take, and gives each partition a part of that.
+ * A causal consumer needs the next records of all partitions at once. So it fetches into the half of the buffer that blocked
+ * records cannot occupy, and gives each partition a part of that.
  */
-export function sharesOf(
+export function causalLimits(
   options: {
     readonly causal: boolean
     readonly maxBufferedBytes: number
@@ -133,11 +133,11 @@ export function sharesOf(
 }
 
 const IDLE_WAIT_MS = 30_000
-const IDLE_PART_OF_ROOM = 1 / 64
+const IDLE_BYTES_FRACTION = 1 / 64
 
 /**
- * Ten thousand idle members would ask for twenty thousand empty answers a second. A leader answers a new record at once
- * anyway, so an idle fetch waits long, and holds next to none of the buffer meanwhile.
+ * An idle fetch polls longer and reserves almost no buffer. A leader returns a new record at once anyway, whereas 10,000 idle
+ * members would otherwise cause 20,000 empty responses a second.
  */
 export function fetchLimits(
   {
@@ -148,16 +148,20 @@ export function fetchLimits(
   { roomBytes, isIdle }: { readonly roomBytes: number; readonly isIdle: boolean },
 ): { readonly maxBytes: number; readonly maxWaitMs: number } {
   if (!isIdle || minBytes !== 1 || readFrom !== 'leader') return { maxBytes: roomBytes, maxWaitMs }
-  return { maxBytes: Math.ceil(roomBytes * IDLE_PART_OF_ROOM), maxWaitMs: Math.max(maxWaitMs, IDLE_WAIT_MS) }
+  return {
+    maxBytes: Math.ceil(roomBytes * IDLE_BYTES_FRACTION),
+    maxWaitMs: Math.max(maxWaitMs, IDLE_WAIT_MS),
+  }
 }
 
-/** A partition may bring this many times the bytes of the largest one in the last response. */
+/** A partition's limit may grow to this multiple of the largest partition in the last response. */
 const PARTITION_GROWTH = 4
 
 /**
- * Scales the limits of a fetch down to a window. The limit of a partition shrinks in proportion, because a broker reserves all of it
- * for each partition that it reads from disk: with the full limit, a small window would bring one partition in each round trip.
- * @param largestPartitionBytes of the last response. It lets a partition with a backlog grow into the whole window.
+ * Scales the fetch limits down to a link's window. The per-partition limit shrinks in proportion, because a broker reserves all
+ * of it for each partition that it reads from disk: with the full limit, a small window would return one partition per round
+ * trip.
+ * @param largestPartitionBytes from the last response. Lets a partition with a backlog grow into the whole window.
  */
 export function fitFetchLimits(
   limits: { readonly maxBytes: number; readonly maxPartitionBytes: number },

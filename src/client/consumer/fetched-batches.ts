@@ -1,5 +1,5 @@
-// Reads and checks the batches of a fetch response. Pure. Each batch must have its checksum, and continue the position
-// without a gap: a gap would be lost records. Where compaction removed records, batches without records fill the offsets.
+// Splits a fetch response into batches and validates them. Pure. Each batch needs a valid checksum and must continue the previous
+// one without a gap, which would mean lost records. Compaction leaves empty batches, not gaps.
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -8,49 +8,49 @@ import { baseOffsetOf, isControl, leaderEpochOf, nextOffsetOf } from '../../reco
 import { validateBatch } from '../../record/batch-validation.ts'
 import { isEmptyBatch } from '../../record/empty-batch.ts'
 
-/** A received message. It stays in memory until the last of its batches is released. */
+/** Reference-counts the memory of a fetch response, which is held until its last batch is released. */
 export class FetchedFrame {
   readonly bytes: number
-  #users = 0
+  #references = 0
 
   constructor(bytes: number) {
     this.bytes = bytes
   }
 
-  /** Adds a user. @returns whether it is the first. */
-  hold(): boolean {
-    this.#users++
-    return this.#users === 1
+  /** @returns whether this is the first reference. */
+  retain(): boolean {
+    this.#references++
+    return this.#references === 1
   }
 
-  /** Removes a user. @returns whether it was the last. */
+  /** @returns whether this was the last reference. */
   release(): boolean {
-    this.#users--
-    return this.#users === 0
+    this.#references--
+    return this.#references === 0
   }
 }
 
 export interface FetchedBatch {
-  /** One record batch, a view on the frame. */
+  /** One encoded record batch, as a view into the frame. */
   readonly bytes: Uint8Array
-  /** The first offset to hand out; the batch may begin before it. */
+  /** The first offset to deliver; the batch may begin before it. */
   readonly firstOffset: Offset
   readonly nextOffset: Offset
   readonly leaderEpoch: LeaderEpoch
-  /** Whether it is skipped, because it holds control records or none; the position moves behind it. */
-  readonly isHidden: boolean
+  /** Control batches and empty batches are not delivered; they only advance the position. */
+  readonly isSkipped: boolean
   readonly frame: FetchedFrame
 }
 
 /**
- * @param bytes the batches of one partition, one behind the other.
- * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD; then no part of the bytes may be used.
+ * @param bytes the concatenated batches of one partition.
+ * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD; none of the bytes may be used then.
  */
 export function readFetchedBatches(
   bytes: Uint8Array,
   fetched: {
     readonly fetchOffset: Offset
-    /** The epoch of the leader that was asked. */
+    /** The leader epoch that the request was sent with. */
     readonly leaderEpoch: LeaderEpoch
     readonly frame: FetchedFrame
     readonly cpu: Cpu
@@ -67,18 +67,18 @@ export function readFetchedBatches(
     })
     const baseOffset = baseOffsetOf(bytes, position)
     const nextOffset = nextOffsetOf(bytes, position)
-    const isWhereDue =
+    const isContiguous =
       batches.length === 0
         ? baseOffset <= expectedOffset && expectedOffset < nextOffset
         : baseOffset === expectedOffset
-    if (!isWhereDue) {
+    if (!isContiguous) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',
         `The broker answered a record batch with offsets ${baseOffset} to ${nextOffset - 1} where offset ${expectedOffset} is due.`,
       )
     }
     const leaderEpoch = leaderEpochOf(bytes, position)
-    // No checksum covers the epoch, and a position with a wrong one would wait for a leader that never comes.
+    // The checksum does not cover the epoch, and a position with too high an epoch would wait forever for that leader.
     if (leaderEpoch > fetched.leaderEpoch) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',
@@ -90,7 +90,7 @@ export function readFetchedBatches(
       firstOffset: expectedOffset,
       nextOffset,
       leaderEpoch,
-      isHidden: isControl(bytes, position) || isEmptyBatch(bytes, position),
+      isSkipped: isControl(bytes, position) || isEmptyBatch(bytes, position),
       frame,
     })
     expectedOffset = nextOffset

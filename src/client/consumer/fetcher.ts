@@ -25,10 +25,10 @@ import { WorkLoop } from '../cluster/work-loop.ts'
 import { type Mark, type TokenTopic, tokenTopic } from '../common/token.ts'
 import type { Marks } from '../reads/marks.ts'
 import type { ResolvedConsumerOptions } from './consumer-options.ts'
-import { fetchBytes, fetchLimits, planFetches, sharesOf } from './fetch-plan.ts'
+import { causalLimits, fetchBytes, fetchLimits, planFetches } from './fetch-plan.ts'
 import { FetchedFrame, readFetchedBatches } from './fetched-batches.ts'
-import { type Asked, type FetchStatement, isCurrent, LeaderSession } from './leader-session.ts'
-import { damagedAtBroker, PartitionErrors } from './partition-errors.ts'
+import { FetchSessionHandler, isCurrent, type PendingFetch, type PendingRequest } from './leader-session.ts'
+import { PartitionErrors, retriableIfCorrupt } from './partition-errors.ts'
 import type { PartitionState } from './partition-state.ts'
 import { PausedRecords } from './paused-records.ts'
 import { ReplicaLagWatch } from './replica-lag-watch.ts'
@@ -68,8 +68,8 @@ export interface AssignedFetching {
 }
 
 interface FetchInFlight {
-  readonly session: LeaderSession
-  readonly request: SessionRequest<FetchStatement>
+  readonly session: FetchSessionHandler
+  readonly request: SessionRequest<PendingFetch>
   readonly maxBytes: number
   readonly sentAtMs: number
 }
@@ -93,7 +93,7 @@ export class Fetcher {
   /** Without the time in which the process was frozen. */
   readonly #startDeadlineAwakeMs: number
   readonly #fetches = new Set<FetchInFlight>()
-  readonly #sessions = new Map<NodeId, LeaderSession>()
+  readonly #sessions = new Map<NodeId, FetchSessionHandler>()
   readonly #sessionId: number | null
   #subscription: SubscriptionState | null = null
   /** The newest known number of partitions of the topic. */
@@ -120,7 +120,7 @@ export class Fetcher {
       context,
       marks: options.marks,
       onFailed: (asked, error) => this.#requestFailed(asked, error),
-      onRefused: (state, error) => (state === null ? this.#end(error) : this.#leaderFailed(state, error)),
+      onRejected: (state, error) => (state === null ? this.#end(error) : this.#leaderFailed(state, error)),
       onProgress: () => this.#progress(),
     })
     this.#startDeadlineAwakeMs =
@@ -212,7 +212,7 @@ export class Fetcher {
       if (locate.length > 0) this.#locate(broker, locate, topic)
       for (const state of confirm) this.#gate.wait(this.#begin(state, topic, broker.brokerId), broker, topic)
       const wanted = causal
-        ? due.filter(({ position, hold }) => hold === null && !position.holdsRecords)
+        ? due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBuffered)
         : due
       if (wanted.length > 0) {
         const session = this.#sessionWith(broker.brokerId, connection)
@@ -239,7 +239,7 @@ export class Fetcher {
     }
     if (topic !== null) {
       metadata.refreshIfOld(topic, nowMs)
-      if (!this.#gate.fits(topic)) return null
+      if (!this.#gate.isValidFor(topic)) return null
       this.#topic ??= tokenTopic(metadata.view.clusterId!, topic)
       if (topic.topicId === this.#topic.topicId) return topic
       const detail = `Topic "${topic.name}" was deleted and created again; its offsets mean other records now. Make a new consumer.`
@@ -309,7 +309,7 @@ export class Fetcher {
         const { state } = one
         state.fetch.end()
         const result = results.get(state.partition)!
-        if (result instanceof VltavaError) this.#leaderFailed(state, damagedAtBroker(result))
+        if (result instanceof VltavaError) this.#leaderFailed(state, retriableIfCorrupt(result))
         else this.#subscription!.located(state, startOffsetOf(state.position.start!, result))
       }
       this.#progress()
@@ -317,31 +317,31 @@ export class Fetcher {
   }
 
   /** The session on this connection. On a new connection a new session asks for every partition again. */
-  #sessionWith(brokerId: NodeId, connection: Connection): LeaderSession {
+  #sessionWith(brokerId: NodeId, connection: Connection): FetchSessionHandler {
     const found = this.#sessions.get(brokerId)
     if (found?.connection === connection) return found
     if (found !== undefined) this.#drop(found)
-    const session = new LeaderSession({ brokerId, connection, id: this.#sessionId })
+    const session = new FetchSessionHandler({ brokerId, connection, id: this.#sessionId })
     this.#sessions.set(brokerId, session)
     return session
   }
 
   /** Forgets a session whose connection was closed or replaced, once its fetches in flight have ended. */
-  #drop(session: LeaderSession): void {
+  #drop(session: FetchSessionHandler): void {
     if (this.#hasFetchInFlight(session)) return
     if (this.#sessions.get(session.brokerId) === session) this.#sessions.delete(session.brokerId)
-    for (const asked of session.abandoned()) if (isCurrent(asked)) asked.state.fetch.end()
+    for (const asked of session.abandon()) if (isCurrent(asked)) asked.state.fetch.end()
     this.wake()
   }
 
-  #hasFetchInFlight(session: LeaderSession): boolean {
+  #hasFetchInFlight(session: FetchSessionHandler): boolean {
     for (const inFlight of this.#fetches) if (inFlight.session === session) return true
     return false
   }
 
   /** Sends the next fetch of the session, unless earlier ones or the buffer leave no room for it. */
   #fetch(next: {
-    readonly session: LeaderSession
+    readonly session: FetchSessionHandler
     /** Partitions to add to those that the broker watches. */
     readonly wanted: readonly PartitionState[]
     readonly topic: TopicView
@@ -352,14 +352,14 @@ export class Fetcher {
     const takenBytes = this.#takenBytes(session, wanted.length > 0)
     if (takenBytes === null) return
     const limits = { ...options, maxBufferedBytes: assigned?.maxBufferedBytes() ?? options.maxBufferedBytes }
-    const shares = sharesOf(limits, {
+    const shares = causalLimits(limits, {
       // Parked fetches leave half of the buffer free, so that a newly assigned partition does not wait for their end.
       brokersCount: assigned === undefined ? brokersCount : 2 * Math.max(1, brokersCount),
       partitionsCount: this.#subscription!.size,
     })
     const roomBytes = fetchBytes({ ...limits, ...shares, takenBytes })
     if (roomBytes === null) {
-      this.#loop.wakeAt(this.#paused.makeRoom(this.#subscription!, this.#nowMs()))
+      this.#loop.wakeAt(this.#paused.evict(this.#subscription!, this.#nowMs()))
       return
     }
     const isIdle = assigned !== undefined && session.isIdle && wanted.length === 0
@@ -370,9 +370,9 @@ export class Fetcher {
     const { maxBytes, maxWaitMs } = fetchLimits(options, { roomBytes: fitted.maxBytes, isIdle })
     if (!this.#hasFetchInFlight(session)) session.raiseLimits(fitted.maxPartitionBytes)
     for (const state of wanted) {
-      session.ask(this.#begin(state, topic, session.brokerId), topic.topicId, fitted.maxPartitionBytes)
+      session.add(this.#begin(state, topic, session.brokerId), topic.topicId, fitted.maxPartitionBytes)
     }
-    const request = session.next()
+    const request = session.nextRequest()
     const inFlight = { session, request, maxBytes, sentAtMs: this.#nowMs() }
     this.#fetches.add(inFlight)
     const body = {
@@ -385,7 +385,9 @@ export class Fetcher {
       forgotten: request.forgotten,
     }
     const { requestTimeoutMs } = options
-    const graceMs = session.isOfReplica ? Math.min(requestTimeoutMs, REPLICA_ANSWER_MAX_MS) : requestTimeoutMs
+    const graceMs = session.isFollowerOnly
+      ? Math.min(requestTimeoutMs, REPLICA_ANSWER_MAX_MS)
+      : requestTimeoutMs
     const endDownload = session.expectsBacklog ? session.connection.link?.beginDownload() : undefined
     session.connection
       .request(fetch, body, { timeoutMs: maxWaitMs + graceMs })
@@ -406,7 +408,7 @@ export class Fetcher {
    * Bytes in the buffer and of fetches in flight; null when an earlier fetch must be answered first.
    * @param addsPartitions whether the next fetch names partitions that the broker does not watch yet.
    */
-  #takenBytes(session: LeaderSession, addsPartitions: boolean): number | null {
+  #takenBytes(session: FetchSessionHandler, addsPartitions: boolean): number | null {
     let takenBytes = this.#subscription!.bufferedBytes
     let sessionFetches = 0
     for (const other of this.#fetches) {
@@ -428,13 +430,13 @@ export class Fetcher {
     const payloadBytes = partitions.reduce((sum, { batchesBytes }) => sum + batchesBytes, 0)
     const ends = partitions.map(endsStatement)
     const answered =
-      payloadBytes === payload.length ? session.answered(request, { sessionId, about, ends }) : null
+      payloadBytes === payload.length ? session.handleResponse(request, { sessionId, about, ends }) : null
     if (answered === null) {
       const detail = `The answer is about ${partitions.length} partitions and ${payloadBytes} bytes; asked were ${request.stated.length}, sent ${payload.length} bytes.`
       this.#fetchFailed(inFlight, new VltavaError('PROTOCOL_VIOLATION', detail))
       return
     }
-    session.noteSizes(partitions, payload.length)
+    session.recordSizes(partitions, payload.length)
     const nowMs = this.#nowMs()
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
@@ -456,10 +458,10 @@ export class Fetcher {
   }
 
   /** Takes the answer about one partition. @returns false when it was an error. */
-  #take(asked: Asked, result: PartitionAnswer, fetched: FetchedBytes): boolean {
+  #take(asked: PendingRequest, result: PartitionAnswer, fetched: FetchedBytes): boolean {
     const { state, request } = asked
     if (result.error !== null) {
-      this.#refused(asked, damagedAtBroker(errorOfWire(result.error)), result.logStartOffset)
+      this.#refused(asked, retriableIfCorrupt(errorOfWire(result.error)), result.logStartOffset)
       return false
     }
     if (result.diverging !== null) {
@@ -478,14 +480,14 @@ export class Fetcher {
   }
 
   /** Only a leader's answer may reset the position: the log of another replica may begin and end elsewhere (REP-34). */
-  #refused(asked: Asked, error: VltavaError, logStartOffset: Offset): void {
+  #refused(asked: PendingRequest, error: VltavaError, logStartOffset: Offset): void {
     const { state, request } = asked
     if (error.code !== 'OFFSET_OUT_OF_RANGE' || request.fromReplica) this.#requestFailed(asked, error)
     else this.#errors.outOfRange(this.#subscription!, state, { error, logStartOffset })
   }
 
   /** Only the leader knows whether records were lost, so the answer of another replica counts as a failure. */
-  #diverged(asked: Asked, end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset }): void {
+  #diverged(asked: PendingRequest, end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset }): void {
     const { state, request } = asked
     if (!request.fromReplica) {
       this.#errors.diverged(this.#subscription!, state, end)
@@ -496,7 +498,7 @@ export class Fetcher {
   }
 
   /** Checks and buffers the batches. @returns false when they are damaged. */
-  #received(asked: Asked, { batches, frame }: FetchedBytes): boolean {
+  #received(asked: PendingRequest, { batches, frame }: FetchedBytes): boolean {
     const { cpu } = this.#options.context.environment
     const { state, request } = asked
     const { fetchOffset } = state.position
@@ -518,14 +520,14 @@ export class Fetcher {
 
   #fetchFailed({ session, request }: FetchInFlight, error: VltavaError): void {
     if (this.#loop.isClosed) return
-    for (const asked of session.failed(request)) {
+    for (const asked of session.handleFailure(request)) {
       if (!isCurrent(asked)) continue
       asked.state.fetch.end()
       this.#requestFailed(asked, error)
     }
   }
 
-  #requestFailed({ state, request }: Asked, error: VltavaError): void {
+  #requestFailed({ state, request }: PendingRequest, error: VltavaError): void {
     if (request.fromReplica) this.#errors.replicaFailed(state, request.brokerId, error)
     else this.#leaderFailed(state, error)
   }
@@ -535,7 +537,7 @@ export class Fetcher {
   }
 
   /** Notes that a request about the partition goes to this broker. */
-  #begin(state: PartitionState, topic: TopicView, brokerId: NodeId): Asked {
+  #begin(state: PartitionState, topic: TopicView, brokerId: NodeId): PendingRequest {
     const { leader, leaderEpoch } = topic.partitions[state.partition]!
     const request = { brokerId, leaderEpoch, fromReplica: brokerId !== leader }
     state.fetch.begin(request)
@@ -579,7 +581,7 @@ export class Fetcher {
 function isStillWanted({ session, request }: FetchInFlight): boolean {
   if (request.session === null || !session.isOpen)
     return request.stated.some(({ statement }) => isCurrent(statement))
-  for (const asked of session.asked) if (isCurrent(asked)) return true
+  for (const asked of session.pending) if (isCurrent(asked)) return true
   return false
 }
 

@@ -1,5 +1,5 @@
-// The fetch session of a consumer with one broker, usually a leader, on one connection. The broker watches the partitions
-// of the session until it has an answer for them, so an idle partition is requested once.
+// A consumer's fetch session (KIP-227) with one broker on one connection, for all of its topics. The broker watches a partition
+// until it returns records or an error for it, so an idle partition is requested only once.
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { LARGE_TRANSFER_BYTES } from '../../net/link/link-monitor.ts'
@@ -14,45 +14,44 @@ import {
 import { fitFetchLimits } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
 
-/** A request about one partition. */
-export interface Asked {
+/** A partition together with its in-flight request. */
+export interface PendingRequest {
   readonly state: PartitionState
   readonly request: PartitionRequest
 }
 
-export interface FetchStatement extends Asked {
+export interface PendingFetch extends PendingRequest {
   readonly body: RequestOf<typeof fetch>['partitions'][number]
 }
 
-/** Whether the answer still counts: a seek or a new leader makes the request void. */
-export function isCurrent({ state, request }: Asked): boolean {
+/** Whether the response still applies: a seek or a leader change invalidates the request. */
+export function isCurrent({ state, request }: PendingRequest): boolean {
   return state.fetch.inFlight === request
 }
 
-export interface LeaderSessionOptions {
+export interface FetchSessionHandlerOptions {
   readonly brokerId: NodeId
   readonly connection: Connection
-  /** null: without a session, so that each fetch names all partitions. */
+  /** null: sessionless, so that every fetch lists all partitions. */
   readonly id: number | null
 }
 
-export class LeaderSession {
+export class FetchSessionHandler {
   readonly brokerId: NodeId
   readonly connection: Connection
-  readonly #reader: FetchSessionReader<FetchStatement>
-  /** The unanswered requests. */
-  readonly #statements = new Map<PartitionKey, FetchStatement>()
+  readonly #reader: FetchSessionReader<PendingFetch>
+  readonly #pending = new Map<PartitionKey, PendingFetch>()
   readonly #id: number | null
-  /** The earliest monotonic time of a fetch that adds no partition. */
+  /** The earliest monotonic time for a fetch that adds no partition. */
   notBeforeMs = 0
-  /** Whether the last fetch of the open session waited its whole time for nothing. */
+  /** Whether the last fetch of the open session waited its full `maxWaitMs` and returned nothing. */
   isIdle = false
-  /** Whether the last response was large, or none has come yet: the next one may then take its whole share of the link. */
+  /** True before the first response and after a large one: the next response may then use its full share of the link. */
   expectsBacklog = true
-  /** The most bytes of one partition in the last response that had any. */
+  /** The size of the largest partition in the last non-empty response. */
   #largestPartitionBytes = 0
 
-  constructor({ brokerId, connection, id }: LeaderSessionOptions) {
+  constructor({ brokerId, connection, id }: FetchSessionHandlerOptions) {
     this.brokerId = brokerId
     this.connection = connection
     this.#id = id
@@ -68,23 +67,23 @@ export class LeaderSession {
     return this.#reader.isOpen
   }
 
-  /** Whether the broker watches partitions, so that a fetch without new ones can bring records. */
+  /** Whether the session contains partitions, so that a fetch that adds none can still return records. */
   get isWatching(): boolean {
     return this.#reader.isOpen && this.#reader.isWatching
   }
 
   /** Whether the broker leads none of the requested partitions. */
-  get isOfReplica(): boolean {
-    for (const { request } of this.#statements.values()) if (!request.fromReplica) return false
-    return this.#statements.size > 0
+  get isFollowerOnly(): boolean {
+    for (const { request } of this.#pending.values()) if (!request.fromReplica) return false
+    return this.#pending.size > 0
   }
 
-  /** The unanswered requests. */
-  get asked(): Iterable<Asked> {
-    return this.#statements.values()
+  /** The partitions that are waiting for a response. */
+  get pending(): Iterable<PendingRequest> {
+    return this.#pending.values()
   }
 
-  /** Lowers the limits of a fetch to what the link carries in a short time. */
+  /** Lowers the fetch limits to what the link can transfer in a short time. */
   fitToLink(
     limits: { readonly maxBytes: number; readonly maxPartitionBytes: number },
     minBytes: number,
@@ -98,8 +97,8 @@ export class LeaderSession {
     })
   }
 
-  /** Adds a partition to the next fetch, from its fetch offset on. */
-  ask({ state, request }: Asked, topicId: TopicId, maxPartitionBytes: number): void {
+  /** Adds a partition to the next fetch, at its current fetch offset. */
+  add({ state, request }: PendingRequest, topicId: TopicId, maxPartitionBytes: number): void {
     const { partition, position } = state
     const key = partitionKey(topicId, partition)
     const body = {
@@ -112,80 +111,81 @@ export class LeaderSession {
       fromReplica: request.fromReplica,
     }
     this.#forget(key)
-    this.#statements.set(key, { state, request, body })
+    this.#pending.set(key, { state, request, body })
     this.#reader.add(key)
   }
 
   /**
-   * Requests partitions anew that the broker watches with a far lower limit than the link allows by now. A batch above its limit
-   * comes only as the first of a response. Call it with no fetch in flight, whose records of these partitions would be dropped.
+   * Re-requests partitions whose byte limit in the session is far below what the link now allows, because a batch above its limit
+   * is returned only as the first of a response. Call only with no fetch in flight: its records for these partitions would be
+   * dropped.
    */
   raiseLimits(maxPartitionBytes: number): void {
     if (this.connection.link === null) return
-    for (const [key, statement] of this.#statements) {
+    for (const [key, statement] of this.#pending) {
       if (2 * statement.body.maxBytes > maxPartitionBytes) continue
-      this.#statements.set(key, { ...statement, body: { ...statement.body, maxBytes: maxPartitionBytes } })
+      this.#pending.set(key, { ...statement, body: { ...statement.body, maxBytes: maxPartitionBytes } })
       this.#reader.markDue(key)
     }
   }
 
-  /** Makes the next fetch, without void requests and paused partitions. */
-  next(): SessionRequest<FetchStatement> {
-    for (const [key, statement] of this.#statements) {
+  /** Builds the next fetch. Invalidated requests and paused partitions leave the session. */
+  nextRequest(): SessionRequest<PendingFetch> {
+    for (const [key, statement] of this.#pending) {
       const { state } = statement
       if (isCurrent(statement) && !state.isPaused) continue
       if (isCurrent(statement)) state.fetch.end()
       this.#forget(key)
     }
-    return this.#reader.nextRequest((key) => this.#statements.get(key) ?? null)
+    return this.#reader.nextRequest((key) => this.#pending.get(key) ?? null)
   }
 
-  /** @returns the request that each partition of the answer belongs to; null where the answer contradicts the session. */
-  answered(
-    request: SessionRequest<FetchStatement>,
-    answer: SessionAnswer,
-  ): readonly Answered<FetchStatement>[] | null {
-    const answered = this.#reader.takeAnswer(request, answer)
-    const hasNoSession = answer.sessionId === null
-    answered?.forEach((one, i) => {
-      // The next fetch offset is known only after the answer was read.
-      if (one !== null && (hasNoSession || answer.ends[i])) this.#forget(one.key)
+  /** @returns the matching request for each partition of the response; null if the response does not fit the session. */
+  handleResponse(
+    request: SessionRequest<PendingFetch>,
+    response: SessionAnswer,
+  ): readonly Answered<PendingFetch>[] | null {
+    const matched = this.#reader.takeAnswer(request, response)
+    const hasNoSession = response.sessionId === null
+    matched?.forEach((one, i) => {
+      // The partition is added again once its next fetch offset is known.
+      if (one !== null && (hasNoSession || response.ends[i])) this.#forget(one.key)
     })
-    return answered
+    return matched
   }
 
-  /** Notes the sizes in a response, by which the next fetch is fitted to the link. */
-  noteSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
+  /** Records a response's sizes, which `fitToLink` uses for the next fetch. */
+  recordSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
     this.expectsBacklog = payloadBytes >= LARGE_TRANSFER_BYTES / 2
     if (payloadBytes === 0) return
     this.#largestPartitionBytes = partitions.reduce((max, { batchesBytes }) => Math.max(max, batchesBytes), 0)
   }
 
-  /** A fetch failed. @returns the requests that will not be answered. */
-  failed(request: SessionRequest<FetchStatement>): readonly Asked[] {
-    // A newer fetch may have asked for a partition since. Forgotten here, it would wait for its answer for ever.
+  /** @returns the partition requests that are lost with the failed fetch. */
+  handleFailure(request: SessionRequest<PendingFetch>): readonly PendingRequest[] {
+    // Keep partitions that a newer fetch has requested since; otherwise they would wait for a response forever.
     const lost =
       request.session === null
         ? request.stated.flatMap(({ key, statement }) =>
-            this.#statements.get(key) === statement ? [statement] : [],
+            this.#pending.get(key) === statement ? [statement] : [],
           )
-        : [...this.#statements.values()]
+        : [...this.#pending.values()]
     this.#reader.requestFailed(request)
     for (const { body } of lost) this.#forget(partitionKey(body.topicId, body.partition))
     return lost
   }
 
-  /** The connection has closed. @returns the requests that will not be answered. */
-  abandoned(): readonly Asked[] {
-    const lost = [...this.#statements.values()]
-    for (const key of [...this.#statements.keys()]) this.#forget(key)
+  /** Call when the connection has closed. @returns the partition requests that are lost. */
+  abandon(): readonly PendingRequest[] {
+    const lost = [...this.#pending.values()]
+    for (const key of [...this.#pending.keys()]) this.#forget(key)
     return lost
   }
 
-  /** Lets the broker forget the session. */
+  /** Releases the session on the broker. */
   end(): void {
     if (this.#id === null || !this.isOpen || !this.connection.isOpen) return
-    // Begins the session anew without partitions; the answer is ignored.
+    // Epoch 0 replaces the session with an empty one; the response is ignored.
     this.connection.notify(fetch, {
       maxWaitMs: 0,
       minBytes: 0,
@@ -197,7 +197,7 @@ export class LeaderSession {
   }
 
   #forget(key: PartitionKey): void {
-    this.#statements.delete(key)
+    this.#pending.delete(key)
     this.#reader.remove(key)
   }
 }

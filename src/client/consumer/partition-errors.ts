@@ -1,5 +1,4 @@
-// Decides what a consumer does about the errors of its partitions: ask again after a pause, fail the partition, or reset
-// its position (REP-13, REP-33).
+// Handles a consumer's partition-level errors: retry with backoff, fail the partition, or reset its position (REP-13, REP-33).
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -24,28 +23,28 @@ export class PartitionErrors {
     this.#options = options
   }
 
-  /** A request to the leader failed, or none was possible. */
+  /** Handles a failed request to the leader, or a missing leader. */
   leaderFailed(subscription: SubscriptionState, state: PartitionState, error: VltavaError): void {
     const action = retryAction(error)
-    if (action === 'fail' || this.#isPastRepair(state, error)) {
-      subscription.fail(state, withPlace(this.#options.options.topic, state, error))
+    if (action === 'fail' || this.#isPersistentCorruption(state, error)) {
+      subscription.fail(state, withPartitionContext(this.#options.options.topic, state, error))
       return
     }
-    this.#askAgain(state, error)
-    // A leader that does not answer, or cannot say whether an offset is committed, may have been replaced.
+    this.#scheduleRetry(state, error)
+    // A leader that times out, or cannot tell whether an offset is committed, may have been deposed.
     if (['OFFSET_NOT_AVAILABLE', 'REPLICA_BEHIND', 'REQUEST_TIMED_OUT'].includes(error.code))
-      this.#askWhoLeads(state)
+      this.#refreshLeader(state)
     else if (action === 'refresh') this.#options.context.metadata.requestRefresh()
   }
 
   /**
-   * A request to another replica failed: the leader is read at once and for a while, from the same position. A replica
-   * usually learns a moment after the leader that a record is committed, so it gets a second attempt for that.
+   * Handles a failed request to a follower by falling back to the leader for a while. OFFSET_NOT_AVAILABLE is retried once first,
+   * because a follower learns the high watermark slightly later than the leader.
    */
   replicaFailed(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
     const { partition, fetch, source } = state
     if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
-      this.#askAgain(state, error)
+      this.#scheduleRetry(state, error)
       return
     }
     const { context, options } = this.#options
@@ -58,8 +57,8 @@ export class PartitionErrors {
   }
 
   /**
-   * The newest known leader was replaced before the last fetched record was written. It cannot hold that record, so it is
-   * not asked; another broker must know its successor (KIP-320).
+   * Handles metadata whose leader epoch is older than that of the last fetched record. That leader cannot have the record, so it
+   * is not contacted; another broker must know its successor (KIP-320).
    */
   leaderOutdated(state: PartitionState, leaderEpoch: LeaderEpoch): void {
     const detail =
@@ -67,33 +66,31 @@ export class PartitionErrors {
       `${state.position.fetchEpoch}, but no leader after epoch ${leaderEpoch} is known. When this lasts, the position ` +
       'belongs to another topic of this name.'
     state.fetch.retry.tried(leaderEpoch)
-    this.#askAgain(state, new VltavaError('UNKNOWN_LEADER_EPOCH', detail))
-    this.#askWhoLeads(state)
+    this.#scheduleRetry(state, new VltavaError('UNKNOWN_LEADER_EPOCH', detail))
+    this.#refreshLeader(state)
   }
 
   /**
-   * The offset is outside of the leader's log. An offset below the log start is so for every leader. One beyond the end
-   * may be so only for a leader that was replaced and does not know it. A position with a leader epoch is never sent to
-   * such a leader; for one without, the client asks who leads for `verifyOutOfRangeMs` before it believes the answer
-   * (REP-33).
-   * @param logStartOffset the one of the answer.
+   * Handles OFFSET_OUT_OF_RANGE from the leader. An offset below the log start is out of range for every leader, but one beyond
+   * the log end may be so only for a deposed leader. A position with a leader epoch is never sent to such a leader; without an
+   * epoch, the client refreshes metadata for `verifyOutOfRangeMs` before it trusts the error (REP-33).
    */
   outOfRange(
     subscription: SubscriptionState,
     state: PartitionState,
-    answer: { readonly error: VltavaError; readonly logStartOffset: Offset },
+    response: { readonly error: VltavaError; readonly logStartOffset: Offset },
   ): void {
     const { context, options } = this.#options
     const { clock, log } = context.environment
     const { topic, autoOffsetReset } = options
     const { partition, position, fetch } = state
     const { fetchOffset } = position
-    const { error, logStartOffset } = answer
+    const { error, logStartOffset } = response
     if (position.fetchEpoch < 0 && fetchOffset >= logStartOffset) {
       const nowMs = clock.monotonicMs()
-      if (this.#isDoubtful(fetch.doubt(nowMs), nowMs)) {
-        this.#askAgain(state, error)
-        this.#askWhoLeads(state)
+      if (this.#isUnverified(fetch.markOutOfRange(nowMs), nowMs)) {
+        this.#scheduleRetry(state, error)
+        this.#refreshLeader(state)
         return
       }
     }
@@ -102,8 +99,8 @@ export class PartitionErrors {
         `Topic "${topic}" partition ${partition}: offset ${fetchOffset} is outside of the log: ${error.message} ` +
         'Seek to another offset, or set autoOffsetReset to "earliest" or "latest".'
       subscription.fail(state, new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error }))
-    } else if (position.holdsRecords) {
-      this.#waitForHandOut(state)
+    } else if (position.hasBuffered) {
+      this.#waitUntilDrained(state)
     } else {
       log.warn('offset-reset', { topic, partition, fetchOffset, autoOffsetReset })
       subscription.relocate(state, autoOffsetReset === 'earliest' ? 'beginning' : 'end')
@@ -111,9 +108,9 @@ export class PartitionErrors {
   }
 
   /**
-   * The leader's log does not hold what was read: an unclean election, or an old copy of a disk, has lost records
-   * (REP-13). Reading on would miss the records that were written in their place.
-   * @param end the newest epoch up to `fetchEpoch` that the log holds, and where it ends.
+   * Handles log divergence: an unclean election or a restored disk has lost records that were already consumed (REP-13).
+   * Continuing would miss the records written in their place.
+   * @param end the leader's highest epoch up to `fetchEpoch`, and its end offset.
    */
   diverged(
     subscription: SubscriptionState,
@@ -121,16 +118,16 @@ export class PartitionErrors {
     end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset },
   ): void {
     const { partition, position } = state
-    if (position.holdsRecords) {
-      this.#waitForHandOut(state)
+    if (position.hasBuffered) {
+      this.#waitUntilDrained(state)
       return
     }
     const { context, options } = this.#options
     const { topic, autoOffsetReset } = options
     const { fetchOffset, fetchEpoch } = position
-    // Where the log does not hold the epoch at all, every record of it is lost.
-    const soundEndOffset = end.epoch < fetchEpoch ? position.epochStartOffset : fetchOffset
-    const divergence = { offset: Math.min(end.endOffset, soundEndOffset), leaderEpoch: end.epoch }
+    // If the log does not contain the epoch at all, every record of that epoch is lost.
+    const validEndOffset = end.epoch < fetchEpoch ? position.epochStartOffset : fetchOffset
+    const divergence = { offset: Math.min(end.endOffset, validEndOffset), leaderEpoch: end.epoch }
     if (autoOffsetReset === 'none') {
       const detail =
         `Topic "${topic}" partition ${partition}: what was read before offset ${fetchOffset} (leader epoch ${fetchEpoch}) is not in ` +
@@ -145,50 +142,50 @@ export class PartitionErrors {
     subscription.seek(state, divergence)
   }
 
-  /** A reset may lead to an offset before the position, so all fetched records are handed out first. */
-  #waitForHandOut({ fetch }: PartitionState): void {
+  /** A reset may move the position backwards, so it waits until the buffered records are delivered. */
+  #waitUntilDrained({ fetch }: PartitionState): void {
     const { context, options } = this.#options
     fetch.retry.waitUntil(context.environment.clock.monotonicMs() + options.retryBackoffMs)
   }
 
   /**
-   * Whether it is too early to believe a leader that the offset is beyond its log: until `verifyOutOfRangeMs` have passed
-   * and fresh metadata has arrived since, but for `requestTimeoutMs` longer at most.
+   * Whether it is too early to trust an out-of-range error: until `verifyOutOfRangeMs` have passed and the metadata has been
+   * refreshed, waiting at most `requestTimeoutMs` longer for the refresh.
    */
-  #isDoubtful(sinceMs: number, nowMs: number): boolean {
+  #isUnverified(sinceMs: number, nowMs: number): boolean {
     const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options.options
-    const doubtedMs = nowMs - sinceMs
-    if (doubtedMs < verifyOutOfRangeMs) return true
+    const elapsedMs = nowMs - sinceMs
+    if (elapsedMs < verifyOutOfRangeMs) return true
     const refreshedAtMs = this.#topic()?.refreshedAtMs ?? Number.NEGATIVE_INFINITY
     const isConfirmed = verifyOutOfRangeMs === 0 || refreshedAtMs >= sinceMs
-    return !isConfirmed && doubtedMs < verifyOutOfRangeMs + requestTimeoutMs
+    return !isConfirmed && elapsedMs < verifyOutOfRangeMs + requestTimeoutMs
   }
 
-  #askAgain({ partition, fetch }: PartitionState, error: VltavaError): void {
+  #scheduleRetry({ partition, fetch }: PartitionState, error: VltavaError): void {
     const { context, options } = this.#options
     const { clock, random, log } = context.environment
     const { topic, problemAfterMs, onProblem } = options
     const nowMs = clock.monotonicMs()
     fetch.retry.waitUntil(nowMs + fetch.retry.pauseAfterFailureMs(options, random))
     log.debug('consume-retry', { topic, partition, failures: fetch.retry.failures, code: error.code })
-    const trouble = fetch.failed(error, nowMs)
-    if (nowMs - trouble.toldAtMs < problemAfterMs) return
-    fetch.userTold(trouble, nowMs)
-    const problem = { topic, partition, error, forMs: nowMs - trouble.sinceMs }
+    const errorStreak = fetch.failed(error, nowMs)
+    if (nowMs - errorStreak.reportedAtMs < problemAfterMs) return
+    fetch.markReported(errorStreak, nowMs)
+    const problem = { topic, partition, error, forMs: nowMs - errorStreak.sinceMs }
     log.warn('partition-not-readable', { ...problem, error: messageWithCauses(error) })
-    // Called apart from the loop, so that an error it throws surfaces as an uncaught one and does not end the fetching.
+    // In a microtask, so that an error in the callback is uncaught and does not stop fetching.
     if (onProblem !== null) queueMicrotask(() => onProblem(problem))
   }
 
-  /** Damaged records are usually repaired from another replica, or another replica leads, within seconds. */
-  #isPastRepair({ fetch: { trouble } }: PartitionState, error: VltavaError): boolean {
-    if (error.code !== 'CORRUPT_MESSAGE' || trouble === null) return false
+  /** Corruption is retried for `requestTimeoutMs`: usually a repair or a leader change fixes it within seconds. */
+  #isPersistentCorruption({ fetch: { errorStreak } }: PartitionState, error: VltavaError): boolean {
+    if (error.code !== 'CORRUPT_MESSAGE' || errorStreak === null) return false
     const { context, options } = this.#options
-    return context.environment.clock.monotonicMs() - trouble.sinceMs >= options.requestTimeoutMs
+    return context.environment.clock.monotonicMs() - errorStreak.sinceMs >= options.requestTimeoutMs
   }
 
-  /** Refreshes the metadata, and asks the broker last that is thought to lead. */
-  #askWhoLeads(state: PartitionState): void {
+  /** Refreshes the metadata, preferring any broker other than the presumed leader. */
+  #refreshLeader(state: PartitionState): void {
     const leader = this.#topic()?.partitions[state.partition]?.leader ?? null
     this.#options.context.metadata.requestRefresh(leader)
   }
@@ -199,13 +196,17 @@ export class PartitionErrors {
   }
 }
 
-/** A broker answers CORRUPT_MESSAGE when its copy is damaged. The records may soon be there again, so this can be retried. */
-export function damagedAtBroker(error: VltavaError): VltavaError {
+/** Makes a broker's CORRUPT_MESSAGE retriable, since its replica may soon be repaired. */
+export function retriableIfCorrupt(error: VltavaError): VltavaError {
   if (error.code !== 'CORRUPT_MESSAGE') return error
   return new VltavaError(error.code, error.message, { retriable: true, cause: error })
 }
 
-function withPlace(topic: string, { partition, position }: PartitionState, error: VltavaError): VltavaError {
+function withPartitionContext(
+  topic: string,
+  { partition, position }: PartitionState,
+  error: VltavaError,
+): VltavaError {
   const at = position.fetchOffset < 0 ? '' : `, at offset ${position.fetchOffset}`
   const detail = `Topic "${topic}" partition ${partition}${at}: ${error.message}`
   const { definite, retriable } = error

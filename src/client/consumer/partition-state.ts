@@ -1,5 +1,4 @@
-// A consumer's state of one partition, in three parts: how far it is read, how its requests go, and from which broker
-// it is read.
+// A consumer's state for one partition: its position, its request and retry state, and the replica that it reads from.
 import type { Random } from '../../base/random.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
@@ -10,45 +9,45 @@ import type { Mark } from '../common/token.ts'
 import { lacksReplica, preferredReplicas, type ReplicaChoice } from '../reads/replica-choice.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 
-/** `locating`: the offset to start at is not known yet. `failed`: nothing is fetched until `seek`. */
+/** `locating`: the start offset is being looked up. `failed`: nothing is fetched until `seek`. */
 export type PartitionPhase = 'locating' | 'fetching' | 'failed'
 
 /**
- * How far a partition is handed out and fetched. Only SubscriptionState changes it. `offset <= fetchOffset`, and they are
- * equal while no fetched record is held.
+ * The consumed and fetched offsets of a partition; only SubscriptionState changes them. `offset <= fetchOffset`, and they are
+ * equal while no record is buffered.
  */
 class PartitionPosition {
-  /** Where to locate the offset; null once it is known. */
+  /** The start position to look up; null once the offset is known. */
   start: StartPosition | null
-  /** The next offset to hand out; -1 until it was located for the first time. */
+  /** The next offset to deliver; -1 until the first lookup completes. */
   offset: Offset
-  /** The leader epoch of the record before `offset`, or the one that the user gave; -1 while unknown. */
+  /** The leader epoch of the record before `offset`, or the one that the user passed; -1 if unknown. */
   leaderEpoch: LeaderEpoch
-  /** Every record that was handed out from this offset on is of that epoch. */
+  /** All records delivered from this offset on belong to `leaderEpoch`. */
   epochStartOffset: Offset
   /** The next offset to fetch. */
   fetchOffset: Offset
   /** The leader epoch of the record before `fetchOffset`; -1 while unknown. */
   fetchEpoch: LeaderEpoch
-  /** Counts seeks and resets: batches that were fetched or taken under an earlier number are void. */
+  /** Incremented by seeks and resets, which invalidates batches taken earlier. */
   revision = 0
 
   constructor(start: StartPosition) {
-    const place = placeOf(start)
-    this.start = place === null ? start : null
-    this.offset = place?.offset ?? -1
-    this.leaderEpoch = place?.leaderEpoch ?? -1
+    const position = placeOf(start)
+    this.start = position === null ? start : null
+    this.offset = position?.offset ?? -1
+    this.leaderEpoch = position?.leaderEpoch ?? -1
     this.epochStartOffset = this.offset
     this.fetchOffset = this.offset
     this.fetchEpoch = this.leaderEpoch
   }
 
-  /** Whether fetched records are still to be handed out. */
-  get holdsRecords(): boolean {
+  /** Whether fetched records are waiting to be delivered. */
+  get hasBuffered(): boolean {
     return this.offset !== this.fetchOffset
   }
 
-  /** Moves to this place, with no fetched record held. */
+  /** Sets both the consumed and the fetch position. */
   moveTo({ offset, leaderEpoch }: EpochPosition): void {
     this.start = null
     this.offset = offset
@@ -59,32 +58,32 @@ class PartitionPosition {
   }
 }
 
-/** A request about a partition that a broker has not answered yet. */
+/** An in-flight request for one partition. */
 export interface PartitionRequest {
   readonly brokerId: NodeId
   readonly leaderEpoch: LeaderEpoch
-  /** Whether the broker is a replica other than the leader. */
+  /** Whether the broker is a follower or observer rather than the leader. */
   readonly fromReplica: boolean
 }
 
-/** Errors of a partition in a row. */
-interface PartitionTrouble {
+/** Consecutive errors of a partition. */
+interface ErrorStreak {
   readonly sinceMs: number
   readonly lastError: VltavaError
-  /** When the user was last told of it; at first `sinceMs`. */
-  readonly toldAtMs: number
+  /** When `onProblem` was last called for these errors; initially `sinceMs`. */
+  readonly reportedAtMs: number
 }
 
-/** The requests about a partition and how they went. Changes only in its methods. */
+/** The request and retry state of a partition. Change it only through its methods. */
 class PartitionFetch {
-  /** An answer counts only for this request. null: none is in flight. */
+  /** Only the response to this request is accepted; null if none is in flight. */
   inFlight: PartitionRequest | null = null
   readonly retry = new LeaderRetry()
-  /** null since the last good answer. */
-  trouble: PartitionTrouble | null = null
-  /** When a leader first answered that the offset is beyond its log, and was not believed; null while there is no doubt. */
-  doubtedSinceMs: number | null = null
-  /** From the newest answer; null before. */
+  /** null after a successful response. */
+  errorStreak: ErrorStreak | null = null
+  /** When the leader first reported a still unverified OFFSET_OUT_OF_RANGE; otherwise null. */
+  outOfRangeSinceMs: number | null = null
+  /** From the latest fetch response; null before the first one. */
   highWatermark: Offset | null = null
 
   begin(request: PartitionRequest): void {
@@ -92,46 +91,46 @@ class PartitionFetch {
     this.retry.tried(request.leaderEpoch)
   }
 
-  /** The request was answered, or its answer does not count any more. */
+  /** Call when the request has completed, or to invalidate it. */
   end(): void {
     this.inFlight = null
   }
 
-  /** The newest answer was good, or a seek makes earlier errors irrelevant. */
-  clearTrouble(): void {
+  /** Call after a successful response or a seek. */
+  clearErrors(): void {
     this.retry.succeeded()
-    this.trouble = null
-    this.doubtedSinceMs = null
+    this.errorStreak = null
+    this.outOfRangeSinceMs = null
   }
 
   succeeded(highWatermark: Offset): void {
-    this.clearTrouble()
+    this.clearErrors()
     this.highWatermark = highWatermark
   }
 
-  failed(lastError: VltavaError, nowMs: number): PartitionTrouble {
-    this.trouble = { sinceMs: nowMs, toldAtMs: nowMs, ...this.trouble, lastError }
-    return this.trouble
+  failed(lastError: VltavaError, nowMs: number): ErrorStreak {
+    this.errorStreak = { sinceMs: nowMs, reportedAtMs: nowMs, ...this.errorStreak, lastError }
+    return this.errorStreak
   }
 
-  userTold(trouble: PartitionTrouble, nowMs: number): void {
-    this.trouble = { ...trouble, toldAtMs: nowMs }
+  markReported(streak: ErrorStreak, nowMs: number): void {
+    this.errorStreak = { ...streak, reportedAtMs: nowMs }
   }
 
-  /** @returns since when the leader is doubted. */
-  doubt(nowMs: number): number {
-    this.doubtedSinceMs ??= nowMs
-    return this.doubtedSinceMs
+  /** @returns the time of the first out-of-range error. */
+  markOutOfRange(nowMs: number): number {
+    this.outOfRangeSinceMs ??= nowMs
+    return this.outOfRangeSinceMs
   }
 }
 
-/** The next record of a partition waits for one that it depends on. */
-export interface Hold {
+/** The causal dependency that blocks a partition's next record. */
+export interface DependencyWait {
   readonly topic: string
   readonly offset: Offset
   readonly mark: Mark
   readonly sinceMs: number
-  /** When the awaited partition last came closer to the mark, and its position at the last look. */
+  /** When the awaited partition last advanced toward the mark. `seenOffset` is its position at the last check. */
   progressAtMs: number
   seenOffset: Offset
 }
@@ -141,15 +140,15 @@ export class PartitionState {
   readonly position: PartitionPosition
   readonly fetch = new PartitionFetch()
   readonly source: ReadSource
-  /** Fetched and not handed out, in order. Only SubscriptionState changes them, and `failure`. */
+  /** Buffered batches in offset order. Only SubscriptionState changes `batches` and `failure`. */
   readonly batches: FetchedBatch[] = []
-  /** Why the partition is not read any more; null while it is. */
-  failure: { readonly error: VltavaError; readonly isTold: boolean } | null = null
+  /** The error that stopped the partition; null unless it has failed. */
+  failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
   isPaused = false
-  /** Paused only until the handlers of `run` have caught up, so causal order keeps waiting for its records. */
+  /** Paused only as backpressure from the handlers of `run`, so causal ordering keeps waiting for its records. */
   isThrottled = false
-  /** CausalOrder sets it; a seek ends it. */
-  hold: Hold | null = null
+  /** Set by CausalOrder; cleared by a seek. */
+  blockedOn: DependencyWait | null = null
 
   constructor(partition: PartitionIndex, start: StartPosition) {
     this.partition = partition
@@ -162,13 +161,13 @@ export class PartitionState {
     return this.position.start === null ? 'fetching' : 'locating'
   }
 
-  /** The newest error, until something works again. */
+  /** The latest error; null after a success. */
   get lastError(): VltavaError | null {
-    return this.failure?.error ?? this.fetch.trouble?.lastError ?? null
+    return this.failure?.error ?? this.fetch.errorStreak?.lastError ?? null
   }
 }
 
-/** How long the leader is read in place of a replica: around 5 s, so that not all consumers change back together. */
+/** A fallback to the leader lasts about 5 s, with jitter so that consumers do not all switch back at once. */
 const FROM_LEADER_MIN_MS = 4_000
 const FROM_LEADER_JITTER_MS = 2_000
 
@@ -177,7 +176,7 @@ export interface ReadSourceContext extends ReplicaChoice {
   readonly random: Random
 }
 
-/** How far a replica is behind its leader; null where the leader does not know. */
+/** How far a replica is behind its leader; null if unknown. */
 interface ReplicaLag {
   readonly lagRecords: number | null
   readonly lagMs: number | null
@@ -186,19 +185,16 @@ interface ReplicaLag {
 const NO_LAG: ReplicaLag = { lagRecords: 0, lagMs: 0 }
 const UNKNOWN_LAG: ReplicaLag = { lagRecords: null, lagMs: null }
 
-/**
- * The broker that one partition is read from. Changes only in its methods. A replica that was chosen at random is kept
- * until it fails, so that the partition does not wander from broker to broker.
- */
+/** Selects the broker that a partition is fetched from. A randomly chosen replica is kept until it fails. */
 class ReadSource {
   readonly #partition: PartitionIndex
   #brokerId: NodeId | null = null
-  /** The replica that was chosen at random; null while none is. */
+  /** The randomly chosen replica, if any. */
   #chosenId: NodeId | null = null
-  /** The replica that served the newest records which no leader served; null since it failed. */
+  /** The follower that last returned records; null after it failed. */
   #servedById: NodeId | null = null
   #failedId: NodeId | null = null
-  /** Until this monotonic time the leader is read, because another replica failed or none was in sync. */
+  /** Fetch from the leader until this monotonic time, because a follower failed or none was in sync. */
   #leaderUntilMs = 0
   #lag = UNKNOWN_LAG
 
@@ -206,12 +202,12 @@ class ReadSource {
     this.#partition = partition
   }
 
-  /** The broker of the newest request, sent or planned; null before the first. */
+  /** The broker of the latest sent or planned request; null before the first. */
   get brokerId(): NodeId | null {
     return this.#brokerId
   }
 
-  /** @returns the broker to fetch from; null while there is no leader that could be asked: then no replica serves either. */
+  /** @returns the broker to fetch from; null while the partition has no leader, in which case followers do not serve either. */
   choose(context: ReadSourceContext): BrokerView | null {
     const { view, topic, nowMs, readFrom, random } = context
     const leader = leaderOf(view, topic, this.#partition)
@@ -228,13 +224,12 @@ class ReadSource {
     return broker
   }
 
-  /** Whether the leader is read only because no wanted replica is known to be in sync: fresh metadata may show one. */
+  /** Whether no preferred replica is known to be in sync, outside a fallback period. Fresh metadata may show one. */
   lacksReplica(context: ReadSourceContext): boolean {
     return context.nowMs >= this.#leaderUntilMs && lacksReplica(this.#partition, context)
   }
 
-  /** Reads the leader for a while. */
-  readLeader(nowMs: number, random: Random): void {
+  fallBackToLeader(nowMs: number, random: Random): void {
     this.#leaderUntilMs = nowMs + FROM_LEADER_MIN_MS + random.below(FROM_LEADER_JITTER_MS)
   }
 
@@ -244,30 +239,30 @@ class ReadSource {
     this.#brokerId = brokerId
   }
 
-  /** Of the broker that is read. */
+  /** The lag of the broker that is fetched from. */
   get lag(): ReplicaLag {
     return this.#lag
   }
 
-  /** @param replicas as the leader describes them. */
-  lagsTold(replicas: readonly (ReplicaLag & { readonly brokerId: NodeId })[]): void {
+  /** @param replicas from the leader's describe-replicas response. */
+  updateLag(replicas: readonly (ReplicaLag & { readonly brokerId: NodeId })[]): void {
     this.#lag = replicas.find(({ brokerId }) => brokerId === this.#brokerId) ?? UNKNOWN_LAG
   }
 
-  lagUnknown(): void {
+  clearLag(): void {
     this.#lag = UNKNOWN_LAG
   }
 
-  /** A replica other than the leader has served records. @returns whether it is another one than before. */
+  /** Records that a follower returned records. @returns whether it differs from the previous one. */
   servedBy(brokerId: NodeId): boolean {
     const isNew = this.#servedById !== brokerId
     this.#servedById = brokerId
     return isNew
   }
 
-  /** A replica other than the leader has failed: the leader is read for a while, then another replica if there is one. */
+  /** Falls back to the leader for a while; afterwards a different follower is preferred. */
   replicaFailed(brokerId: NodeId, nowMs: number, random: Random): void {
-    this.readLeader(nowMs, random)
+    this.fallBackToLeader(nowMs, random)
     this.#chosenId = null
     this.#servedById = null
     this.#failedId = brokerId

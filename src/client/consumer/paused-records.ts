@@ -1,25 +1,25 @@
-// Keeps the fetched records of paused partitions from filling the buffer and stopping the others. Pure.
+// Evicts the buffered records of paused partitions, so that they cannot fill the buffer and block the others. Pure.
 import type { Offset } from '../../model/ids.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
-/** Dropped records are fetched again, so short pauses keep theirs. */
+/** Evicted records must be refetched, so a short pause keeps its records. */
 const KEEP_MS = 1_000
 
 export class PausedRecords {
-  /** Where each paused partition stood when it was first in the way. */
-  readonly #standing = new WeakMap<PartitionState, { readonly offset: Offset; readonly sinceMs: number }>()
+  /** Each paused partition's position, and since when it has held buffer space at that position. */
+  readonly #stalledAt = new WeakMap<PartitionState, { readonly offset: Offset; readonly sinceMs: number }>()
 
-  /** Call it when a fetch finds no room. @returns when to look for room again; infinite if no pause is in the way. */
-  makeRoom(subscription: SubscriptionState, nowMs: number): number {
+  /** Call when the buffer is too full for a fetch. @returns when to check again; Infinity if nothing can be evicted. */
+  evict(subscription: SubscriptionState, nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
     if (!subscription.isReading) return dueMs
     for (const state of subscription.partitions()) {
       const { isPaused, position, failure } = state
-      if (!isPaused || !position.holdsRecords || failure !== null) continue
-      const before = this.#standing.get(state)
+      if (!isPaused || !position.hasBuffered || failure !== null) continue
+      const before = this.#stalledAt.get(state)
       const sinceMs = before?.offset === position.offset ? before.sinceMs : nowMs
-      this.#standing.set(state, { offset: position.offset, sinceMs })
+      this.#stalledAt.set(state, { offset: position.offset, sinceMs })
       if (nowMs >= sinceMs + KEEP_MS) subscription.dropFetched(state)
       dueMs = Math.min(dueMs, Math.max(nowMs, sinceMs + KEEP_MS))
     }

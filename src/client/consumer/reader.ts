@@ -5,7 +5,7 @@ import type { Offset } from '../../model/ids.ts'
 import { expandRecords } from '../../record/batch-compression.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { CausalRuns } from './causal-runs.ts'
-import { BatchRecords, type BatchRest, ConsumerBatch } from './consumer-batch.ts'
+import { BatchRecords, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
 
@@ -85,9 +85,9 @@ export class Reader {
       const taken = this.#next()
       if (taken === null) return null
       try {
-        const { rest, records } = this.#open(taken)
-        const cursor = records === null ? new BatchRecords(rest, this.#source.cpu) : cursorOver(records)
-        this.#current = { taken, records: cursor, nextOffset: rest.nextOffset }
+        const { slice, records } = this.#open(taken)
+        const cursor = records === null ? new BatchRecords(slice, this.#source.cpu) : cursorOver(records)
+        this.#current = { taken, records: cursor, nextOffset: slice.nextOffset }
       } catch (thrown) {
         this.#unreadable(taken, thrown)
       }
@@ -100,24 +100,24 @@ export class Reader {
       const taken = this.#next()
       if (taken === null) return null
       try {
-        const { rest, records } = this.#open(taken)
-        const { firstOffset, nextOffset } = rest
+        const { slice, records } = this.#open(taken)
+        const { firstOffset, nextOffset } = slice
         this.#current = { taken, records: null, nextOffset }
         if (nextOffset > firstOffset) this.#handedOut(taken, nextOffset)
-        if (records?.length !== 0) return new ConsumerBatch(rest, this.#source.cpu, records)
+        if (records?.length !== 0) return new ConsumerBatch(slice, this.#source.cpu, records)
       } catch (thrown) {
         this.#unreadable(taken, thrown)
       }
     }
   }
 
-  /** Returns the rest of the current batch, for the next loop or until the partition is resumed. */
+  /** Returns the slice of the current batch, for the next loop or until the partition is resumed. */
   putBack(): void {
     const subscription = this.#source.subscription()
     if (this.#current === null || subscription === null) return
     const { taken } = this.#current
     this.#current = null
-    const isDrained = this.#source.causal !== null && !taken.state.position.holdsRecords
+    const isDrained = this.#source.causal !== null && !taken.state.position.hasBuffered
     if (subscription.putBack(taken) || isDrained) this.#source.onRoom()
   }
 
@@ -137,8 +137,8 @@ export class Reader {
       const subscription = this.#source.subscription()
       const taken = subscription && this.#take(subscription)
       if (subscription !== null && taken !== null) {
-        if (!taken.batch.isHidden) return taken
-        subscription.handedOut(taken, taken.batch.nextOffset)
+        if (!taken.batch.isSkipped) return taken
+        subscription.advance(taken, taken.batch.nextOffset)
         if (subscription.putBack(taken)) this.#source.onRoom()
         continue
       }
@@ -151,26 +151,29 @@ export class Reader {
   #take(subscription: SubscriptionState): TakenBatch | null {
     const { causal } = this.#source
     if (causal === null) return subscription.take()
-    const hasReleased = causal.review()
+    const hasReleased = causal.checkWaits()
     const taken = subscription.take()
-    if (taken === null) causal.makeRoom(subscription)
+    if (taken === null) causal.evictBlocked(subscription)
     // A causal consumer fetches a partition only once its batches are used up.
     if (taken === null || hasReleased) this.#source.onRoom()
     return taken
   }
 
   /** `records` is null where they are not read yet. @throws VltavaError */
-  #open(taken: TakenBatch): { readonly rest: BatchRest; readonly records: readonly ConsumerRecord[] | null } {
+  #open(taken: TakenBatch): {
+    readonly slice: BatchSlice
+    readonly records: readonly ConsumerRecord[] | null
+  } {
     return (
       this.#source.causal?.next(taken, () => this.#restOf(taken)) ?? {
-        rest: this.#restOf(taken),
+        slice: this.#restOf(taken),
         records: null,
       }
     )
   }
 
   #handedOut(taken: TakenBatch, nextOffset: Offset): void {
-    this.#source.subscription()!.handedOut(taken, nextOffset)
+    this.#source.subscription()!.advance(taken, nextOffset)
     this.#source.onHandedOut?.(taken.state)
   }
 
@@ -197,17 +200,17 @@ export class Reader {
   }
 
   /** Batches wait compressed and are expanded only here, one at a time (SEC-14). @throws VltavaError */
-  #restOf({ state, batch }: TakenBatch): BatchRest {
+  #restOf({ state, batch }: TakenBatch): BatchSlice {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
     const highWatermark: Offset = state.fetch.highWatermark ?? nextOffset
     const { topic, cpu } = this.#source
     const expanded = expandRecords(bytes, cpu)
-    if (expanded !== undefined) this.#source.subscription()!.holdExpanded(expanded.length)
+    if (expanded !== undefined) this.#source.subscription()!.retainDecompressed(expanded.length)
     return {
       topic,
       partition: state.partition,
       bytes,
-      expanded,
+      decompressed: expanded,
       firstOffset,
       nextOffset,
       leaderEpoch,

@@ -1,5 +1,5 @@
-// The partitions that a consumer reads, how far it is in each, and the fetched batches that wait to be handed out. Pure:
-// the fetcher adds batches and failures, the reader takes them.
+// The assigned partitions of one topic, with their positions and buffered batches. Pure: fetch responses add batches and
+// failures, and the Reader takes them.
 import { assert } from '../../base/assert.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -7,22 +7,22 @@ import type { StartPosition } from '../cluster/start-position.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 import { PartitionState } from './partition-state.ts'
 
-/** A batch that the reader has taken to hand it out. */
+/** A batch that the Reader has taken from the buffer. */
 export interface TakenBatch {
   readonly state: PartitionState
   readonly batch: FetchedBatch
-  /** The partition's revision at that time. */
+  /** The position's revision when the batch was taken. */
   readonly revision: number
 }
 
 export class SubscriptionState {
-  /** In the order in which they are fetched: a partition that got records goes to the end. */
+  /** In fetch order: a partition that receives records moves to the end. */
   readonly #partitions = new Map<PartitionIndex, PartitionState>()
-  /** The partitions that hold batches, in the order in which they are handed out. */
+  /** The partitions that have buffered batches, in round-robin delivery order. */
   readonly #ready: PartitionState[] = []
   #bufferedBytes = 0
-  #expandedBytes = 0
-  /** Whether added partitions begin paused, because `pause()` stopped all of them. */
+  #decompressedBytes = 0
+  /** Whether added partitions start paused; set by `pause()` without arguments. */
   pausesAdded = false
 
   constructor(positions: ReadonlyMap<PartitionIndex, StartPosition>) {
@@ -31,7 +31,6 @@ export class SubscriptionState {
     }
   }
 
-  /** Reads one more partition. */
   add(partition: PartitionIndex, start: StartPosition): void {
     assert(!this.#partitions.has(partition), `partition ${partition} is read already`)
     const state = new PartitionState(partition, start)
@@ -39,7 +38,7 @@ export class SubscriptionState {
     this.#partitions.set(partition, state)
   }
 
-  /** Stops reading the partition. Its batches and its request in flight become void. */
+  /** Removes the partition, dropping its batches and invalidating its in-flight request. */
   remove(state: PartitionState): void {
     this.seek(state, state.position)
     this.#partitions.delete(state.partition)
@@ -57,43 +56,43 @@ export class SubscriptionState {
     return this.#partitions.get(partition) ?? null
   }
 
-  /** Bytes of the fetched messages of which a batch is still held, and of the expanded records of the taken batch. */
+  /** Bytes of the fetch responses that are still referenced, plus the decompressed records of the taken batch. */
   get bufferedBytes(): number {
-    return this.#bufferedBytes + this.#expandedBytes
+    return this.#bufferedBytes + this.#decompressedBytes
   }
 
-  /** Whether a partition can still hand out records without a seek or a resume. */
+  /** Whether any partition can still deliver records without a seek or a resume. */
   get isReading(): boolean {
     for (const { isPaused, failure, batches } of this.#partitions.values())
       if (!isPaused && (failure === null || batches.length > 0)) return true
     return false
   }
 
-  /** Begins at this offset, which a leader has answered. */
+  /** Sets the start offset from the leader's offset lookup. */
   located(state: PartitionState, offset: Offset): void {
     assert(
       state.phase === 'locating' && state.batches.length === 0,
       'only a partition that is being located can be found',
     )
     state.position.moveTo({ offset, leaderEpoch: -1 })
-    state.fetch.clearTrouble()
+    state.fetch.clearErrors()
   }
 
-  /** Locates another start, which may lie before the position. Everything that was fetched must be handed out before. */
+  /** Resets the position to a start that must be looked up. The partition must have no buffered records. */
   relocate({ position }: PartitionState, start: StartPosition): void {
-    assert(!position.holdsRecords, 'fetched records are handed out before a reset')
+    assert(!position.hasBuffered, 'fetched records are handed out before a reset')
     position.revision++
     position.start = start
   }
 
-  /** Adds the batches that were fetched at the partition's fetch offset. */
+  /** Buffers batches that were fetched at the partition's fetch offset. */
   received(state: PartitionState, batches: readonly FetchedBatch[]): void {
     if (batches.length === 0) return
     const { position } = state
     assert(batches[0]!.firstOffset === position.fetchOffset, 'fetched batches continue the position')
     if (state.batches.length === 0) this.#ready.push(state)
     for (const batch of batches) {
-      if (batch.frame.hold()) this.#bufferedBytes += batch.frame.bytes
+      if (batch.frame.retain()) this.#bufferedBytes += batch.frame.bytes
       state.batches.push(batch)
     }
     const last = batches[batches.length - 1]!
@@ -103,9 +102,9 @@ export class SubscriptionState {
     this.#partitions.set(state.partition, state)
   }
 
-  /** Takes the next batch; partitions take turns. null while only paused and waiting partitions hold any. */
+  /** Takes the next batch, round-robin over the partitions; null if only paused or blocked partitions have any. */
   take(): TakenBatch | null {
-    const index = this.#ready.findIndex(({ isPaused, hold }) => !isPaused && hold === null)
+    const index = this.#ready.findIndex(({ isPaused, blockedOn }) => !isPaused && blockedOn === null)
     if (index === -1) return null
     const [state] = this.#ready.splice(index, 1)
     const batch = state!.batches.shift()!
@@ -113,13 +112,13 @@ export class SubscriptionState {
     return { state: state!, batch, revision: state!.position.revision }
   }
 
-  /** The expanded records of the taken batch count until `putBack`. */
-  holdExpanded(bytes: number): void {
-    this.#expandedBytes = bytes
+  /** Counts the taken batch's decompressed size in `bufferedBytes` until `putBack`. */
+  retainDecompressed(bytes: number): void {
+    this.#decompressedBytes = bytes
   }
 
-  /** All records of the taken batch below this offset have been handed out. */
-  handedOut(taken: TakenBatch, nextOffset: Offset): void {
+  /** Moves the position: the taken batch's records below this offset have been delivered. */
+  advance(taken: TakenBatch, nextOffset: Offset): void {
     const { batch, revision } = taken
     const { position } = taken.state
     assert(position.revision === revision, 'a batch that a seek made void is not handed out')
@@ -131,18 +130,18 @@ export class SubscriptionState {
   }
 
   /**
-   * Ends the use of a taken batch. Records that were not handed out are next in line again.
+   * Releases a taken batch. Its undelivered records return to the front of the partition's queue.
    * @returns whether memory was freed.
    */
   putBack({ state, batch, revision }: TakenBatch): boolean {
     const { position } = state
-    const wasExpanded = this.#expandedBytes > 0
-    this.#expandedBytes = 0
+    const wasDecompressed = this.#decompressedBytes > 0
+    this.#decompressedBytes = 0
     if (position.revision !== revision || position.offset >= batch.nextOffset)
-      return this.#release(batch) || wasExpanded
+      return this.#release(batch) || wasDecompressed
     if (state.batches.length === 0) this.#ready.unshift(state)
     state.batches.unshift({ ...batch, firstOffset: Math.max(batch.firstOffset, position.offset) })
-    return wasExpanded
+    return wasDecompressed
   }
 
   /** @returns whether memory was freed. */
@@ -153,47 +152,47 @@ export class SubscriptionState {
     return true
   }
 
-  /** Frees the batches of a partition whose next record waits. They are fetched again after the wait. */
+  /** Drops the buffered batches of a paused or blocked partition. They are refetched later. */
   dropFetched(state: PartitionState): void {
-    const { position, hold } = state
+    const { position, blockedOn } = state
     const { epochStartOffset } = position
     this.seek(state, position)
     position.epochStartOffset = epochStartOffset
-    state.hold = hold
+    state.blockedOn = blockedOn
   }
 
-  /** Continues at this place. Fetched and taken batches, the request in flight and a failure become void. */
-  seek(state: PartitionState, place: EpochPosition): void {
+  /** Moves the position, discarding buffered and taken batches, the in-flight request and any failure. */
+  seek(state: PartitionState, position: EpochPosition): void {
     for (const batch of state.batches) this.#release(batch)
     state.batches.length = 0
     const index = this.#ready.indexOf(state)
     if (index !== -1) this.#ready.splice(index, 1)
     state.position.revision++
-    state.position.moveTo(place)
+    state.position.moveTo(position)
     state.failure = null
-    state.hold = null
+    state.blockedOn = null
     state.fetch.end()
-    state.fetch.clearTrouble()
+    state.fetch.clearErrors()
   }
 
   fail(state: PartitionState, error: VltavaError): void {
-    state.failure = { error, isTold: false }
+    state.failure = { error, isReported: false }
   }
 
   /**
-   * Takes the failure that the user is to be told of now: one that was not told yet, of a partition with nothing left to
-   * hand out. While nothing else is read, a failure is told again, so that the user does not wait for ever.
-   * @param readsOtherTopic whether the same consumer still reads another topic.
+   * Returns the next unreported failure of a partition that has no buffered records left. If nothing else is being read, a
+   * failure is reported again, so that the application does not wait forever.
+   * @param readsOtherTopic whether the consumer is still reading another topic.
    */
   takeFailure(readsOtherTopic: () => boolean = () => false): VltavaError | null {
     let first: PartitionState | null = null
     for (const state of this.#partitions.values()) {
       if (state.isPaused || state.failure === null || state.batches.length > 0) continue
-      if (first === null || (first.failure!.isTold && !state.failure.isTold)) first = state
+      if (first === null || (first.failure!.isReported && !state.failure.isReported)) first = state
     }
-    if (first === null || (first.failure!.isTold && (this.isReading || readsOtherTopic()))) return null
+    if (first === null || (first.failure!.isReported && (this.isReading || readsOtherTopic()))) return null
     const { error } = first.failure!
-    first.failure = { error, isTold: true }
+    first.failure = { error, isReported: true }
     return error
   }
 }

@@ -1,81 +1,81 @@
-// A consumer with a token begins a partition only after a replica has confirmed the token's records of it.
+// Implements the `after` option: a partition is fetched only once a replica confirms that it has the token's records.
 import type { VltavaError } from '../../model/errors.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import type { Marks } from '../reads/marks.ts'
-import { isAboutToken, NO_RECORDS, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
-import { misfitsOf, requireFit } from '../reads/token-fit.ts'
-import { type Asked, isCurrent } from './leader-session.ts'
+import { isTokenError, NO_RECORDS, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
+import { mismatchedMarks, verifyMarks } from '../reads/token-fit.ts'
+import { isCurrent, type PendingRequest } from './leader-session.ts'
 import type { PartitionState } from './partition-state.ts'
 
-const ANSWER_MAX_MS = 5_000
+const RESPONSE_GRACE_MS = 5_000
 
 export interface TokenGateOptions {
   readonly context: ClientContext
   readonly marks: Marks
-  /** The request may succeed later, or at the leader. */
-  readonly onFailed: (asked: Asked, error: VltavaError) => void
-  /** No replica will ever have the token's records. @param state null: the token does not fit the topic. */
-  readonly onRefused: (state: PartitionState | null, error: VltavaError) => void
+  /** The request failed, but may succeed later or at the leader. */
+  readonly onFailed: (pending: PendingRequest, error: VltavaError) => void
+  /** The token can never be satisfied. @param state null if the token does not match the topic as a whole. */
+  readonly onRejected: (state: PartitionState | null, error: VltavaError) => void
   readonly onProgress: () => void
 }
 
 export class TokenGate {
   readonly #options: TokenGateOptions
   readonly #passed = new WeakSet<PartitionState>()
-  #fit: 'unknown' | 'asking' | 'fits' = 'unknown'
+  #validation: 'unknown' | 'pending' | 'valid' = 'unknown'
 
   constructor(options: TokenGateOptions) {
     this.#options = options
   }
 
-  /** Whether the consumer may begin with this metadata. If not, fresh metadata or `onRefused` follows. */
-  fits(topic: TopicView): boolean {
-    if (this.#fit === 'unknown') {
-      this.#checkFit(topic).catch((thrown: unknown) => this.#options.onRefused(null, toVltavaError(thrown)))
+  /** Whether the token matches this metadata. If not, a metadata update or `onRejected` follows. */
+  isValidFor(topic: TopicView): boolean {
+    if (this.#validation === 'unknown') {
+      this.#validate(topic).catch((thrown: unknown) => this.#options.onRejected(null, toVltavaError(thrown)))
     }
-    return this.#fit === 'fits'
+    return this.#validation === 'valid'
   }
 
   isOpen(state: PartitionState, { topicId }: TopicView): boolean {
     if (this.#passed.has(state)) return true
-    if (this.#options.marks.of(topicId, state.partition).length > 0) return false
+    if (this.#options.marks.forPartition(topicId, state.partition).length > 0) return false
     this.#passed.add(state)
     return true
   }
 
-  /** Asks the broker that the partition will be read from. */
-  wait(asked: Asked, broker: BrokerView, topic: TopicView): void {
+  /** Requests confirmation from the broker that the partition will be fetched from. */
+  wait(pending: PendingRequest, broker: BrokerView, topic: TopicView): void {
     const { context, marks } = this.#options
-    const { partition } = asked.state
-    const times = { maxWaitMs: WAIT_SLICE_MS, timeoutMs: WAIT_SLICE_MS + ANSWER_MAX_MS }
-    readReplica(context, { broker, topic, partition, marks, wanted: NO_RECORDS, ...times }).then(
-      () => this.#answered(asked, null),
-      (thrown: unknown) => this.#answered(asked, toVltavaError(thrown)),
+    const { partition } = pending.state
+    const times = { maxWaitMs: WAIT_SLICE_MS, timeoutMs: WAIT_SLICE_MS + RESPONSE_GRACE_MS }
+    readReplica(context, { broker, topic, partition, marks, range: NO_RECORDS, ...times }).then(
+      () => this.#handleResponse(pending, null),
+      (thrown: unknown) => this.#handleResponse(pending, toVltavaError(thrown)),
     )
   }
 
-  #answered(asked: Asked, error: VltavaError | null): void {
-    const { onFailed, onRefused, onProgress } = this.#options
-    const { state } = asked
-    // A lost record is reported only once, so that answer counts also when the request has become void.
-    const isRefused = error !== null && isAboutToken(error)
-    if (!isRefused && !isCurrent(asked)) return
+  #handleResponse(pending: PendingRequest, error: VltavaError | null): void {
+    const { onFailed, onRejected, onProgress } = this.#options
+    const { state } = pending
+    // A lost record is reported only once, so a token error applies even if the request was invalidated.
+    const isRejected = error !== null && isTokenError(error)
+    if (!isRejected && !isCurrent(pending)) return
     state.fetch.end()
     if (error === null) this.#passed.add(state)
-    else if (isRefused) onRefused(state, error)
-    else onFailed(asked, error)
+    else if (isRejected) onRejected(state, error)
+    else onFailed(pending, error)
     onProgress()
   }
 
-  async #checkFit(cached: TopicView): Promise<void> {
+  async #validate(cached: TopicView): Promise<void> {
     const { context, marks } = this.#options
     const { metadata, calls } = context
-    const doubted = misfitsOf(marks, cached, metadata.view.clusterId!)
-    this.#fit = doubted.length === 0 ? 'fits' : 'asking'
-    if (this.#fit === 'fits') return
-    await requireFit(context, { marks, doubted, name: cached.name, deadlineMs: calls.deadlineMs() })
-    this.#fit = 'unknown'
+    const mismatched = mismatchedMarks(marks, cached, metadata.view.clusterId!)
+    this.#validation = mismatched.length === 0 ? 'valid' : 'pending'
+    if (this.#validation === 'valid') return
+    await verifyMarks(context, { marks, mismatched, name: cached.name, deadlineMs: calls.deadlineMs() })
+    this.#validation = 'unknown'
   }
 }

@@ -101,7 +101,7 @@ function ageSeconds(
   { oldestUnfinished, state, newestTimestampMs }: HeldPartition,
   wallMs: number,
 ): number | null {
-  const next = state.batches.find(({ isHidden }) => !isHidden)
+  const next = state.batches.find(({ isSkipped: isHidden }) => !isHidden)
   const timestampMs =
     oldestUnfinished?.timestampMs ?? (next === undefined ? newestTimestampMs : maxTimestampOf(next.bytes, 0))
   return timestampMs === null ? null : Math.max(0, wallMs - timestampMs) / 1_000

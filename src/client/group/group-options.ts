@@ -18,16 +18,19 @@ import {
 import { CONSUMER_OPTIONS } from '../consumer/consumer-options.ts'
 import type { TopicPartition, TopicPosition } from './held-partition.ts'
 
-/** Why a consumer does not get on. */
+/** The reason a consumer is stalled. */
 export interface Stall {
   /**
-   * `handler`: your code has not finished a record. `not-reading`: records wait, and neither a loop nor `run` takes them.
-   * `topic`: a topic is missing. `partition`: one cannot be read. `coordinator`: joining or committing fails.
+   * - `handler`: your code has not finished a record.
+   * - `not-reading`: records are buffered, but no loop or `run` is reading them.
+   * - `topic`: a topic is missing.
+   * - `partition`: a partition cannot be read.
+   * - `coordinator`: joining the group or committing is failing.
    */
   readonly reason: 'handler' | 'not-reading' | 'topic' | 'partition' | 'coordinator'
-  /** A sentence for a log. */
+  /** A human-readable description. */
   readonly detail: string
-  /** With `handler`: the record, or the first one of the batch. */
+  /** For `handler`: the unfinished record, or the first record of the batch. */
   readonly record: (TopicPartition & { readonly offset: Offset }) | null
 }
 
@@ -46,11 +49,11 @@ const isInstanceId = (value: unknown): boolean =>
   value.length <= GROUP_NAME_MAX_CHARACTERS &&
   GROUP_NAME_PATTERN.regex.test(value)
 
-/** They mean nothing without a group. */
+/** Options that require `group`. */
 const MEMBER_OPTIONS = {
   /**
-   * Makes the member static: after it closed or died, its partitions wait one session timeout for a consumer with the same
-   * id. Kafka's `group.instance.id`. Default: none.
+   * Enables static membership: after the member closes or dies, its partitions are reserved for one session timeout for a
+   * consumer with the same id. Kafka's `group.instance.id`. Default: none.
    */
   instanceId: customOption<string | null>({
     fallback: null,
@@ -58,19 +61,19 @@ const MEMBER_OPTIONS = {
     check: (value) => value === null || isInstanceId(value),
   }),
   /**
-   * `'uniform'` spreads all partitions evenly; `'range'` gives a member the same partition numbers of each topic. The wish
-   * of most members counts. Default: no wish, and `'uniform'` if no member has one.
+   * `'uniform'` spreads all partitions evenly; `'range'` gives a member the same partition numbers in each topic. The group uses
+   * the assignor that most members prefer, or `'uniform'` if none has a preference. Default: no preference.
    */
   assignor: choiceOption([...ASSIGNORS, null], null),
-  /** Whether processed positions are committed without `commit()`. The start of a new group is stored anyway. Default true. */
+  /** Commits processed offsets without calls to `commit()`. A new group's start offsets are always committed. Default true. */
   autoCommit: booleanOption(true),
-  /** Milliseconds from a processed record to its commit. Kafka's `auto.commit.interval.ms`. 1 to 3,600,000, default 200. */
+  /** Milliseconds from processing a record to its commit. Kafka's `auto.commit.interval.ms`. 1 to 3,600,000, default 200. */
   autoCommitIntervalMs: integerOption({ min: 1, max: 3_600_000, fallback: 200 }),
-  /** Called with the positions that the coordinator has acknowledged. It must not throw. */
+  /** Called with the offsets whose commit the coordinator has acknowledged. Must not throw. */
   onCommitted: callbackOption<[positions: readonly TopicPosition[]]>(),
   /**
-   * Called when the group has started at the end of non-empty partitions, because it is new or its committed offsets have
-   * expired. The client also logs a warning. It must not throw.
+   * Called when the group starts at the end of non-empty partitions, because it is new or its committed offsets have expired. The
+   * client also logs a warning. Must not throw.
    */
   onStartedAtEnd: callbackOption<[positions: readonly TopicPosition[]]>(),
 } as const
@@ -78,7 +81,7 @@ const MEMBER_OPTIONS = {
 const { partitions: _partitions, ...FETCH_OPTIONS } = CONSUMER_OPTIONS
 
 const GROUP_OPTIONS = {
-  /** The name of the group. Default: none; the consumer then reads all partitions and stores no position. */
+  /** The group id. Default: none; the consumer then reads all partitions and commits no offsets. */
   group: customOption<string | null>({
     fallback: null,
     allowed: 'text or null',
@@ -87,8 +90,8 @@ const GROUP_OPTIONS = {
   ...MEMBER_OPTIONS,
   ...FETCH_OPTIONS,
   /**
-   * Where to start in a topic for which the group has no position. Partitions and topics that are made later start at their
-   * beginning. Default `'end'`.
+   * Where to start in a topic for which the group has no committed offsets. Partitions and topics created later are read from
+   * their beginning. Default `'end'`.
    */
   from: customOption<StartPosition>({
     fallback: 'end',
@@ -96,31 +99,33 @@ const GROUP_OPTIONS = {
       '"beginning", "end", an offset, { last: n } or { timestampMs: t }; for single partitions call seek in onAssigned',
     check: isStartPosition,
   }),
-  /** Whether the consumer waits for a missing topic, and reads the others meanwhile. Default false: reading throws. */
+  /** Waits for a missing topic and reads the other topics meanwhile. Default false: reading throws. */
   waitForTopics: booleanOption(false),
   /**
-   * Milliseconds for the work in progress when a partition is given up, and as many for `onRevoked` and for `onAssigned`.
-   * After them the next owner repeats the unfinished records. 0 to 3,600,000, default 30,000.
+   * Milliseconds to wait for in-flight records when a partition is revoked; `onRevoked` and `onAssigned` each get the same time.
+   * After that, the next owner reprocesses the unfinished records. 0 to 3,600,000, default 30,000.
    */
   revokeTimeoutMs: integerOption({ min: 0, max: 3_600_000, fallback: 30_000 }),
-  /** Awaited before the first record of new partitions; it may `seek`. If it throws or is late, the consumer ends. */
+  /**
+   * Awaited before the first record of newly assigned partitions; may call `seek`. If it throws or times out, the consumer fails.
+   */
   onAssigned: callbackOption<[partitions: readonly TopicPartition[]]>(),
   /**
-   * Awaited after the last record of partitions and before their last commit, also at `close`. If it throws or is late, that
-   * commit is left out; an error also ends the consumer. `isLost`: another member may have them already.
+   * Awaited after the last record of revoked partitions and before their final commit, also on `close`. If it throws or times
+   * out, that commit is skipped; an error also fails the consumer. `isLost`: another member may already own the partitions.
    */
   onRevoked: callbackOption<[partitions: readonly TopicPartition[], how: { readonly isLost: boolean }]>(),
-  /** Called every `problemAfterMs` while `health()` tells a stall. It must not throw. */
+  /** Called every `problemAfterMs` while `health()` reports a stall. Must not throw. */
   onStalled: callbackOption<[stall: Stall]>(),
 } as const
 
 const CONSUMER = { call: 'consumer', required: ['topics'] } as const
 
-/** The topics of a consumer, its group, and how it reads. Only `topics` is required. */
+/** Options of a multi-topic or group consumer. Only `topics` is required. */
 export type GroupConsumerOptions = Given<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
 export type ResolvedGroupOptions = Resolved<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
 
-/** @throws VltavaError INVALID_ARGUMENT that names the option and what is allowed; INVALID_TOPIC, INVALID_GROUP_ID */
+/** @throws VltavaError INVALID_ARGUMENT, naming the option and the allowed values; INVALID_TOPIC, INVALID_GROUP_ID */
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
   const { topics, ...rest } = given
   if (!isTopics(topics)) {

@@ -209,7 +209,7 @@ export class Holdings {
     this.feeds.setPaused(held, isStopped || held.isThrottled)
     // Its fetched records could fill the buffer and stop the others. While all are paused, none needs the room.
     const areAllPaused = this.#pausesAll && this.#exceptions.size === 0
-    if (isStopped && !areAllPaused && position.holdsRecords && failure === null) this.feeds.dropFetched(held)
+    if (isStopped && !areAllPaused && position.hasBuffered && failure === null) this.feeds.dropFetched(held)
     this.#parts.changes.notify()
   }
 }

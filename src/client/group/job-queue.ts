@@ -3,7 +3,7 @@
 import type { Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { dependenciesOf } from '../consumer/causal-order.ts'
+import { parseDependencies } from '../consumer/causal-order.ts'
 import { murmur2 } from '../producer/partitioner.ts'
 import type { ConsumerParts } from './consumer-parts.ts'
 import type { HeldPartition } from './held-partition.ts'
@@ -196,7 +196,7 @@ export class JobQueue {
   #hasUnfinishedCause({ value, mark }: Job): boolean {
     const { context, options } = this.#parts
     if (!options.causal || mark.status !== 'open') return false
-    const causes = dependenciesOf(value!, context.environment.cpu)
+    const causes = parseDependencies(value!, context.environment.cpu)
     if (causes instanceof VltavaError) return false
     return causes.some((cause) => {
       const oldest = this.#holdings.feeds.ofMark(cause)?.oldestUnfinished ?? null

@@ -4,23 +4,23 @@ import { customOption, type Given, integerOption, type Resolved, resolveOptions 
 import type { ConsumerRecord } from '../common/records.ts'
 
 export interface HandlerContext {
-  /** From 1. Another consumer that gets the record counts anew. */
+  /** The attempt number, from 1. It restarts if the record moves to another consumer. */
   readonly attempt: number
-  /** Aborts when the consumer gives up the partition before the record is finished. The next owner then repeats it. */
+  /** Aborts if the consumer loses the partition before the record is finished. The next owner then reprocesses it. */
   readonly signal: AbortSignal
 }
 
-/** A record is processed when its handler returns, or when the promise that it returns resolves. */
+/** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
 export type RecordHandler = (record: ConsumerRecord, context: HandlerContext) => unknown
 
 const RETRY_OPTIONS = {
-  /** Calls of the handler for one record, the first included. 1 to 1,000,000, default 3. */
+  /** Maximum handler calls per record, including the first. 1 to 1,000,000, default 3. */
   attempts: integerOption({ min: 1, max: 1_000_000, fallback: 3 }),
-  /** Milliseconds before the second attempt. The pause doubles, and chance adds up to a fifth. 0 to 3,600,000, default 100. */
+  /** Milliseconds before the first retry; doubles each time, plus up to 20% jitter. 0 to 3,600,000, default 100. */
   backoffMs: integerOption({ min: 0, max: 3_600_000, fallback: 100 }),
-  /** Milliseconds at which the doubling ends. 0 to 3,600,000, default 30,000. */
+  /** Maximum backoff in milliseconds, before jitter. 0 to 3,600,000, default 30,000. */
   backoffMaxMs: integerOption({ min: 0, max: 3_600_000, fallback: 30_000 }),
-  /** The topic that gets the record after its last attempt; it must exist when `run` starts. Default: none; `run` rejects then. */
+  /** Receives a record after its last attempt fails; must exist when `run` starts. Default: none, so `run` rejects instead. */
   deadLetterTopic: customOption<string | null>({
     fallback: null,
     allowed: 'the name of a topic, or null',
@@ -32,11 +32,16 @@ export type RetryOptions = Given<typeof RETRY_OPTIONS>
 export type ResolvedRetryOptions = Resolved<typeof RETRY_OPTIONS>
 
 const RUN_OPTIONS = {
-  /** Handlers at a time. Records of one key keep their order; records without a key have none above 1. 1 to 10,000, default 1. */
+  /**
+   * Maximum concurrent handlers. Records with the same key run in order; above 1, records without a key are unordered. 1 to
+   * 10,000, default 1.
+   */
   concurrency: integerOption({ min: 1, max: 10_000, fallback: 1 }),
-  /** Records that a partition may take from its oldest unfinished one on; a crash repeats them. 1 to 10,000, default 1,000. */
+  /**
+   * How many records a partition may run ahead of its oldest unfinished one; a crash repeats them. 1 to 10,000, default 1,000.
+   */
   maxAheadRecords: integerOption({ min: 1, max: 10_000, fallback: 1_000 }),
-  /** The reaction to a handler that throws. Default: one attempt. */
+  /** What to do when the handler throws. Default: no retries. */
   retry: customOption<RetryOptions>({
     fallback: { attempts: 1 },
     allowed: 'an object such as { attempts: 3, backoffMs: 100, deadLetterTopic: "failed" }',

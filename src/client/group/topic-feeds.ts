@@ -50,7 +50,7 @@ export class TopicFeeds {
   }
 
   get unmetDependencies(): number {
-    return this.#causal?.gaveUp ?? 0
+    return this.#causal?.unmetCount ?? 0
   }
 
   get fetchedBytes(): number {
@@ -61,7 +61,9 @@ export class TopicFeeds {
 
   /** Whether fetched records only wait to be taken. */
   get hasRecords(): boolean {
-    return this.all().some(({ state }) => !state.isPaused && state.hold === null && state.batches.length > 0)
+    return this.all().some(
+      ({ state }) => !state.isPaused && state.blockedOn === null && state.batches.length > 0,
+    )
   }
 
   /** By topic, then by number. */
@@ -168,7 +170,7 @@ export class TopicFeeds {
       for (const feed of this.#feeds.values()) {
         const value = poll(feed.reader)
         if (value === null) {
-          this.#causal?.makeRoom(feed.subscription, this.#shareBytes(feed.subscription))
+          this.#causal?.evictBlocked(feed.subscription, this.#shareBytes(feed.subscription))
           continue
         }
         this.#current = feed

@@ -1,4 +1,4 @@
-// The places that a user has written and seen. Pure.
+// The in-memory form of a consistency token: the log positions (marks) that a user has written or read. Pure.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import { TOKEN_EPOCHS_MAX, TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
@@ -7,14 +7,14 @@ import { formatToken, type Mark, parseToken } from '../common/token.ts'
 const NAMED_PARTITIONS_MAX = 10
 
 /**
- * A partition has one mark for each leader epoch until a read confirms them: a later write does not prove that one of an
- * earlier epoch survived the election between them.
+ * Keeps one mark per partition and leader epoch until a read confirms them, because a write in a later epoch does not prove that
+ * an earlier write survived the election in between.
  */
 export class Marks {
-  /** The least recently used partition comes first. Each list ascends by leader epoch. */
+  /** In least-recently-used order. Each list is sorted by leader epoch. */
   readonly #partitions = new Map<PartitionKey, readonly Mark[]>()
 
-  /** Empty text, as of a cleared cookie, is no token. @throws VltavaError as `parseToken` does; nothing is added then. */
+  /** Treats an empty string (a cleared cookie) as no token. @throws VltavaError as `parseToken` does, adding nothing. */
   addToken(token: string | null): this {
     if (token !== null && token !== '') for (const mark of parseToken(token)) this.add(mark)
     return this
@@ -34,7 +34,7 @@ export class Marks {
     this.#partitions.set(key, marks.sort((a, b) => a.leaderEpoch - b.leaderEpoch).slice(-TOKEN_EPOCHS_MAX))
   }
 
-  of(topicId: TopicId, partition: PartitionIndex): readonly Mark[] {
+  forPartition(topicId: TopicId, partition: PartitionIndex): readonly Mark[] {
     return this.#partitions.get(partitionKey(topicId, partition)) ?? []
   }
 
@@ -42,13 +42,13 @@ export class Marks {
     return [...this.#partitions.values()].flat()
   }
 
-  /** A replica has judged these marks. Its high watermark stands for all that is left of them. */
-  replace(judged: readonly Mark[], committed: Mark): void {
-    this.forget(judged)
+  /** Replaces marks that a replica has checked with that replica's high watermark. */
+  replace(verified: readonly Mark[], committed: Mark): void {
+    this.forget(verified)
     this.add(committed)
   }
 
-  /** A later mark that has taken the place of one of them stays. */
+  /** Removes these marks by identity, so a newer mark that has replaced one of them is kept. */
   forget(marks: readonly Mark[]): void {
     for (const mark of marks) {
       const key = partitionKey(mark.topic.topicId, mark.partition)
@@ -58,7 +58,7 @@ export class Marks {
     }
   }
 
-  /** @throws VltavaError TOKEN_TOO_LARGE, unless the oldest partitions may be left out. */
+  /** Encodes the marks. @throws VltavaError TOKEN_TOO_LARGE, unless `dropOldest` is set. */
   token(dropOldest = false): string {
     const partitions = [...this.#partitions.values()]
     const without = (oldest: number): string => formatToken(partitions.slice(oldest).flat())
@@ -74,7 +74,7 @@ export class Marks {
     if (dropOldest) return without(enough)
     const names = partitions
       .slice(0, Math.min(enough, NAMED_PARTITIONS_MAX))
-      .map(([mark]) => this.#nameOf(mark!))
+      .map(([mark]) => this.#partitionName(mark!))
     const more = enough > names.length ? ` and ${enough - names.length} more` : ''
     throw new VltavaError(
       'TOKEN_TOO_LARGE',
@@ -83,7 +83,7 @@ export class Marks {
     )
   }
 
-  #nameOf({ topic: { topicId }, partition }: Mark): string {
+  #partitionName({ topic: { topicId }, partition }: Mark): string {
     const named = this.all().find(({ topic }) => topic.topicId === topicId && topic.name !== null)
     return `${named?.topic.name ?? topicId}/${partition}`
   }

@@ -1,11 +1,11 @@
-// Which replicas a reader may choose from. Pure.
+// Selects the replicas that a consumer or point read may use. Pure.
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { type BrokerView, type ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { customOption, isNatural, type Option } from '../common/options.ts'
 
 /**
- * `'leader'`: the leader. `'any'`: another replica that is in sync, or an observer, chosen at random. `'nearest'`: a replica
- * in the `rack` of the client, else the leader. A number: the broker of this id.
+ * The replica to read from. `'leader'`: the leader. `'any'`: a random in-sync follower or observer. `'nearest'`: a replica in the
+ * client's `rack`, else the leader. A number: the broker with this id.
  */
 export type ReadFrom = 'leader' | 'any' | 'nearest' | NodeId
 
@@ -25,7 +25,7 @@ export interface ReplicaChoice {
   readonly rack: string | null
 }
 
-/** Whether the reader would rather read this broker than the leader. */
+/** Whether `readFrom` prefers this broker to the leader. */
 function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: ReplicaChoice): boolean {
   const { view, topic, readFrom, rack } = choice
   if (brokerId === topic.partitions[partition]?.leader) return false
@@ -35,13 +35,12 @@ function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: Replic
   )
 }
 
-/** The readable replicas that the reader prefers to the leader. */
 export function preferredReplicas(partition: PartitionIndex, choice: ReplicaChoice): readonly BrokerView[] {
   const readable = readableReplicas(choice.view, choice.topic, partition)
   return readable.filter(({ brokerId }) => isPreferred(brokerId, partition, choice))
 }
 
-/** Whether the leader is read only because no preferred replica is known to be in sync: fresh metadata may show one. */
+/** Whether `readFrom` prefers a replica, but none of those is known to be in sync. Fresh metadata may show one. */
 export function lacksReplica(partition: PartitionIndex, choice: ReplicaChoice): boolean {
   const replicas = choice.topic.partitions[partition]?.replicas ?? []
   return (
@@ -50,7 +49,7 @@ export function lacksReplica(partition: PartitionIndex, choice: ReplicaChoice): 
   )
 }
 
-/** The replicas beside the leader that serve consumers: those in sync and observers, if they are known to be alive. */
+/** The non-leader replicas that can serve consumers: unfenced ISR members and observers. */
 export function readableReplicas(
   view: ClusterView,
   topic: TopicView,

@@ -1,5 +1,5 @@
-// The room of reads with tokens, which consumers and sessions share. Here: one request to one replica, and the meaning of
-// its answer for the reader's marks.
+// Sends one `read` request to one replica and checks the response against the caller's consistency token. Shared by consumers and
+// point reads.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
@@ -12,30 +12,30 @@ import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import { type Mark, tokenTopic } from '../common/token.ts'
 import type { Marks } from './marks.ts'
 
-/** How long one request waits at a replica. Between two, the reader looks whether the leader has changed or knows more. */
+/** The longest wait of one request at a replica. Between requests, the caller checks with the leader or for a new one. */
 export const WAIT_SLICE_MS = 500
 
-/** Reads that wait must leave room on the connection for the client's producers and consumers. */
+/** Waiting reads must leave request slots on the connection for the client's producers and consumers. */
 const READS_IN_FLIGHT_MAX = REQUESTS_IN_FLIGHT_MAX / 2
 
-export type WantedRecords = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxBytes'>
+export type ReadRange = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxBytes'>
 
-/** For a request that only waits. */
-export const NO_RECORDS: WantedRecords = { from: { type: 'beginning' }, limit: 0, maxBytes: 1 }
+/** For a request that only waits for a token's records. */
+export const NO_RECORDS: ReadRange = { from: { type: 'beginning' }, limit: 0, maxBytes: 1 }
 
 export interface ReplicaRequest {
   readonly broker: BrokerView
   readonly topic: TopicView
   readonly partition: PartitionIndex
   readonly marks: Marks
-  readonly wanted: WantedRecords
+  readonly range: ReadRange
   readonly maxWaitMs: number
-  /** For the dial and the request together. */
+  /** Covers both connecting and the request. */
   readonly timeoutMs: number
 }
 
-export interface ReplicaAnswer {
-  /** The marks that the replica has. */
+export interface ReplicaResponse {
+  /** The token's marks that the replica has confirmed. */
   readonly met: readonly Mark[]
   readonly committed: Mark
   readonly leaderEpoch: LeaderEpoch
@@ -44,12 +44,12 @@ export interface ReplicaAnswer {
 }
 
 /**
- * A mark that can never be met is reported once and then leaves `marks`, so that a session can go on.
- * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, and the errors of a request
+ * A mark that can never be satisfied is reported once and then removed from `marks`, so that the session can continue.
+ * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
-export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaAnswer> {
+export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {
   const { clock } = context.environment
-  const { broker, topic, partition, marks, wanted, maxWaitMs } = request
+  const { broker, topic, partition, marks, range, maxWaitMs } = request
   const deadlineMs = clock.monotonicMs() + request.timeoutMs
   const connection = context.connections.openTo(broker) ?? (await dial(context, request))
   if (connection.requestsInFlight >= READS_IN_FLIGHT_MAX)
@@ -59,10 +59,10 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
     )
   const { topicId } = topic
   const { leaderEpoch } = topic.partitions[partition]!
-  const after = marks.of(topicId, partition)
+  const after = marks.forPartition(topicId, partition)
   const { body, payload } = await connection.request(
     read,
-    { topicId, partition, currentLeaderEpoch: leaderEpoch, after, maxWaitMs, ...wanted },
+    { topicId, partition, currentLeaderEpoch: leaderEpoch, after, maxWaitMs, ...range },
     { timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())) },
   )
   const { verdicts, firstOffset, divergence } = body
@@ -71,10 +71,10 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
     partition,
     ...body.committed,
   }
-  const gone = after.filter((_, i) => verdicts[i] === 'lost' || verdicts[i] === 'unwritten')
-  if (gone.length > 0) {
-    marks.replace(gone, committed)
-    throw goneError(gone[0]!, { committed, isLost: verdicts[after.indexOf(gone[0]!)] === 'lost' })
+  const unmet = after.filter((_, i) => verdicts[i] === 'lost' || verdicts[i] === 'unwritten')
+  if (unmet.length > 0) {
+    marks.replace(unmet, committed)
+    throw unmetMarkError(unmet[0]!, { committed, isLost: verdicts[after.indexOf(unmet[0]!)] === 'lost' })
   }
   if (divergence !== null) {
     const detail = `The log has lost the record before "from". Read from the divergence of this error (offset ${divergence.offset}).`
@@ -83,12 +83,12 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
   return { met: after, committed, leaderEpoch, firstOffset, batches: payload }
 }
 
-/** Whether every replica would refuse the token. */
-export function isAboutToken({ code }: VltavaError): boolean {
+/** Whether the error rejects the token itself, so that trying another replica is pointless. */
+export function isTokenError({ code }: VltavaError): boolean {
   return code === 'TOKEN_TRUNCATED' || code === 'INVALID_TOKEN'
 }
 
-function goneError(
+function unmetMarkError(
   { offset, leaderEpoch }: Mark,
   found: { readonly committed: Mark; readonly isLost: boolean },
 ): VltavaError {
@@ -104,7 +104,7 @@ function goneError(
       )
 }
 
-/** The dial is shared, so it goes on when this reader has no more time for it. */
+/** The connection attempt is shared with other callers, so it continues after this timeout. */
 async function dial(
   { connections, environment }: ClientContext,
   { broker, timeoutMs }: ReplicaRequest,

@@ -1,5 +1,5 @@
-// Whether a token fits the cluster, its topics and their leader epochs. A token may be newer than the metadata of the client
-// and of a broker, so only metadata that is as new as the controller's refuses one.
+// Validates a consistency token against the cluster id, topic ids and leader epochs. A token may be newer than the metadata of
+// the client or of a broker, so it is rejected only on metadata as recent as the controller's.
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
@@ -9,55 +9,56 @@ import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { type Mark, requireCluster, tokenTopic } from '../common/token.ts'
 import type { Marks } from './marks.ts'
 
-/** A token may come from a controller's successor. By this time the replaced controller has missed its quorum and resigned. */
-const DOUBT_MS = 4_000
+/** How long to wait for metadata to catch up with a token. By then a deposed controller has lost its quorum and resigned. */
+const EPOCH_WAIT_MS = 4_000
 
 /**
- * The marks that contradict the metadata of a topic. Marks of other topics mean nothing to a read of this one.
- * @throws VltavaError INVALID_TOKEN for marks of another cluster, which are forgotten then.
+ * Returns the marks that contradict this topic's metadata; marks of other topics are ignored.
+ * @throws VltavaError INVALID_TOKEN for marks of another cluster, which are removed.
  */
-export function misfitsOf(marks: Marks, topic: TopicView, clusterId: ClusterId): readonly Mark[] {
+export function mismatchedMarks(marks: Marks, topic: TopicView, clusterId: ClusterId): readonly Mark[] {
   const all = marks.all()
   if (all.length === 0) return all
   const own = tokenTopic(clusterId, topic)
   const foreign = all.filter((mark) => mark.topic.clusterTag !== own.clusterTag)
   marks.forget(foreign)
   requireCluster(foreign, clusterId)
-  return all.filter((mark) => mark.topic.nameTag === own.nameTag && whyNot(mark, topic) !== null)
+  return all.filter((mark) => mark.topic.nameTag === own.nameTag && mismatchReason(mark, topic) !== null)
 }
 
 /**
- * @param doubted from `misfitsOf`. Marks that come later may be newer than any answer.
- * @returns fresh metadata, which the doubted marks fit.
- * @throws VltavaError INVALID_TOKEN, and the refused marks are forgotten; or why there is no such metadata.
+ * Rechecks mismatched marks against up-to-date metadata.
+ * @param mismatched from `mismatchedMarks`. Marks added later are not checked: they may be newer than any response.
+ * @returns fresh metadata that matches the marks.
+ * @throws VltavaError INVALID_TOKEN, after removing the rejected marks; or the error of a metadata request.
  */
-export async function requireFit(
+export async function verifyMarks(
   { calls, metadata }: ClientContext,
   check: {
     readonly marks: Marks
-    readonly doubted: readonly Mark[]
+    readonly mismatched: readonly Mark[]
     readonly name: string
     readonly deadlineMs: number
   },
 ): Promise<TopicView> {
-  const { marks, doubted, name, deadlineMs } = check
-  const refusedBy = (known: TopicView): readonly Mark[] =>
-    doubted.filter((mark) => whyNot(mark, known) !== null)
+  const { marks, mismatched: doubted, name, deadlineMs } = check
+  const rejectedBy = (known: TopicView): readonly Mark[] =>
+    doubted.filter((mark) => mismatchReason(mark, known) !== null)
   let { topic } = await calls.topic(name, deadlineMs)
-  const ahead = refusedBy(topic).find((mark) => mark.topic.topicId === topic.topicId)
+  const ahead = rejectedBy(topic).find((mark) => mark.topic.topicId === topic.topicId)
   if (ahead !== undefined) {
-    const doubtEndMs = calls.deadlineMs(DOUBT_MS)
-    await calls.poll(Math.min(deadlineMs, doubtEndMs), async () => {
-      // The cache turns to another broker than the leader, and the next answer must be as new as the cache's.
+    const waitEndMs = calls.deadlineMs(EPOCH_WAIT_MS)
+    await calls.poll(Math.min(deadlineMs, waitEndMs), async () => {
+      // Refresh the cache from a broker other than the leader; the next response must be at least as recent.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
       topic = (await calls.topic(name, deadlineMs)).topic
-      return whyNot(ahead, topic) === null
+      return mismatchReason(ahead, topic) === null
     })
-    const why = whyNot(ahead, topic)
-    if (why !== null && deadlineMs < doubtEndMs)
+    const why = mismatchReason(ahead, topic)
+    if (why !== null && deadlineMs < waitEndMs)
       throw new VltavaError('REPLICA_BEHIND', `The token ${why} as far as the brokers know.`)
   }
-  if (refusedBy(topic).length > 0) {
+  if (rejectedBy(topic).length > 0) {
     const noEntries = { fromOffset: Number.MAX_SAFE_INTEGER, maxBytes: 1 }
     const { body } = await calls.ask(
       (connection, timeoutMs) =>
@@ -72,13 +73,16 @@ export async function requireFit(
     topic = (await calls.topic(name, deadlineMs)).topic
   }
   metadata.requestRefresh()
-  const refused = refusedBy(topic)
-  if (refused.length === 0) return topic
-  marks.forget(refused)
-  throw new VltavaError('INVALID_TOKEN', `The token ${whyNot(refused[0]!, topic)}. Go on without it.`)
+  const rejected = rejectedBy(topic)
+  if (rejected.length === 0) return topic
+  marks.forget(rejected)
+  throw new VltavaError(
+    'INVALID_TOKEN',
+    `The token ${mismatchReason(rejected[0]!, topic)}. Go on without it.`,
+  )
 }
 
-function whyNot(
+function mismatchReason(
   { topic, partition, leaderEpoch }: Mark,
   { topicId, name, partitions }: TopicView,
 ): string | null {

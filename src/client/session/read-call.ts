@@ -1,4 +1,4 @@
-// One point read: finds the partition, waits at the chosen replica, and turns to the leader if that stays behind.
+// One point read: resolves the partition, waits for the chosen replica, and falls back to the leader if it lags.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -7,17 +7,17 @@ import { brokerTimeoutMs, retryAction, retryPauseMs } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 import { partitionForKey } from '../producer/partitioner.ts'
 import type { Marks } from '../reads/marks.ts'
-import { isAboutToken, type ReplicaAnswer, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
-import { misfitsOf, requireFit } from '../reads/token-fit.ts'
+import { isTokenError, type ReplicaResponse, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
+import { mismatchedMarks, verifyMarks } from '../reads/token-fit.ts'
 import type { ReadMetadata } from './read-metadata.ts'
-import { type ResolvedReadOptions, wireStartOf } from './read-options.ts'
+import { type ResolvedReadOptions, toWireStart } from './read-options.ts'
 
-/** How long a broker has to answer beyond its wait. It doubles after each time-out, for slow links whose progress is hidden. */
+/** Response timeout on top of the request's wait. It doubles after each timeout, for slow links with no visible progress. */
 const FIRST_GRACE_MS = 2_000
 
 export interface ReadCallOptions {
   readonly context: ClientContext
-  readonly known: ReadMetadata
+  readonly readMetadata: ReadMetadata
   readonly options: ResolvedReadOptions
   readonly marks: Marks
 }
@@ -27,7 +27,7 @@ interface Target {
   readonly partition: PartitionIndex
 }
 
-export type ReadAnswer = ReplicaAnswer & { readonly brokerId: NodeId }
+export type ReadResponse = ReplicaResponse & { readonly brokerId: NodeId }
 
 export class ReadCall {
   readonly #call: ReadCallOptions
@@ -40,8 +40,8 @@ export class ReadCall {
     this.#deadlineMs = this.#nowMs() + call.options.timeoutMs
   }
 
-  async run(): Promise<ReadAnswer> {
-    const { known, options } = this.#call
+  async run(): Promise<ReadResponse> {
+    const { readMetadata: known, options } = this.#call
     const { readFrom } = options
     const target = await this.#target()
     const waitEndMs = Math.min(this.#nowMs() + options.maxWaitMs, this.#deadlineMs)
@@ -53,87 +53,87 @@ export class ReadCall {
       return await this.#fromReplica(replica.brokerId, waitEndMs)
     } catch (thrown) {
       const error = toVltavaError(thrown)
-      if (isAboutToken(error)) throw error
-      const answer = await this.#fromLeader(this.#deadlineMs)
-      // Only now: a request that no replica can answer must not turn other readers away from this one.
+      if (isTokenError(error)) throw error
+      const response = await this.#fromLeader(this.#deadlineMs)
+      // Avoid the replica only after the leader succeeded; otherwise one bad request would divert all other reads.
       if (error.code !== 'SERVER_BUSY') known.avoid(replica)
-      return answer
+      return response
     }
   }
 
-  async #fromReplica(brokerId: NodeId, waitEndMs: number): Promise<ReadAnswer> {
+  async #fromReplica(brokerId: NodeId, waitEndMs: number): Promise<ReadResponse> {
     const { context, options } = this.#call
     const isNamed = options.readFrom === brokerId
     for (;;) {
       const target = await this.#target()
-      const result = await this.#ask(context.metadata.view.broker(brokerId), { ...target, waitEndMs })
+      const result = await this.#request(context.metadata.view.broker(brokerId), { ...target, waitEndMs })
       if (!(result instanceof VltavaError)) return result
       const isBehind = result.code === 'REPLICA_BEHIND'
-      const isOver = this.#isOver(waitEndMs)
-      if (!result.retriable || (!isNamed && (isOver || !isBehind))) throw result
-      if (isBehind) await this.#requireAttainable(target)
-      else await this.#pause()
-      // Outdated metadata is not the replica's fault, so it does not use up the replica's time.
-      if (result.code === 'FENCED_LEADER_EPOCH' ? this.#isOver(this.#deadlineMs) : isOver) throw result
+      const isExpired = this.#isExpired(waitEndMs)
+      if (!result.retriable || (!isNamed && (isExpired || !isBehind))) throw result
+      if (isBehind) await this.#checkWithLeader(target)
+      else await this.#backOff()
+      // Stale client metadata is not the replica's fault, so it is retried until the overall deadline.
+      if (result.code === 'FENCED_LEADER_EPOCH' ? this.#isExpired(this.#deadlineMs) : isExpired) throw result
     }
   }
 
-  /** A follower cannot tell a lost record from one that is on its way, but the leader can. */
-  async #requireAttainable(target: Target): Promise<void> {
+  /** Throws if the read can never succeed. Only the leader can tell a lost record from one that is still replicating. */
+  async #checkWithLeader(target: Target): Promise<void> {
     const leader = leaderOf(this.#call.context.metadata.view, target.topic, target.partition)
-    const result = await this.#ask(leader, { ...target, waitEndMs: 0, limit: 0 })
+    const result = await this.#request(leader, { ...target, waitEndMs: 0, limit: 0 })
     if (!(result instanceof VltavaError) || result.retriable) return
-    if (isAboutToken(result) || result.code === 'OFFSET_OUT_OF_RANGE') throw result
+    if (isTokenError(result) || result.code === 'OFFSET_OUT_OF_RANGE') throw result
   }
 
-  async #fromLeader(waitEndMs: number): Promise<ReadAnswer> {
+  async #fromLeader(waitEndMs: number): Promise<ReadResponse> {
     for (;;) {
       const target = await this.#target()
       const leader = leaderOf(this.#call.context.metadata.view, target.topic, target.partition)
-      const result = await this.#ask(leader, { ...target, waitEndMs })
+      const result = await this.#request(leader, { ...target, waitEndMs })
       if (!(result instanceof VltavaError)) return result
       if (!result.retriable) throw result
       const isBehind = result.code === 'REPLICA_BEHIND'
-      if (!isBehind) await this.#pause()
-      if (this.#isOver(isBehind ? waitEndMs : this.#deadlineMs)) throw result
+      if (!isBehind) await this.#backOff()
+      if (this.#isExpired(isBehind ? waitEndMs : this.#deadlineMs)) throw result
     }
   }
 
-  async #ask(
+  async #request(
     broker: BrokerView | null,
-    ask: Target & { readonly waitEndMs: number; readonly limit?: number },
-  ): Promise<ReadAnswer | VltavaError> {
+    attempt: Target & { readonly waitEndMs: number; readonly limit?: number },
+  ): Promise<ReadResponse | VltavaError> {
     const { context, options, marks } = this.#call
-    const { topic, partition, waitEndMs, limit = options.limit } = ask
+    const { topic, partition, waitEndMs, limit = options.limit } = attempt
     const nowMs = this.#nowMs()
-    // A replica that does not answer must leave time for the leader.
+    // An unresponsive follower gets half of the remaining time, leaving the rest for the leader.
     const isLastResort =
       broker?.brokerId === options.readFrom || broker?.brokerId === topic.partitions[partition]!.leader
     const leftMs = Math.max(1, (this.#deadlineMs - nowMs) / (isLastResort ? 1 : 2))
     const maxWaitMs = Math.ceil(Math.max(0, Math.min(waitEndMs - nowMs, WAIT_SLICE_MS, leftMs / 2)))
     const timeoutMs = Math.ceil(Math.min(leftMs, maxWaitMs + this.#graceMs))
-    const wanted = { from: wireStartOf(options.from), limit, maxBytes: options.maxBytes }
+    const range = { from: toWireStart(options.from), limit, maxBytes: options.maxBytes }
     try {
       if (broker === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
-      const answer = await readReplica(context, {
+      const response = await readReplica(context, {
         broker,
         topic,
         partition,
         marks,
-        wanted,
+        range,
         maxWaitMs,
         timeoutMs,
       })
-      return { ...answer, brokerId: broker.brokerId }
+      return { ...response, brokerId: broker.brokerId }
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       const { code, divergence } = cause
-      // Retention may pass a start that the broker has just located, and another replica repairs damage.
-      const isPassing =
-        code === 'CORRUPT_MESSAGE' || (code === 'OFFSET_OUT_OF_RANGE' && wanted.from.type !== 'place')
-      const retriable = cause.retriable || isPassing
+      // Corruption gets repaired from another replica, and retention may delete a start offset just after its lookup.
+      const isTransient =
+        code === 'CORRUPT_MESSAGE' || (code === 'OFFSET_OUT_OF_RANGE' && range.from.type !== 'place')
+      const retriable = cause.retriable || isTransient
       if (code === 'REQUEST_TIMED_OUT') this.#graceMs *= 2
-      // This broker may be cut off from the others, so they are asked first.
+      // This broker may be isolated, so fetch metadata from the others first.
       if (retryAction(cause) === 'refresh') context.metadata.requestRefresh(broker?.brokerId ?? null)
       const where = `Topic "${topic.name}" partition ${partition}${broker === null ? '' : ` on broker ${broker.brokerId}`}`
       return new VltavaError(code, `${where}: ${cause.message}`, {
@@ -145,15 +145,15 @@ export class ReadCall {
     }
   }
 
-  /** The cached metadata may be older than the arguments, so only fresh metadata refuses them. */
+  /** Resolves the topic and partition. The cache may be stale, so the arguments are rejected only on fresh metadata. */
   async #target(): Promise<Target> {
-    const { context, known, options, marks } = this.#call
+    const { context, readMetadata: known, options, marks } = this.#call
     const { topic: name } = options
     const cached = await known.topic(name, this.#deadlineMs)
-    const doubted = misfitsOf(marks, cached, context.metadata.view.clusterId!)
+    const mismatched = mismatchedMarks(marks, cached, context.metadata.view.clusterId!)
     const guess = this.#partitionIn(cached)
-    if (typeof guess === 'number' && doubted.length === 0) return { topic: cached, partition: guess }
-    const topic = await requireFit(context, { marks, doubted, name, deadlineMs: this.#deadlineMs })
+    if (typeof guess === 'number' && mismatched.length === 0) return { topic: cached, partition: guess }
+    const topic = await verifyMarks(context, { marks, mismatched, name, deadlineMs: this.#deadlineMs })
     const partition = this.#partitionIn(topic)
     if (typeof partition !== 'number') throw partition
     return { topic, partition }
@@ -178,14 +178,14 @@ export class ReadCall {
     return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
   }
 
-  #pause(): Promise<void> {
-    const { context, known } = this.#call
+  #backOff(): Promise<void> {
+    const { context, readMetadata: known } = this.#call
     const pauseMs = retryPauseMs(++this.#failures, context.settings, context.environment.random)
-    return known.pause(Math.min(pauseMs, this.#deadlineMs - this.#nowMs()))
+    return known.sleep(Math.min(pauseMs, this.#deadlineMs - this.#nowMs()))
   }
 
-  /** No request begins in the last part of the time: its time-out would hide the error that says why. */
-  #isOver(endMs: number): boolean {
+  /** Treats the last part of the timeout as expired: a request started then would time out and hide the real error. */
+  #isExpired(endMs: number): boolean {
     const { timeoutMs } = this.#call.options
     return this.#nowMs() >= Math.min(endMs, this.#deadlineMs - timeoutMs + brokerTimeoutMs(timeoutMs))
   }

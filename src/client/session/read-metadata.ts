@@ -1,4 +1,4 @@
-// The knowledge of the cluster that point reads keep between calls, so that each takes one round trip.
+// Keeps topic metadata and replica health between point reads, so that a read takes one round trip.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -11,18 +11,18 @@ import {
 import { closedError } from '../common/options.ts'
 import { lacksReplica, preferredReplicas, type ReadFrom } from '../reads/replica-choice.ts'
 
-/** Topics whose metadata stays fresh after their last read. */
+/** Maximum number of topics whose metadata is kept after their last read. */
 const KEPT_TOPICS_MAX = 500
 
-/** How long reads avoid a replica that failed or stayed behind, and how often they look for one that is back in sync. */
-const REST_MS = 5_000
+/** How long a failed or lagging replica is avoided, and how often to check whether a replica is back in sync. */
+const AVOID_MS = 5_000
 
 export class ReadMetadata {
   readonly #context: ClientContext
-  /** The least recently read comes first. */
+  /** Topic names in least-recently-used order. */
   readonly #kept = new Set<string>()
-  readonly #restingUntilMs = new Map<NodeId, number>()
-  readonly #paused = new Set<() => void>()
+  readonly #avoidedUntilMs = new Map<NodeId, number>()
+  readonly #sleepers = new Set<() => void>()
   #isClosed = false
 
   constructor(context: ClientContext) {
@@ -30,7 +30,7 @@ export class ReadMetadata {
   }
 
   /**
-   * The caller has joined the topic.
+   * Waits for the topic's metadata. The caller must have called `metadata.join`.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, BOOTSTRAP_UNREACHABLE, REQUEST_TIMED_OUT, CLOSED
    */
   async topic(name: string, deadlineMs: number): Promise<TopicView> {
@@ -47,47 +47,47 @@ export class ReadMetadata {
       this.#forget(name)
       metadata.requestRefresh()
       const isLate = nowMs >= deadlineMs
-      if (!isLate) await this.pause(deadlineMs - nowMs)
+      if (!isLate) await this.sleep(deadlineMs - nowMs)
       const error = metadata.view.topic(name) === null ? this.#missingError(name, isLate) : null
       if (error !== null) throw error
     }
   }
 
-  /** A replica to read in place of the leader; null without one. */
+  /** Picks a random preferred replica; null if the leader must be used. */
   choose(topic: TopicView, partition: PartitionIndex, readFrom: ReadFrom): BrokerView | null {
     const { metadata, settings, environment } = this.#context
     const nowMs = environment.clock.monotonicMs()
     const choice = { view: metadata.view, topic, readFrom, rack: settings.rack }
-    if (nowMs - topic.refreshedAtMs > REST_MS && lacksReplica(partition, choice)) metadata.requestRefresh()
+    if (nowMs - topic.refreshedAtMs > AVOID_MS && lacksReplica(partition, choice)) metadata.requestRefresh()
     const replicas = preferredReplicas(partition, choice).filter(
-      ({ brokerId }) => nowMs >= (this.#restingUntilMs.get(brokerId) ?? nowMs),
+      ({ brokerId }) => nowMs >= (this.#avoidedUntilMs.get(brokerId) ?? nowMs),
     )
     return replicas.length === 0 ? null : replicas[environment.random.below(replicas.length)]!
   }
 
   avoid({ brokerId }: BrokerView): void {
-    this.#restingUntilMs.set(brokerId, this.#context.environment.clock.monotonicMs() + REST_MS)
+    this.#avoidedUntilMs.set(brokerId, this.#context.environment.clock.monotonicMs() + AVOID_MS)
   }
 
-  /** Resolves after this time, with new metadata, or when the client closes. */
-  pause(pauseMs: number): Promise<void> {
+  /** Resolves after this time, on a metadata update, or when the client closes. */
+  sleep(pauseMs: number): Promise<void> {
     if (this.#isClosed) return Promise.resolve()
     return new Promise((resolve) => {
       const resume = (): void => {
         timer.cancel()
         stopListening()
-        this.#paused.delete(resume)
+        this.#sleepers.delete(resume)
         resolve()
       }
       const timer = this.#context.environment.clock.setTimer(pauseMs, resume)
       const stopListening = this.#context.metadata.onUpdate(resume)
-      this.#paused.add(resume)
+      this.#sleepers.add(resume)
     })
   }
 
   close(): void {
     this.#isClosed = true
-    for (const resume of this.#paused) resume()
+    for (const resume of this.#sleepers) resume()
   }
 
   #missingError(name: string, isLate: boolean): VltavaError | null {

@@ -16,39 +16,44 @@ import {
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
 import { readFromOption } from '../reads/replica-choice.ts'
-import type { WantedRecords } from '../reads/replica-read.ts'
+import type { ReadRange } from '../reads/replica-read.ts'
 
 const READ_OPTIONS = {
-  /** The partition to read. A topic of one partition needs neither this nor `key`. */
+  /** The partition to read. For a single-partition topic, neither this nor `key` is needed. */
   partition: customOption<PartitionIndex | null>({
     fallback: null,
     allowed: 'an integer from 0',
     check: (value) => value === null || isNatural(value),
   }),
-  /** Chooses the partition as `send` does. It is no filter: the records of other keys in that partition come too. */
+  /** Selects the partition by key, as `send` does. This is not a filter: records with other keys are returned too. */
   key: customOption<string | Uint8Array | null>({
     fallback: null,
     allowed: 'text or a Uint8Array',
     check: (value) => value === null || typeof value === 'string' || isUint8Array(value),
   }),
-  /** Where the records begin, such as `{ last: 20 }` or the `nextOffset` of an earlier read. Default `'beginning'`. */
+  /** Where to start, such as `{ last: 20 }` or the `nextOffset` of an earlier read. Default `'beginning'`. */
   from: customOption<StartPosition>({
     fallback: 'beginning',
     allowed:
       '"beginning", "end", an offset, { offset: n, leaderEpoch: e }, { last: n } or { timestampMs: t }',
     check: isStartPosition,
   }),
-  /** Records at most. 1 to 100,000, default 1,000. */
+  /** Maximum number of records. 1 to 100,000, default 1,000. */
   limit: integerOption({ min: 1, max: READ_RECORDS_MAX, fallback: 1_000 }),
-  /** Bytes of the batches, also once expanded; a larger first batch comes alone. 1,024 to 8,388,608, default 1,048,576. */
+  /**
+   * Maximum bytes of batches, after decompression; a larger first batch is returned alone. 1,024 to 8,388,608, default 1,048,576.
+   */
   maxBytes: integerOption({ min: 1024, max: BATCH_ABSOLUTE_MAX_BYTES, fallback: 1024 * 1024 }),
-  /** A token: the replica answers only once it has the token's records of this partition. Default: none. */
+  /** A consistency token: the replica responds only once it has the token's records for this partition. Default: none. */
   after: tokenOption(),
-  /** The replica to read. If it stays behind, the leader answers; with a broker id the read fails. Default `'leader'`. */
+  /**
+   * The replica to read from. If it lags, the read falls back to the leader, or fails if you gave a broker id. Default
+   * `'leader'`.
+   */
   readFrom: readFromOption(),
   /**
-   * Milliseconds that the chosen replica has to catch up. 0 to 300,000. Default: 500 where the leader can answer in its
-   * place, 5,000 for a broker id, and all of `timeoutMs` for `'leader'`.
+   * Milliseconds to wait for the chosen replica to catch up. 0 to 300,000. Default: 500 for `'any'` and `'nearest'`, 5,000 for a
+   * broker id, and `timeoutMs` for `'leader'`.
    */
   maxWaitMs: customOption<number | null>({
     fallback: null,
@@ -56,15 +61,15 @@ const READ_OPTIONS = {
     check: (value) => value === null || (isNatural(value) && value <= 300_000),
   }),
   /**
-   * Milliseconds for the whole call, with its retries; longer while a slow link is still carrying the response. 100 to 600,000,
-   * default 15,000 and a given `maxWaitMs`.
+   * Milliseconds for the whole call, including retries; extended while a slow link is still transferring the response. 100 to
+   * 600,000, default 15,000 plus `maxWaitMs` if you set that.
    */
   timeoutMs: integerOption({ min: 100, max: 600_000, fallback: 15_000 }),
 } as const
 
 const READ = { call: 'read', required: ['topic'] } as const
 
-/** The partition to read once, and from which replica. */
+/** Options of `client.read()`. Only `topic` is required. */
 export type ReadOptions = Given<typeof READ_OPTIONS> & { readonly topic: string }
 export type ResolvedReadOptions = Resolved<typeof READ_OPTIONS> & {
   readonly topic: string
@@ -89,7 +94,7 @@ export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
   }
 }
 
-export function wireStartOf(start: StartPosition): WantedRecords['from'] {
+export function toWireStart(start: StartPosition): ReadRange['from'] {
   if (start === 'beginning') return { type: 'beginning' }
   if (start === 'end') return { type: 'last', count: 0 }
   if (typeof start === 'number' || 'offset' in start) return { type: 'place', ...placeOf(start)! }

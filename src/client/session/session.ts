@@ -1,4 +1,4 @@
-// The room of point reads and sessions. A session is a set of marks in the client; no broker knows of it.
+// Read-your-writes sessions. A session is only a set of log positions (marks) in the client; brokers keep no state for it.
 import { VltavaError } from '../../model/errors.ts'
 import { booleanOption, customOption, type Given, resolveOptions } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
@@ -14,7 +14,7 @@ import type { ReadResult } from './point-reads.ts'
 import type { ReadOptions } from './read-options.ts'
 
 const SESSION_OPTIONS = {
-  /** The producer behind `send`. Default: one with default options, which all sessions of the client share. */
+  /** The producer that `send` uses. Default: one with default options, shared by all sessions of the client. */
   producer: customOption<Producer | null>({
     fallback: null,
     allowed: 'a producer from client.producer()',
@@ -23,13 +23,13 @@ const SESSION_OPTIONS = {
 } as const
 
 const TOKEN_OPTIONS = {
-  /** Leaves out the least recently used partitions that do not fit. Reads of those promise nothing then. Default false. */
+  /** If the token is too large, omits the least recently used partitions, whose reads then lose the guarantee. Default false. */
   dropOldest: booleanOption(false),
 } as const
 
 export type SessionOptions = Given<typeof SESSION_OPTIONS>
 
-/** The calls of the client that a session makes. */
+/** The client methods that a session delegates to. */
 export interface SessionCalls {
   producer(): Producer
   read(options: ReadOptions, marks: Marks): Promise<ReadResult>
@@ -37,15 +37,15 @@ export interface SessionCalls {
 }
 
 /**
- * Collects the writes and reads of one user. Its reads see its own acknowledged writes and never go backwards, on any
- * replica. Made by `client.session()`. It is cheap and needs no closing, so make one for each web request.
+ * Tracks one user's writes and reads. On any replica, its reads see its own acknowledged writes and never go backwards. Create
+ * one with `client.session()`. It is cheap and needs no closing, so use one per web request.
  */
 export class Session {
   readonly #calls: SessionCalls
   readonly #producer: Producer | null
   readonly #marks = new Marks()
 
-  /** For the client; users call `client.session()`. */
+  /** Internal; use `client.session()`. */
   constructor(calls: SessionCalls, options: SessionOptions) {
     this.#calls = calls
     this.#producer = resolveOptions(SESSION_OPTIONS, options, 'session').producer
@@ -56,7 +56,7 @@ export class Session {
       )
   }
 
-  /** As `producer.send`. Reads that begin after it has resolved see the record. */
+  /** Like `producer.send`. Reads that start after it resolves see the record. */
   async send(record: ProducerRecord): Promise<Receipt> {
     const receipt = await (this.#producer ?? this.#calls.producer()).send(record)
     this.#marks.add(BatchReceipt.markOf(receipt))
@@ -64,14 +64,14 @@ export class Session {
   }
 
   /**
-   * As `client.read`, after all that the session has written and seen.
-   * @throws VltavaError as `client.read` does. A lost record or a deleted topic is reported once; the next read goes on.
+   * Like `client.read`, but waits for everything that the session has written or read.
+   * @throws VltavaError as `client.read` does. A lost record or a deleted topic is reported once; the next read continues.
    */
   read(options: ReadOptions): Promise<ReadResult> {
     return this.#calls.read(options, this.#marks)
   }
 
-  /** As `client.consumer`, after all that the session has written and seen. Each record that it hands out counts as seen. */
+  /** Like `client.consumer`, but waits for everything that the session has written or read. Delivered records count as read. */
   consumer(options: GroupConsumerOptions): GroupConsumer
   consumer(options: ConsumerOptions): Consumer
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
@@ -79,16 +79,16 @@ export class Session {
   }
 
   /**
-   * Adds the token of a receipt, a read or another session.
-   * @throws VltavaError INVALID_TOKEN, INVALID_ARGUMENT; the session is unchanged then.
+   * Merges in the token of a receipt, a read or another session.
+   * @throws VltavaError INVALID_TOKEN, INVALID_ARGUMENT; the session is then unchanged.
    */
   observe(token: string): void {
     for (const mark of parseToken(token)) this.#marks.add(mark)
   }
 
   /**
-   * The session as text for a cookie or a header. `client.session(token)` continues it in any process.
-   * @throws VltavaError TOKEN_TOO_LARGE, which names the oldest partitions, beyond 3,800 characters (about 300 partitions).
+   * Serializes the session for a cookie or a header. `client.session(token)` resumes it in any process.
+   * @throws VltavaError TOKEN_TOO_LARGE, naming the oldest partitions, above 3,800 characters (about 300 partitions).
    */
   token(options: Given<typeof TOKEN_OPTIONS> = {}): string {
     return this.#marks.token(resolveOptions(TOKEN_OPTIONS, options, 'session.token').dropOldest)

@@ -114,7 +114,7 @@ describe('fetch plan', () => {
       (partition) => new PartitionState(partition, partition === 4 ? 'end' : 0),
     )
     states[0]!.isPaused = true
-    states[1]!.failure = { error: new VltavaError('CORRUPT_MESSAGE'), isTold: false }
+    states[1]!.failure = { error: new VltavaError('CORRUPT_MESSAGE'), isReported: false }
     states[2]!.fetch.retry.tried(5)
     states[2]!.fetch.retry.waitUntil(150)
     states[3]!.fetch.begin({ brokerId: 1, leaderEpoch: 5, fromReplica: false })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { SessionIds } from '../../../src/client/cluster/client-context.ts'
-import { LeaderSession } from '../../../src/client/consumer/leader-session.ts'
+import { FetchSessionHandler } from '../../../src/client/consumer/leader-session.ts'
 import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
 import type { Connection } from '../../../src/net/connection.ts'
@@ -11,14 +11,18 @@ const target = (partition: number) => ({ topicId: TOPIC, partition })
 function sessionOf(id: number | null = 1) {
   const sent: unknown[] = []
   const connection = { isOpen: true, notify: (_api: unknown, body: unknown) => sent.push(body) }
-  const session = new LeaderSession({ brokerId: 1, connection: connection as unknown as Connection, id })
+  const session = new FetchSessionHandler({
+    brokerId: 1,
+    connection: connection as unknown as Connection,
+    id,
+  })
   return { session, sent }
 }
 
-function ask(session: LeaderSession, state: PartitionState): void {
+function ask(session: FetchSessionHandler, state: PartitionState): void {
   const request = { brokerId: 1, leaderEpoch: 5, fromReplica: false }
   state.fetch.begin(request)
-  session.ask({ state, request }, TOPIC, 2_000)
+  session.add({ state, request }, TOPIC, 2_000)
 }
 
 /** Partitions 0 and 1 are watched by the leader, which has confirmed the session. */
@@ -26,18 +30,18 @@ function watching() {
   const made = sessionOf()
   const states = [0, 1].map((partition) => new PartitionState(partition, { offset: 7, leaderEpoch: 3 }))
   for (const state of states) ask(made.session, state)
-  made.session.answered(made.session.next(), { sessionId: 1, about: [], ends: [] })
+  made.session.handleResponse(made.session.nextRequest(), { sessionId: 1, about: [], ends: [] })
   return { ...made, states }
 }
 
-const partitionsOf = (request: ReturnType<LeaderSession['next']>): readonly number[] =>
+const partitionsOf = (request: ReturnType<FetchSessionHandler['nextRequest']>): readonly number[] =>
   request.stated.map(({ statement }) => statement.body.partition)
 
 describe('LeaderSession', () => {
   it('the request for a partition: offsets, epochs and bounds', () => {
     const { session } = sessionOf()
     ask(session, new PartitionState(0, { offset: 7, leaderEpoch: 3 }))
-    expect(session.next().stated.map(({ statement }) => statement.body)).toEqual([
+    expect(session.nextRequest().stated.map(({ statement }) => statement.body)).toEqual([
       {
         ...target(0),
         currentLeaderEpoch: 5,
@@ -52,52 +56,52 @@ describe('LeaderSession', () => {
   it('idle partitions: asked for once', () => {
     const { session } = watching()
     expect(session.isWatching).toBe(true)
-    expect(partitionsOf(session.next())).toEqual([])
+    expect(partitionsOf(session.nextRequest())).toEqual([])
   })
 
   it('a partition got records: asked for again, or forgotten where the consumer wants no more of it now', () => {
     const { session, states } = watching()
     const served = { sessionId: 1, about: [target(1)], ends: [true] }
-    const answered = session.answered(session.next(), served)
+    const answered = session.handleResponse(session.nextRequest(), served)
     expect(answered![0]!.statement.state).toBe(states[1])
     ask(session, states[1]!)
-    const next = session.next()
+    const next = session.nextRequest()
     expect([partitionsOf(next), next.forgotten]).toEqual([[1], []])
-    session.answered(next, served)
+    session.handleResponse(next, served)
     states[1]!.fetch.end()
-    const later = session.next()
+    const later = session.nextRequest()
     expect([partitionsOf(later), later.forgotten]).toEqual([[], [target(1)]])
     ask(session, states[1]!)
-    expect(partitionsOf(session.next())).toEqual([1])
+    expect(partitionsOf(session.nextRequest())).toEqual([1])
   })
 
   it('a seek or another leader made a question void: the leader is told that the consumer no longer wants it', () => {
     const { session, states } = watching()
     states[0]!.fetch.end()
-    expect(session.next().forgotten).toEqual([target(0)])
+    expect(session.nextRequest().forgotten).toEqual([target(0)])
   })
 
   it('a seek, and it is wanted from there: stated anew, and what comes for the old place is dropped', () => {
     const { session, states } = watching()
-    const before = session.next()
+    const before = session.nextRequest()
     states[0]!.position.moveTo({ offset: 2, leaderEpoch: 1 })
     ask(session, states[0]!)
-    const next = session.next()
+    const next = session.nextRequest()
     expect(next.stated.map(({ statement }) => statement.body.fetchOffset)).toEqual([2])
     expect(next.forgotten).toEqual([])
-    expect(session.answered(before, { sessionId: 1, about: [target(0)], ends: [true] })).toEqual([null])
+    expect(session.handleResponse(before, { sessionId: 1, about: [target(0)], ends: [true] })).toEqual([null])
   })
 
   it('paused: not watched any more, and it can be asked for again', () => {
     const { session, states } = watching()
     states[1]!.isPaused = true
-    expect(session.next().forgotten).toEqual([target(1)])
+    expect(session.nextRequest().forgotten).toEqual([target(1)])
     expect(states[1]!.fetch.inFlight).toBeNull()
   })
 
   it('a request fails: the partitions that the leader watched get no answer', () => {
     const { session, states } = watching()
-    expect(session.failed(session.next()).map(({ state }) => state)).toEqual(states)
+    expect(session.handleFailure(session.nextRequest()).map(({ state }) => state)).toEqual(states)
     expect(session.isWatching).toBe(false)
   })
 
@@ -106,19 +110,21 @@ describe('LeaderSession', () => {
     const state = new PartitionState(0, 7)
     const [first, late] = [0, 1].map(() => {
       ask(session, state)
-      return session.next()
+      return session.nextRequest()
     })
-    session.failed(first!)
+    session.handleFailure(first!)
     ask(session, state)
-    const newest = session.next()
-    expect(session.failed(late!)).toEqual([])
-    expect(session.failed(newest).map(({ request }) => request === state.fetch.inFlight)).toEqual([true])
+    const newest = session.nextRequest()
+    expect(session.handleFailure(late!)).toEqual([])
+    expect(session.handleFailure(newest).map(({ request }) => request === state.fetch.inFlight)).toEqual([
+      true,
+    ])
   })
 
   it('without a number: no session, each fetch is about all', () => {
     const { session } = sessionOf(null)
     ask(session, new PartitionState(0, 7))
-    const request = session.next()
+    const request = session.nextRequest()
     expect([request.session, partitionsOf(request)]).toEqual([null, [0]])
   })
 

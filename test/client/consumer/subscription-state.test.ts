@@ -64,7 +64,7 @@ describe('fetched batches', () => {
     expect(() => read(concatBytes([batchOf(5, 1), batchOf(9, 1)]), 5)).toThrow('where offset 6 is due')
     const gone = emptyBatch({ baseOffset: 6, nextOffset: 9, leaderEpoch: 1 }, cpu)
     const batches = read(concatBytes([batchOf(5, 1), gone, batchOf(9, 1)]), 5)
-    expect(batches.map(({ nextOffset, isHidden }) => [nextOffset, isHidden])).toEqual([
+    expect(batches.map(({ nextOffset, isSkipped: isHidden }) => [nextOffset, isHidden])).toEqual([
       [6, false],
       [9, true],
       [10, false],
@@ -74,7 +74,7 @@ describe('fetched batches', () => {
   it('the first batch may begin below the position: what lies below is skipped', () => {
     const batches = read(concatBytes([batchOf(5, 4), batchOf(9, 2)]), 7)
     expect(
-      batches.map(({ firstOffset, nextOffset, isHidden }) => [firstOffset, nextOffset, isHidden]),
+      batches.map(({ firstOffset, nextOffset, isSkipped: isHidden }) => [firstOffset, nextOffset, isHidden]),
     ).toEqual([
       [7, 9, false],
       [9, 11, false],
@@ -134,7 +134,7 @@ describe('subscription state', () => {
     const second = deliver(subscription, state, [1])
     expect(subscription.bufferedBytes).toBe(first.bytes + second.bytes)
     const [a, b, c] = Array.from({ length: 3 }, () => subscription.take()!)
-    for (const taken of [a!, b!, c!]) subscription.handedOut(taken, taken.batch.nextOffset)
+    for (const taken of [a!, b!, c!]) subscription.advance(taken, taken.batch.nextOffset)
     expect([subscription.putBack(b!), subscription.bufferedBytes]).toEqual([
       false,
       first.bytes + second.bytes,
@@ -159,7 +159,7 @@ describe('subscription state', () => {
     deliver(subscription, state, [3, 1])
     deliver(subscription, subscription.partition(1)!, [1])
     const taken = subscription.take()!
-    subscription.handedOut(taken, 2)
+    subscription.advance(taken, 2)
     subscription.putBack(taken)
     const order = Array.from({ length: 3 }, () => subscription.take()!)
     expect(order.map(({ state: of, batch }) => [of.partition, batch.firstOffset])).toEqual([
@@ -174,11 +174,11 @@ describe('subscription state', () => {
     const state = subscription.partition(0)!
     deliver(subscription, state, [5])
     const taken = subscription.take()!
-    subscription.handedOut(taken, 3)
-    expect(() => subscription.handedOut(taken, 3)).toThrowError(/handed out once/)
-    expect(() => subscription.handedOut(taken, 2)).toThrowError(/handed out once/)
+    subscription.advance(taken, 3)
+    expect(() => subscription.advance(taken, 3)).toThrowError(/handed out once/)
+    expect(() => subscription.advance(taken, 2)).toThrowError(/handed out once/)
     subscription.seek(state, { offset: 1, leaderEpoch: 0 })
-    expect(() => subscription.handedOut(taken, 4)).toThrowError(/a seek made void/)
+    expect(() => subscription.advance(taken, 4)).toThrowError(/a seek made void/)
     expect([subscription.putBack(taken), subscription.bufferedBytes, state.position.offset]).toEqual([
       true,
       0,
@@ -197,7 +197,7 @@ describe('subscription state', () => {
     expect(state).toMatchObject({
       phase: 'fetching',
       position: { offset: 9, fetchOffset: 9, revision: 1 },
-      fetch: { inFlight: null, trouble: null },
+      fetch: { inFlight: null, errorStreak: null },
       failure: null,
     })
     expect([subscription.take(), subscription.bufferedBytes]).toEqual([null, 0])
@@ -209,7 +209,7 @@ describe('subscription state', () => {
     deliver(subscription, state, [1])
     expect(() => subscription.relocate(state, 'beginning')).toThrowError(/handed out before a reset/)
     const taken = subscription.take()!
-    subscription.handedOut(taken, 1)
+    subscription.advance(taken, 1)
     subscription.putBack(taken)
     subscription.relocate(state, 'end')
     expect([state.phase, state.position.start]).toEqual(['locating', 'end'])
@@ -225,7 +225,7 @@ describe('subscription state', () => {
     subscription.fail(a, new VltavaError('CORRUPT_MESSAGE', 'first'))
     expect(subscription.takeFailure()).toBeNull()
     const taken = subscription.take()!
-    subscription.handedOut(taken, 1)
+    subscription.advance(taken, 1)
     subscription.putBack(taken)
     expect([subscription.takeFailure()?.message, subscription.takeFailure()]).toEqual(['first', null])
     subscription.fail(b, new VltavaError('CORRUPT_MESSAGE', 'second'))
@@ -280,7 +280,7 @@ describe('subscription state', () => {
               taken.batch.firstOffset + (action as { count: number }).count,
             )
             expect(taken.batch.firstOffset).toBe(expected.get(partition))
-            subscription.handedOut(taken, end)
+            subscription.advance(taken, end)
             expected.set(partition, end)
             subscription.putBack(taken)
           }
@@ -290,7 +290,7 @@ describe('subscription state', () => {
         }
         for (const state of subscription.partitions()) state.isPaused = false
         for (let taken = subscription.take(); taken !== null; taken = subscription.take()) {
-          subscription.handedOut(taken, taken.batch.nextOffset)
+          subscription.advance(taken, taken.batch.nextOffset)
           subscription.putBack(taken)
         }
         expect(subscription.bufferedBytes).toBe(0)
@@ -318,7 +318,7 @@ describe('partitions that are added', () => {
     const taken: (readonly [number, number])[] = []
     for (let next = subscription.take(); next !== null; next = subscription.take()) {
       taken.push([next.state.partition, next.batch.firstOffset])
-      subscription.handedOut(next, next.batch.nextOffset)
+      subscription.advance(next, next.batch.nextOffset)
       subscription.putBack(next)
     }
     expect(taken).toEqual([

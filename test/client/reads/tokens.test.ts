@@ -61,17 +61,17 @@ describe('marks', () => {
   it('keep the highest offset of each of the newest epochs', () => {
     const marks = new Marks()
     for (const one of [mark(0, 2, 5), mark(0, 1, 9), mark(0, 2, 7), mark(0, 2, 6)]) marks.add(one)
-    expect(marks.of(ORDERS.topicId, 0)).toEqual([mark(0, 1, 9), mark(0, 2, 7)])
+    expect(marks.forPartition(ORDERS.topicId, 0)).toEqual([mark(0, 1, 9), mark(0, 2, 7)])
     for (let epoch = 3; epoch < 20; epoch++) marks.add(mark(0, epoch, 10))
-    expect(marks.of(ORDERS.topicId, 0)[0]).toEqual(mark(0, 20 - TOKEN_EPOCHS_MAX, 10))
+    expect(marks.forPartition(ORDERS.topicId, 0)[0]).toEqual(mark(0, 20 - TOKEN_EPOCHS_MAX, 10))
   })
 
   it('a read replaces the marks that it checked, but not a write that ended meanwhile', () => {
     const marks = new Marks().addToken(formatToken([mark(0, 1, 3), mark(0, 2, 5)]))
-    const checked = marks.of(ORDERS.topicId, 0)
+    const checked = marks.forPartition(ORDERS.topicId, 0)
     marks.add(mark(0, 2, 9))
     marks.replace(checked, mark(0, 2, 6))
-    expect(marks.of(ORDERS.topicId, 0)).toEqual([mark(0, 2, 9)])
+    expect(marks.forPartition(ORDERS.topicId, 0)).toEqual([mark(0, 2, 9)])
   })
 
   it('too many partitions -> the error names the oldest, and dropOldest leaves out no more than it must', () => {
