@@ -16,7 +16,7 @@ function leftOut(): never {
 /** Every client constructs these parts of its admin. */
 class WithoutCalls {}
 
-export function causalRunsOf(_environment: unknown, { causal }: { readonly causal: boolean }): null {
+export function createCausalRuns(_environment: unknown, { causal }: { readonly causal: boolean }): null {
   return causal ? leftOut() : null
 }
 

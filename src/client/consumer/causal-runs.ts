@@ -8,7 +8,7 @@ import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { CausalOrder, type CausalOrderOptions } from './causal-order.ts'
 import { BatchRecords, type BatchSlice } from './consumer-batch.ts'
-import type { ConsumerProblem, ResolvedConsumerOptions } from './consumer-options.ts'
+import type { ConsumerProblem, FetchOptions } from './consumer-options.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
 
@@ -36,9 +36,9 @@ interface Bookmark {
 }
 
 /** @returns null unless the `causal` option is set. */
-export function causalRunsOf(
+export function createCausalRuns(
   environment: ClientEnvironment,
-  options: Pick<ResolvedConsumerOptions, 'causal' | 'causalWaitMs' | 'maxBufferedBytes' | 'onProblem'>,
+  options: FetchOptions,
   { find, onDue }: Pick<CausalOrderOptions & CausalRunsOptions, 'find' | 'onDue'>,
 ): CausalRuns | null {
   const { causal, causalWaitMs, maxBufferedBytes, onProblem } = options
@@ -111,10 +111,7 @@ export class CausalRuns {
    * half suffices, and refetch them later.
    * @param maxBufferedBytes this topic's share of the buffer.
    */
-  evictBlocked(
-    subscription: SubscriptionState,
-    maxBufferedBytes: number = this.#options.maxBufferedBytes,
-  ): void {
+  evictBlocked(subscription: SubscriptionState, maxBufferedBytes: number): void {
     const { order } = this.#options
     for (const state of order.blocked) {
       if (subscription.bufferedBytes <= maxBufferedBytes / 2) return

@@ -65,9 +65,7 @@ export function consumerHealth(consumer: {
   return {
     live,
     progressing: live && !partitions.some(isStuck),
-    isWaitingForUser: states.some(
-      ({ batches, isPaused, blockedOn }) => !isPaused && blockedOn === null && batches.length > 0,
-    ),
+    isWaitingForUser: subscription?.hasDeliverable ?? false,
     bufferedBytes: subscription?.bufferedBytes ?? 0,
     lastError: fatal ?? partitions.findLast(({ lastError }) => lastError !== null)?.lastError ?? null,
     unmetDependencies: consumer.unmetDependencies,

@@ -147,6 +147,8 @@ const CONSUMER = { call: 'consumer', required: ['topic'] } as const
 /** Options of a single-topic consumer. Only `topic` is required. */
 export type ConsumerOptions = Given<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type ResolvedConsumerOptions = Resolved<typeof CONSUMER_OPTIONS> & { readonly topic: string }
+/** The options that Consumer and GroupConsumer have in common. */
+export type FetchOptions = Omit<Resolved<typeof CONSUMER_OPTIONS>, 'partitions' | 'from'>
 
 /** @throws VltavaError INVALID_ARGUMENT, naming the option, its value and the allowed values; INVALID_TOPIC */
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {

@@ -1,5 +1,5 @@
-// The room of the consumer. The way of a record: fetcher.ts requests it, fetched-batches.ts checks its batch,
-// subscription-state.ts holds that until its turn, reader.ts hands the record out, and consumer.ts is the public API.
+// The public API of the single-topic consumer. A record's path: fetcher.ts requests it, topic-fetch.ts validates its batch,
+// subscription-state.ts buffers the batch, and reader.ts delivers the record.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
@@ -9,29 +9,28 @@ import { closedError, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { Marks } from '../reads/marks.ts'
-import { type CausalRuns, causalRunsOf } from './causal-runs.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
 import type { ResolvedConsumerOptions } from './consumer-options.ts'
 import { Fetcher } from './fetcher.ts'
 import type { PartitionState } from './partition-state.ts'
-import { Reader, type Reading, ReadingIterator } from './reader.ts'
+import { Reader, ReadingIterator } from './reader.ts'
 import type { SubscriptionState } from './subscription-state.ts'
+import { TopicDiscovery } from './topic-discovery.ts'
+import type { TopicFetch } from './topic-fetch.ts'
 
 export type { ConsumerBatch }
 
 /**
- * Reads the partitions of one topic, or some of them, in the order of their offsets. Made by `client.consumer()`.
+ * Reads all or some partitions of one topic, in offset order, without a group. Create one with `client.consumer({ topic })`.
  *
- * `for await (const record of consumer)` reads record by record, `consumer.batches()` batch by batch, which is faster.
- * A loop runs until it is left or the consumer is closed. One loop can run at a time, and the next one continues where the
- * last one was left. Within a partition no offset is handed out twice or before a lower one, except after `seek` and after
- * a reset that `autoOffsetReset` asked for.
+ * `for await (const record of consumer)` reads record by record; `consumer.batches()` reads batch by batch, which is faster. A
+ * loop runs until you exit it or close the consumer. Only one loop can run at a time, and the next continues where the last one
+ * stopped. Within a partition, offsets are never repeated or reordered, except after `seek` or an `autoOffsetReset`.
  *
- * A consumer that reads all partitions (neither `partitions` nor `from` names any) also reads partitions that are added to
- * the topic later, from their beginning whatever `from` says, because all their records are newer. Brokers announce them
- * at once; a client that missed the announcement finds them when its metadata is `metadataMaxAgeMs` old. While nothing is
- * fetched, because everything is paused or the buffer is full, it looks for them when fetching resumes.
+ * If neither `partitions` nor `from` names partitions, the consumer also reads partitions added to the topic later, from their
+ * beginning regardless of `from`. Brokers announce them at once; a client that misses the announcement finds them within
+ * `metadataMaxAgeMs`, or, if everything is paused or the buffer is full, when fetching resumes.
  *
  * The consumer sends no request before its first use.
  */
@@ -39,25 +38,28 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: ClientContext
   readonly #options: ResolvedConsumerOptions
   readonly #onClosed: (consumer: Consumer) => void
+  readonly #fetcher: Fetcher
   readonly #reader: Reader
-  readonly #marks: Marks
-  readonly #causal: CausalRuns | null
-  #fetcher: Fetcher | null = null
+  /** null until the first use. */
+  #topic: TopicFetch | null = null
+  /** null until the partitions are known. */
+  #subscription: SubscriptionState | null = null
+  #fatal: VltavaError | null = null
   #isReading = false
   #isClosed = false
-  /** Resolved at the next progress, when its waiters check again. */
+  /** Resolved when the fetcher makes progress; waiters then recheck their condition. */
   #progress: Deferred<void> | null = null
-  /** Seeks and pauses that wait until the topic is known, in order. */
-  #early: ((subscription: SubscriptionState) => void)[] = []
+  /** Seeks and pauses made before the partitions were known, in call order. */
+  readonly #deferred: ((subscription: SubscriptionState) => void)[] = []
   #stopWatching: (() => void) | null = null
 
-  /** For the client; users call `client.consumer()`. */
+  /** Internal; use `client.consumer()`. */
   constructor(
     context: ClientContext,
     consumer: {
       readonly options: ResolvedConsumerOptions
       readonly onClosed: (consumer: Consumer) => void
-      /** The marks of the session that made the consumer. */
+      /** The marks of the session that created the consumer. */
       readonly session: Marks | null
     },
   ) {
@@ -65,25 +67,20 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#options = consumer.options
     this.#onClosed = consumer.onClosed
     const { session, options } = consumer
-    this.#marks = (session ?? new Marks()).addToken(options.after)
-    this.#causal = causalRunsOf(context.environment, options, {
-      find: (mark) => this.#fetcher!.partitionOf(mark),
-      onDue: () => this.#notifyProgress(),
+    const onProgress = (): void => this.#notifyProgress()
+    this.#fetcher = new Fetcher({
+      context,
+      options,
+      marks: (session ?? new Marks()).addToken(options.after),
+      hasDynamicAssignment: false,
+      reservedBytes: () => 0,
+      onProgress,
+      onFatal: (error) => {
+        this.#fatal = error
+        onProgress()
+      },
     })
-    this.#reader = new Reader({
-      causal: this.#causal,
-      onHandedOut:
-        session &&
-        (({ partition, position: { offset, leaderEpoch } }) =>
-          session.add({ topic: this.#fetcher!.tokenTopic!, partition, offset, leaderEpoch })),
-      cpu: context.environment.cpu,
-      topic: this.#options.topic,
-      subscription: () => this.#fetcher?.subscription ?? null,
-      fatal: () => this.#fetcher?.fatal ?? null,
-      isClosed: () => this.#isClosed,
-      progressed: () => this.#progressed(),
-      onRoom: () => this.#fetcher?.wake(),
-    })
+    this.#reader = new Reader(this.#fetcher, { context, options, session, onDue: onProgress })
     const { signal } = this.#options
     if (signal?.aborted === true) this.#isClosed = true
     else if (signal !== null) this.#stopWatching = context.abortWatch.add(signal, () => this.#close())
@@ -93,44 +90,47 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     return this.#options.topic
   }
 
-  /** After `close`, and after the signal was aborted. */
+  /** True after `close`, or once the signal has aborted. */
   get isClosed(): boolean {
     return this.#isClosed
   }
 
   /**
-   * Reads record by record. Leaving the loop does not close the consumer.
-   * @throws VltavaError (from the loop) UNKNOWN_TOPIC_OR_PARTITION, BOOTSTRAP_UNREACHABLE, OFFSET_OUT_OF_RANGE,
-   *   LOG_TRUNCATED, CORRUPT_MESSAGE, INVALID_RECORD and other errors that a retry does not solve; INVALID_ARGUMENT for a
-   *   second loop. After an error of one partition a new loop reads the others; `seek` revives the failed one.
+   * Reads record by record. Exiting the loop does not close the consumer.
+   * @throws VltavaError (from the loop) UNKNOWN_TOPIC_OR_PARTITION, BOOTSTRAP_UNREACHABLE, OFFSET_OUT_OF_RANGE, LOG_TRUNCATED,
+   * CORRUPT_MESSAGE, INVALID_RECORD and other non-retriable errors; INVALID_ARGUMENT for a second concurrent loop. After one
+   * partition fails, a new loop reads the others; `seek` restarts the failed one.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord> {
-    return this.#read({
-      ready: () => this.#reader.readyRecord(),
-      next: () => this.#reader.nextRecord(),
-    })
+    return this.#read(
+      () => this.#reader.readyRecord(),
+      () => this.#reader.pollRecord(),
+    )
   }
 
   /**
-   * Reads batch by batch, as they were written. The memory of a batch counts as held until the next one is asked for.
-   * Leaving the loop does not close the consumer.
-   * @throws VltavaError as the loop over records does.
+   * Reads batch by batch, as they were produced. A batch counts against `maxBufferedBytes` until the next one is requested.
+   * Exiting the loop does not close the consumer.
+   * @throws VltavaError as the record loop does.
    */
   batches(): AsyncIterableIterator<ConsumerBatch> {
-    return this.#read({ ready: () => null, next: () => this.#reader.nextBatch() })
+    return this.#read(
+      () => null,
+      () => this.#reader.pollBatch(),
+    )
   }
 
   /**
-   * Resolves when every partition knows where it starts. From then on, `from: 'end'` misses no record.
-   * @throws VltavaError the one that ended the consumer or failed a partition; after `requestTimeoutMs` the one that keeps
-   *   a start from being found (the consumer keeps trying); CLOSED
+   * Resolves once the start offset of every partition is known. From then on, `from: 'end'` misses no record.
+   * @throws VltavaError the consumer's fatal error or that of a failed partition; after `requestTimeoutMs`, the error that
+   * prevents the offset lookup (the consumer keeps retrying); CLOSED
    */
   async ready(): Promise<void> {
     await this.#whenLocated()
   }
 
   /**
-   * The next offset to hand out of each partition; waits until all are known.
+   * The offset of the next record of each partition; waits until all are known.
    * @throws VltavaError as `ready` does.
    */
   async positions(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
@@ -141,24 +141,24 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /**
-   * The position of each partition with its leader epoch, to be stored and given to `from` or `seek` later; waits until all
-   * are known. The epoch is -1 where no record was read yet and no epoch was given. A consumer that is made with them reads
-   * only these partitions: add a position for each partition that was added since.
+   * Each partition's position with its leader epoch, to store and later pass to `from` or `seek`; waits until all are known. The
+   * epoch is -1 if no record was read yet and no epoch was given. A consumer created from a checkpoint reads only these
+   * partitions, so add a position for each partition created since.
    * @throws VltavaError as `ready` does.
    */
   async checkpoint(): Promise<ReadonlyMap<PartitionIndex, EpochPosition>> {
     const states = await this.#whenLocated()
-    const places = states.map(({ partition, position: { offset, leaderEpoch } }) => {
+    const positions = states.map(({ partition, position: { offset, leaderEpoch } }) => {
       return [partition, { offset, leaderEpoch }] as const
     })
-    return new Map(places.toSorted(byPartition))
+    return new Map(positions.toSorted(byPartition))
   }
 
   /**
-   * The high watermark of each partition at the time of the call. A loop that has read up to them has read every record
-   * that the leaders knew to be committed then. The loop may also get records of partitions that are added later.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; LEADER_NOT_AVAILABLE and other errors of a leader after
-   *   `requestTimeoutMs`; CLOSED
+   * Each partition's current high watermark. A loop that reaches these offsets has read every record that the leaders knew to be
+   * committed at the time of the call. The loop may also receive records of partitions added later.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; after `requestTimeoutMs`, LEADER_NOT_AVAILABLE or another leader error;
+   * CLOSED
    */
   async endOffsets(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     if (this.#isClosed) throw closedError('consumer')
@@ -178,11 +178,11 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /**
-   * Continues at this offset, and drops fetched records that were not handed out. Revives a failed partition.
-   * @param to an offset, 0 to 2^53-1, with its leader epoch where that is known (see StartPosition). If it is outside of
-   *   the log, the partition fails or is reset as `autoOffsetReset` says.
-   * @throws VltavaError INVALID_ARGUMENT, CLOSED, UNKNOWN_TOPIC_OR_PARTITION when the partition is not being read. Before
-   *   the partitions are known, the next use of the consumer throws that instead.
+   * Moves a partition to this offset and drops its buffered records. Restarts a failed partition.
+   * @param to an offset from 0 to 2^53-1, optionally with its leader epoch (see StartPosition). If it is outside the log,
+   * `autoOffsetReset` applies.
+   * @throws VltavaError INVALID_ARGUMENT, CLOSED; UNKNOWN_TOPIC_OR_PARTITION if the consumer does not read the partition. If the
+   * partitions are not known yet, the next use of the consumer throws that error instead.
    */
   seek(
     partition: PartitionIndex,
@@ -193,58 +193,56 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
         'INVALID_ARGUMENT',
         `seek: the partition must be a number, got ${showValue(partition)}.`,
       )
-    const place = seekPlaceOf(to)
-    this.#change((subscription) => subscription.seek(this.#known(subscription, partition), place))
+    const position = seekPlaceOf(to)
+    this.#change((subscription) =>
+      subscription.seek(this.#requirePartition(subscription, partition), position),
+    )
   }
 
   /**
-   * Stops fetching and handing out records of these partitions. Without the argument it stops all, and partitions that are
-   * added later begin paused, until `resume` is called without it. Fetched records are kept, unless other partitions need
-   * their room.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION when a partition is not being read, INVALID_ARGUMENT, CLOSED
+   * Stops fetching and delivering these partitions. Without an argument it pauses all, including partitions added later, until
+   * `resume()` is called without an argument. Buffered records are kept unless other partitions need the space.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION if the consumer does not read a partition; INVALID_ARGUMENT, CLOSED
    */
   pause(partitions?: readonly PartitionIndex[]): void {
     this.#setPaused(partitions, true)
   }
 
   /**
-   * Ends `pause` for these partitions; without the argument for all, and for partitions that are added later.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION when a partition is not being read, INVALID_ARGUMENT, CLOSED
+   * Resumes these partitions; without an argument all, including partitions added later.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION if the consumer does not read a partition; INVALID_ARGUMENT, CLOSED
    */
   resume(partitions?: readonly PartitionIndex[]): void {
     this.#setPaused(partitions, false)
   }
 
   /**
-   * The token of a record that this consumer has handed out, for the `dependsOn` of its answer.
-   * @throws VltavaError INVALID_ARGUMENT for another record.
+   * The consistency token of a record from this consumer. Pass it as `dependsOn` when you produce a record in response.
+   * @throws VltavaError INVALID_ARGUMENT for any other record.
    */
   tokenOf(record: ConsumerRecord): string {
-    return recordToken(record, this.#fetcher?.tokenTopic ?? null)
+    return recordToken(record, this.#topic?.tokenTopic ?? null)
   }
 
-  /** How the consumer is doing. It sends no request, so you may call it often. */
+  /** The consumer's status. It sends no request, so it is cheap to call. */
   health(): ConsumerHealth {
     return consumerHealth({
       isOpen: !this.#isClosed,
-      fatal: this.#fetcher?.fatal ?? null,
-      subscription: this.#fetcher?.subscription ?? null,
-      unmetDependencies: this.#causal?.unmetCount ?? 0,
+      fatal: this.#fatal,
+      subscription: this.#subscription,
+      unmetDependencies: this.#reader.unmetDependencies,
       problemAfterMs: this.#options.problemAfterMs,
       nowMs: this.#context.environment.clock.monotonicMs(),
     })
   }
 
-  /** Stops reading. A waiting loop ends without an error. Calling it again does nothing. */
+  /** Stops reading. A waiting loop ends without an error. Idempotent. */
   close(): Promise<void> {
     this.#close()
     return Promise.resolve()
   }
 
-  /**
-   * The partitions, once the start of each is known. A partition that is added before the caller resumes is not included.
-   * @throws VltavaError as `ready` does.
-   */
+  /** Waits until every start offset is known. A partition added while the promise resolves is not included. */
   async #whenLocated(): Promise<readonly PartitionState[]> {
     const { clock } = this.#context.environment
     const { requestTimeoutMs } = this.#options
@@ -261,11 +259,12 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     }
   }
 
-  /** Starts the consumer. @returns null while a start is not known. @throws VltavaError as `ready` does. */
+  /** Starts the consumer. @returns null while a start offset is unknown. @throws VltavaError as `ready` does. */
   #locatedPartitions(isLate: boolean): readonly PartitionState[] | null {
     if (this.#isClosed) throw closedError('consumer')
-    const { subscription, fatal } = this.#start()
-    if (fatal !== null) throw fatal
+    this.#start()
+    if (this.#fatal !== null) throw this.#fatal
+    const subscription = this.#subscription
     const states = [...(subscription?.partitions() ?? [])]
     const missing = states.find(({ position }) => position.offset < 0)
     if (subscription !== null && missing === undefined) return states
@@ -279,24 +278,21 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#stopWatching?.()
-    this.#fetcher?.close()
-    this.#causal?.close()
+    this.#reader.close()
+    if (this.#topic !== null) this.#fetcher.removeTopic(this.#topic)
     this.#notifyProgress()
     this.#onClosed(this)
   }
 
-  #read<T>(reading: Omit<Reading<T>, 'onEnd'>): AsyncIterableIterator<T> {
+  #read<T>(ready: () => T | null, poll: () => T | null): AsyncIterableIterator<T> {
     if (this.#isReading) {
       const detail = 'The consumer is being read already; leave that loop first, or make another consumer.'
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     this.#isReading = true
     return new ReadingIterator({
-      ready: reading.ready,
-      next: () => {
-        if (!this.#isClosed) this.#start()
-        return reading.next()
-      },
+      ready,
+      next: () => this.#next(poll),
       onEnd: () => {
         this.#reader.putBack()
         this.#isReading = false
@@ -304,34 +300,43 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     })
   }
 
-  /** Connects at the first use. */
-  #start(): Fetcher {
-    this.#fetcher ??= new Fetcher({
-      context: this.#context,
-      options: this.#options,
-      marks: this.#marks,
-      onSubscribed: (subscription) => this.#subscribed(subscription),
-      onProgress: () => this.#notifyProgress(),
-    })
-    return this.#fetcher
+  /** Waits for the next value. @returns null once the consumer is closed. */
+  async #next<T>(poll: () => T | null): Promise<T | null> {
+    while (!this.#isClosed) {
+      this.#start()
+      const value = poll()
+      if (value !== null) return value
+      if (this.#fatal !== null) throw this.#fatal
+      await this.#progressed()
+    }
+    return null
   }
 
-  /** Applies the early seeks and pauses. @throws VltavaError as `seek` does. */
-  #subscribed(subscription: SubscriptionState): void {
-    for (const change of this.#early) change(subscription)
-    this.#early = []
+  #start(): void {
+    this.#topic ??= this.#fetcher.addTopic(
+      new TopicDiscovery({
+        context: this.#context,
+        options: this.#options,
+        onSubscribed: (subscription) => {
+          for (const change of this.#deferred.splice(0)) change(subscription)
+          this.#subscription = subscription
+          this.#notifyProgress()
+        },
+        wakeAt: (dueMs) => this.#fetcher.wakeAt(dueMs),
+      }),
+    )
   }
 
   /** Applies the change now, or as soon as the partitions are known. */
   #change(change: (subscription: SubscriptionState) => void): void {
     if (this.#isClosed) throw closedError('consumer')
-    const subscription = this.#fetcher?.subscription ?? null
+    const subscription = this.#subscription
     if (subscription === null) {
-      this.#early.push(change)
+      this.#deferred.push(change)
       return
     }
     change(subscription)
-    this.#fetcher!.wake()
+    this.#fetcher.wake()
     this.#notifyProgress()
   }
 
@@ -345,13 +350,13 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       const states =
         partitions === undefined
           ? [...subscription.partitions()]
-          : partitions.map((partition) => this.#known(subscription, partition))
+          : partitions.map((partition) => this.#requirePartition(subscription, partition))
       for (const state of states) state.isPaused = isPaused
       if (partitions === undefined) subscription.pausesAdded = isPaused
     })
   }
 
-  #known(subscription: SubscriptionState, partition: PartitionIndex): PartitionState {
+  #requirePartition(subscription: SubscriptionState, partition: PartitionIndex): PartitionState {
     const state = subscription.partition(partition)
     if (state !== null) return state
     const read = [...subscription.partitions()].map((other) => other.partition).toSorted((a, b) => a - b)

@@ -6,7 +6,7 @@ import { type ReadFrom, readableReplicas } from '../reads/replica-choice.ts'
 import type { PartitionState, ReadSourceContext } from './partition-state.ts'
 
 /** The requests due to one broker. */
-interface BrokerPlan {
+export interface BrokerPlan {
   readonly broker: BrokerView
   /** Partitions that need an offset lookup. These always go to the leader, since only it knows the log end. */
   readonly locate: PartitionState[]

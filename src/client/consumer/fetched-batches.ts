@@ -98,3 +98,8 @@ export function readFetchedBatches(
   }
   return batches
 }
+
+/** Copies bytes out of a frame. A Buffer stays a Buffer; its own `slice` would not copy. */
+export function copyBytes(bytes: Uint8Array, start?: number, end?: number): Uint8Array {
+  return Uint8Array.prototype.slice.call(bytes, start, end)
+}

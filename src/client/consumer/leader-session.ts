@@ -83,6 +83,12 @@ export class FetchSessionHandler {
     return this.#pending.values()
   }
 
+  topicIds(): ReadonlySet<TopicId> {
+    const topicIds = new Set<TopicId>()
+    for (const { body } of this.#pending.values()) topicIds.add(body.topicId)
+    return topicIds
+  }
+
   /** Lowers the fetch limits to what the link can transfer in a short time. */
   fitToLink(
     limits: { readonly maxBytes: number; readonly maxPartitionBytes: number },
@@ -120,20 +126,21 @@ export class FetchSessionHandler {
    * is returned only as the first of a response. Call only with no fetch in flight: its records for these partitions would be
    * dropped.
    */
-  raiseLimits(maxPartitionBytes: number): void {
+  raiseLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
     if (this.connection.link === null) return
     for (const [key, statement] of this.#pending) {
+      const maxPartitionBytes = partitionLimits.get(statement.body.topicId) ?? 0
       if (2 * statement.body.maxBytes > maxPartitionBytes) continue
       this.#pending.set(key, { ...statement, body: { ...statement.body, maxBytes: maxPartitionBytes } })
       this.#reader.markDue(key)
     }
   }
 
-  /** Builds the next fetch. Invalidated requests and paused partitions leave the session. */
-  nextRequest(): SessionRequest<PendingFetch> {
+  /** Builds the next fetch. Invalidated requests, paused partitions and excluded topics leave the session. */
+  nextRequest(isExcluded: (topicId: TopicId) => boolean = () => false): SessionRequest<PendingFetch> {
     for (const [key, statement] of this.#pending) {
       const { state } = statement
-      if (isCurrent(statement) && !state.isPaused) continue
+      if (isCurrent(statement) && !state.isPaused && !isExcluded(statement.body.topicId)) continue
       if (isCurrent(statement)) state.fetch.end()
       this.#forget(key)
     }
@@ -162,7 +169,7 @@ export class FetchSessionHandler {
   }
 
   /** @returns the partition requests that are lost with the failed fetch. */
-  handleFailure(request: SessionRequest<PendingFetch>): readonly PendingRequest[] {
+  handleFailure(request: SessionRequest<PendingFetch>): readonly PendingFetch[] {
     // Keep partitions that a newer fetch has requested since; otherwise they would wait for a response forever.
     const lost =
       request.session === null

@@ -7,34 +7,37 @@ import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
-import type { ResolvedConsumerOptions } from './consumer-options.ts'
+import type { FetchOptions } from './consumer-options.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
-export interface PartitionErrorsOptions {
-  readonly context: ClientContext
-  readonly options: ResolvedConsumerOptions
-}
-
 export class PartitionErrors {
-  readonly #options: PartitionErrorsOptions
+  readonly #context: ClientContext
+  readonly #options: FetchOptions & { readonly topic: string }
+  readonly #subscription: SubscriptionState
 
-  constructor(options: PartitionErrorsOptions) {
+  constructor(
+    context: ClientContext,
+    options: FetchOptions & { readonly topic: string },
+    subscription: SubscriptionState,
+  ) {
+    this.#context = context
     this.#options = options
+    this.#subscription = subscription
   }
 
   /** Handles a failed request to the leader, or a missing leader. */
-  leaderFailed(subscription: SubscriptionState, state: PartitionState, error: VltavaError): void {
+  leaderFailed(state: PartitionState, error: VltavaError): void {
     const action = retryAction(error)
     if (action === 'fail' || this.#isPersistentCorruption(state, error)) {
-      subscription.fail(state, withPartitionContext(this.#options.options.topic, state, error))
+      this.#subscription.fail(state, withPartitionContext(this.#options.topic, state, error))
       return
     }
     this.#scheduleRetry(state, error)
     // A leader that times out, or cannot tell whether an offset is committed, may have been deposed.
     if (['OFFSET_NOT_AVAILABLE', 'REPLICA_BEHIND', 'REQUEST_TIMED_OUT'].includes(error.code))
       this.#refreshLeader(state)
-    else if (action === 'refresh') this.#options.context.metadata.requestRefresh()
+    else if (action === 'refresh') this.#context.metadata.requestRefresh()
   }
 
   /**
@@ -47,13 +50,12 @@ export class PartitionErrors {
       this.#scheduleRetry(state, error)
       return
     }
-    const { context, options } = this.#options
-    const { clock, random, log } = context.environment
+    const { clock, random, log } = this.#context.environment
     const nowMs = clock.monotonicMs()
     source.replicaFailed(brokerId, nowMs, random)
     fetch.retry.endPause(nowMs)
-    log.debug('consume-from-leader', { topic: options.topic, partition, brokerId, code: error.code })
-    if (error.code !== 'OFFSET_NOT_AVAILABLE') context.metadata.requestRefresh()
+    log.debug('consume-from-leader', { topic: this.#options.topic, partition, brokerId, code: error.code })
+    if (error.code !== 'OFFSET_NOT_AVAILABLE') this.#context.metadata.requestRefresh()
   }
 
   /**
@@ -62,7 +64,7 @@ export class PartitionErrors {
    */
   leaderOutdated(state: PartitionState, leaderEpoch: LeaderEpoch): void {
     const detail =
-      `Partition ${state.partition} of topic "${this.#options.options.topic}" was read up to leader epoch ` +
+      `Partition ${state.partition} of topic "${this.#options.topic}" was read up to leader epoch ` +
       `${state.position.fetchEpoch}, but no leader after epoch ${leaderEpoch} is known. When this lasts, the position ` +
       'belongs to another topic of this name.'
     state.fetch.retry.tried(leaderEpoch)
@@ -76,13 +78,11 @@ export class PartitionErrors {
    * epoch, the client refreshes metadata for `verifyOutOfRangeMs` before it trusts the error (REP-33).
    */
   outOfRange(
-    subscription: SubscriptionState,
     state: PartitionState,
     response: { readonly error: VltavaError; readonly logStartOffset: Offset },
   ): void {
-    const { context, options } = this.#options
-    const { clock, log } = context.environment
-    const { topic, autoOffsetReset } = options
+    const { clock, log } = this.#context.environment
+    const { topic, autoOffsetReset } = this.#options
     const { partition, position, fetch } = state
     const { fetchOffset } = position
     const { error, logStartOffset } = response
@@ -98,12 +98,12 @@ export class PartitionErrors {
       const detail =
         `Topic "${topic}" partition ${partition}: offset ${fetchOffset} is outside of the log: ${error.message} ` +
         'Seek to another offset, or set autoOffsetReset to "earliest" or "latest".'
-      subscription.fail(state, new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error }))
+      this.#subscription.fail(state, new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error }))
     } else if (position.hasBuffered) {
       this.#waitUntilDrained(state)
     } else {
       log.warn('offset-reset', { topic, partition, fetchOffset, autoOffsetReset })
-      subscription.relocate(state, autoOffsetReset === 'earliest' ? 'beginning' : 'end')
+      this.#subscription.relocate(state, autoOffsetReset === 'earliest' ? 'beginning' : 'end')
     }
   }
 
@@ -112,18 +112,13 @@ export class PartitionErrors {
    * Continuing would miss the records written in their place.
    * @param end the leader's highest epoch up to `fetchEpoch`, and its end offset.
    */
-  diverged(
-    subscription: SubscriptionState,
-    state: PartitionState,
-    end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset },
-  ): void {
+  diverged(state: PartitionState, end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset }): void {
     const { partition, position } = state
     if (position.hasBuffered) {
       this.#waitUntilDrained(state)
       return
     }
-    const { context, options } = this.#options
-    const { topic, autoOffsetReset } = options
+    const { topic, autoOffsetReset } = this.#options
     const { fetchOffset, fetchEpoch } = position
     // If the log does not contain the epoch at all, every record of that epoch is lost.
     const validEndOffset = end.epoch < fetchEpoch ? position.epochStartOffset : fetchOffset
@@ -133,19 +128,18 @@ export class PartitionErrors {
         `Topic "${topic}" partition ${partition}: what was read before offset ${fetchOffset} (leader epoch ${fetchEpoch}) is not in ` +
         `the log any more, which holds leader epoch ${end.epoch} up to offset ${end.endOffset}. Records were lost; others may stand ` +
         `in their place. Seek to the divergence of this error (offset ${divergence.offset}) to read those.`
-      subscription.fail(state, new VltavaError('LOG_TRUNCATED', detail, { divergence }))
+      this.#subscription.fail(state, new VltavaError('LOG_TRUNCATED', detail, { divergence }))
       return
     }
     const { offset: divergenceOffset, leaderEpoch } = divergence
     const where = { topic, partition, fetchOffset, fetchEpoch, divergenceOffset, leaderEpoch }
-    context.environment.log.warn('log-truncated', where)
-    subscription.seek(state, divergence)
+    this.#context.environment.log.warn('log-truncated', where)
+    this.#subscription.seek(state, divergence)
   }
 
   /** A reset may move the position backwards, so it waits until the buffered records are delivered. */
   #waitUntilDrained({ fetch }: PartitionState): void {
-    const { context, options } = this.#options
-    fetch.retry.waitUntil(context.environment.clock.monotonicMs() + options.retryBackoffMs)
+    fetch.retry.waitUntil(this.#context.environment.clock.monotonicMs() + this.#options.retryBackoffMs)
   }
 
   /**
@@ -153,7 +147,7 @@ export class PartitionErrors {
    * refreshed, waiting at most `requestTimeoutMs` longer for the refresh.
    */
   #isUnverified(sinceMs: number, nowMs: number): boolean {
-    const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options.options
+    const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options
     const elapsedMs = nowMs - sinceMs
     if (elapsedMs < verifyOutOfRangeMs) return true
     const refreshedAtMs = this.#topic()?.refreshedAtMs ?? Number.NEGATIVE_INFINITY
@@ -162,11 +156,10 @@ export class PartitionErrors {
   }
 
   #scheduleRetry({ partition, fetch }: PartitionState, error: VltavaError): void {
-    const { context, options } = this.#options
-    const { clock, random, log } = context.environment
-    const { topic, problemAfterMs, onProblem } = options
+    const { clock, random, log } = this.#context.environment
+    const { topic, problemAfterMs, onProblem } = this.#options
     const nowMs = clock.monotonicMs()
-    fetch.retry.waitUntil(nowMs + fetch.retry.pauseAfterFailureMs(options, random))
+    fetch.retry.waitUntil(nowMs + fetch.retry.pauseAfterFailureMs(this.#options, random))
     log.debug('consume-retry', { topic, partition, failures: fetch.retry.failures, code: error.code })
     const errorStreak = fetch.failed(error, nowMs)
     if (nowMs - errorStreak.reportedAtMs < problemAfterMs) return
@@ -180,19 +173,19 @@ export class PartitionErrors {
   /** Corruption is retried for `requestTimeoutMs`: usually a repair or a leader change fixes it within seconds. */
   #isPersistentCorruption({ fetch: { errorStreak } }: PartitionState, error: VltavaError): boolean {
     if (error.code !== 'CORRUPT_MESSAGE' || errorStreak === null) return false
-    const { context, options } = this.#options
-    return context.environment.clock.monotonicMs() - errorStreak.sinceMs >= options.requestTimeoutMs
+    return (
+      this.#context.environment.clock.monotonicMs() - errorStreak.sinceMs >= this.#options.requestTimeoutMs
+    )
   }
 
   /** Refreshes the metadata, preferring any broker other than the presumed leader. */
   #refreshLeader(state: PartitionState): void {
     const leader = this.#topic()?.partitions[state.partition]?.leader ?? null
-    this.#options.context.metadata.requestRefresh(leader)
+    this.#context.metadata.requestRefresh(leader)
   }
 
   #topic(): TopicView | null {
-    const { context, options } = this.#options
-    return context.metadata.view.topic(options.topic)
+    return this.#context.metadata.view.topic(this.#options.topic)
   }
 }
 

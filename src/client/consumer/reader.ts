@@ -1,221 +1,233 @@
-// Hands out the fetched batches, record by record or as a whole, and moves the positions on.
-import type { Cpu } from '../../base/cpu.ts'
+// Delivers the batches that the Fetcher has buffered, record by record or whole, and advances the positions. Topics take turns
+// batch by batch.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { expandRecords } from '../../record/batch-compression.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { CausalRuns } from './causal-runs.ts'
+import type { Mark } from '../common/token.ts'
+import type { Marks } from '../reads/marks.ts'
+import { type CausalRuns, createCausalRuns } from './causal-runs.ts'
 import { BatchRecords, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
+import type { FetchOptions } from './consumer-options.ts'
+import type { Fetcher } from './fetcher.ts'
 import type { PartitionState } from './partition-state.ts'
-import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
+import type { TakenBatch } from './subscription-state.ts'
+import type { TopicFetch } from './topic-fetch.ts'
 
-/** The parts of the consumer and its fetcher that the reader needs. */
-export interface ReaderSource {
-  readonly cpu: Cpu
-  readonly topic: string
-  /** null until the topic is known. */
-  subscription(): SubscriptionState | null
-  /** The error that ended all reading; null while there is none. */
-  fatal(): VltavaError | null
-  isClosed(): boolean
-  /** Absent in a consumer of one topic. */
-  readonly readsOtherTopic?: () => boolean
-  /** Resolves when there may be a batch or an error to hand out. */
-  progressed(): Promise<void>
-  /** Called when the buffer has room again. */
-  onRoom(): void
-  /** null without causal order. */
-  readonly causal: CausalRuns | null
-  /** Called after the position of the partition has moved. */
-  readonly onHandedOut: ((state: PartitionState) => void) | null
+export interface ReaderOptions {
+  readonly context: ClientContext
+  readonly options: FetchOptions
+  /** The marks of the session that created the consumer. Delivered records are added to them. */
+  readonly session: Marks | null
+  /** Called when a causal wait may have expired. */
+  readonly onDue: () => void
 }
 
-/** The part of a batch that is being handed out. */
+/** The batch that is being delivered. */
 interface Current {
+  readonly topic: TopicFetch
   readonly taken: TakenBatch
-  /** null when it was handed out as a whole. */
-  readonly records: Pick<BatchRecords, 'next'> | null
-  readonly nextOffset: Offset
+  /** null until it is opened, and if it is delivered whole. */
+  records: Pick<BatchRecords, 'next'> | null
+  nextOffset: Offset
 }
 
 export class Reader {
-  readonly #source: ReaderSource
-  /** Its memory counts until the next one is taken. */
+  readonly #fetcher: Fetcher
+  readonly #options: ReaderOptions
+  /** One causal order across all topics; null without the `causal` option. */
+  readonly #causal: CausalRuns | null
+  /** Its memory counts as buffered until the next batch is taken. */
   #current: Current | null = null
 
-  constructor(source: ReaderSource) {
-    this.#source = source
+  constructor(fetcher: Fetcher, readerOptions: ReaderOptions) {
+    const { context, options, onDue } = readerOptions
+    this.#fetcher = fetcher
+    this.#options = readerOptions
+    this.#causal = createCausalRuns(context.environment, options, { find: (mark) => this.#find(mark), onDue })
   }
 
-  /** The next record of the current batch; null when it has none left. */
+  get unmetDependencies(): number {
+    return this.#causal?.unmetCount ?? 0
+  }
+
+  /** Whether buffered records are ready to be delivered. */
+  get hasRecords(): boolean {
+    return [...this.#fetcher.topics].some(({ subscription }) => subscription.hasDeliverable)
+  }
+
+  /** The next record of the current batch; null if it has no more. */
   readyRecord(): ConsumerRecord | null {
     const current = this.#current
-    if (current === null || current.records === null || !this.#isReadable(current.taken)) return null
-    const { taken, records, nextOffset } = current
+    if (current === null || current.records === null) return null
+    const { state, revision } = current.taken
+    if (state.position.revision !== revision || state.isPaused) return null
     try {
-      const record = records.next()
-      if (record === null) {
-        // Compaction may have removed the last records of the batch; the position moves behind them all the same.
-        if (taken.state.position.offset < nextOffset) this.#handedOut(taken, nextOffset)
-        return null
-      }
-      this.#handedOut(taken, record.offset + 1)
+      const record = current.records.next()
+      // Compaction may have removed the batch's last records; the position still moves past them.
+      if (record !== null) this.#advance(current, record.offset + 1)
+      else if (state.position.offset < current.nextOffset) this.#advance(current, current.nextOffset)
       return record
     } catch (thrown) {
-      this.#unreadable(taken, thrown)
+      this.#failPartition(current, thrown)
       return null
     }
   }
 
-  /** @returns null once the consumer is closed. @throws VltavaError of a partition, or what ended the consumer. */
-  nextRecord(): Promise<ConsumerRecord | null> {
-    return this.#awaited(() => this.pollRecord())
-  }
-
-  /** As `nextRecord`, for a batch. */
-  nextBatch(): Promise<ConsumerBatch | null> {
-    return this.#awaited(() => this.pollBatch())
-  }
-
-  /** @returns null while no record is there. @throws VltavaError as `nextRecord` does. */
+  /** @returns null if no record is available. @throws VltavaError of a failed partition */
   pollRecord(): ConsumerRecord | null {
     for (;;) {
       const ready = this.readyRecord()
       if (ready !== null) return ready
-      const taken = this.#next()
-      if (taken === null) return null
+      const current = this.#nextBatch()
+      if (current === null) return null
       try {
-        const { slice, records } = this.#open(taken)
-        const cursor = records === null ? new BatchRecords(slice, this.#source.cpu) : cursorOver(records)
-        this.#current = { taken, records: cursor, nextOffset: slice.nextOffset }
+        const { slice, records } = this.#open(current)
+        const { cpu } = this.#options.context.environment
+        current.records = records === null ? new BatchRecords(slice, cpu) : cursorOver(records)
+        current.nextOffset = slice.nextOffset
       } catch (thrown) {
-        this.#unreadable(taken, thrown)
+        this.#failPartition(current, thrown)
       }
     }
   }
 
-  /** As `pollRecord`, for a batch. */
+  /** @returns null if no batch is available. @throws VltavaError of a failed partition */
   pollBatch(): ConsumerBatch | null {
     for (;;) {
-      const taken = this.#next()
-      if (taken === null) return null
+      const current = this.#nextBatch()
+      if (current === null) return null
       try {
-        const { slice, records } = this.#open(taken)
-        const { firstOffset, nextOffset } = slice
-        this.#current = { taken, records: null, nextOffset }
-        if (nextOffset > firstOffset) this.#handedOut(taken, nextOffset)
-        if (records?.length !== 0) return new ConsumerBatch(slice, this.#source.cpu, records)
+        const { slice, records } = this.#open(current)
+        if (slice.nextOffset > slice.firstOffset) this.#advance(current, slice.nextOffset)
+        if (records?.length !== 0)
+          return new ConsumerBatch(slice, this.#options.context.environment.cpu, records)
       } catch (thrown) {
-        this.#unreadable(taken, thrown)
+        this.#failPartition(current, thrown)
       }
     }
   }
 
-  /** Returns the slice of the current batch, for the next loop or until the partition is resumed. */
+  /** Returns the undelivered part of the current batch to the buffer. */
   putBack(): void {
-    const subscription = this.#source.subscription()
-    if (this.#current === null || subscription === null) return
-    const { taken } = this.#current
+    if (this.#current === null) return
+    const { topic, taken } = this.#current
     this.#current = null
-    const isDrained = this.#source.causal !== null && !taken.state.position.hasBuffered
-    if (subscription.putBack(taken) || isDrained) this.#source.onRoom()
+    const isDrained = this.#causal !== null && !taken.state.position.hasBuffered
+    if (topic.subscription.putBack(taken) || isDrained) this.#fetcher.wake()
   }
 
-  async #awaited<T>(poll: () => T | null): Promise<T | null> {
-    for (;;) {
-      const value = poll()
-      if (value !== null || this.#source.isClosed()) return value
-      await this.#source.progressed()
-    }
+  /** Call when a partition is unassigned. */
+  forget(state: PartitionState): void {
+    this.#causal?.forget(state)
   }
 
-  /** Takes the next batch with records; null while none is there. */
-  #next(): TakenBatch | null {
+  close(): void {
     this.putBack()
-    for (;;) {
-      if (this.#source.isClosed()) return null
-      const subscription = this.#source.subscription()
-      const taken = subscription && this.#take(subscription)
-      if (subscription !== null && taken !== null) {
-        if (!taken.batch.isSkipped) return taken
-        subscription.advance(taken, taken.batch.nextOffset)
-        if (subscription.putBack(taken)) this.#source.onRoom()
-        continue
+    this.#causal?.close()
+  }
+
+  /** Makes the next batch with records the current one. */
+  #nextBatch(): Current | null {
+    this.putBack()
+    const { topics } = this.#fetcher
+    do {
+      for (const topic of topics) {
+        const taken = this.#take(topic)
+        if (taken !== null) {
+          this.#fetcher.moveToBack(topic)
+          this.#current = { topic, taken, records: null, nextOffset: taken.batch.nextOffset }
+          return this.#current
+        }
+        const failure = topic.subscription.takeFailure(() =>
+          [...topics].some((one) => one.subscription.isReading),
+        )
+        if (failure !== null) throw failure
       }
-      const failure = subscription?.takeFailure(this.#source.readsOtherTopic) ?? this.#source.fatal()
-      if (failure !== null) throw failure
-      return null
+      // Checking a later topic may have unblocked an earlier one.
+    } while (this.#causal !== null && this.hasRecords)
+    return null
+  }
+
+  #take({ subscription }: TopicFetch): TakenBatch | null {
+    const causal = this.#causal
+    for (;;) {
+      const hasUnblocked = causal?.checkWaits()
+      const taken = subscription.take()
+      if (causal !== null && taken === null)
+        causal.evictBlocked(subscription, this.#fetcher.bufferShares().limitBytes(subscription.bufferedBytes))
+      // A causal consumer fetches a partition only once it is unblocked and its batches are used up.
+      if (causal !== null && (taken === null || hasUnblocked)) this.#fetcher.wake()
+      if (taken === null || !taken.batch.isSkipped) return taken
+      subscription.advance(taken, taken.batch.nextOffset)
+      if (subscription.putBack(taken)) this.#fetcher.wake()
     }
   }
 
-  #take(subscription: SubscriptionState): TakenBatch | null {
-    const { causal } = this.#source
-    if (causal === null) return subscription.take()
-    const hasReleased = causal.checkWaits()
-    const taken = subscription.take()
-    if (taken === null) causal.evictBlocked(subscription)
-    // A causal consumer fetches a partition only once its batches are used up.
-    if (taken === null || hasReleased) this.#source.onRoom()
-    return taken
-  }
-
-  /** `records` is null where they are not read yet. @throws VltavaError */
-  #open(taken: TakenBatch): {
+  /** `records` is null if they are not decoded yet. @throws VltavaError */
+  #open(current: Current): {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
   } {
-    return (
-      this.#source.causal?.next(taken, () => this.#restOf(taken)) ?? {
-        slice: this.#restOf(taken),
-        records: null,
-      }
-    )
+    if (this.#causal === null) return { slice: this.#decompress(current), records: null }
+    return this.#causal.next(current.taken, () => this.#decompress(current))
   }
 
-  #handedOut(taken: TakenBatch, nextOffset: Offset): void {
-    this.#source.subscription()!.advance(taken, nextOffset)
-    this.#source.onHandedOut?.(taken.state)
-  }
-
-  #isReadable({ state, revision }: TakenBatch): boolean {
-    return !this.#source.isClosed() && state.position.revision === revision && !state.isPaused
-  }
-
-  /** Fails the partition at its position, because skipping an unreadable record would leave a gap. */
-  #unreadable(taken: TakenBatch, thrown: unknown): void {
-    if (!(thrown instanceof VltavaError)) throw thrown
-    const { state } = taken
-    const subscription = this.#source.subscription()!
-    this.#current = null
-    subscription.putBack(taken)
-    const { offset, leaderEpoch } = state.position
-    subscription.seek(state, { offset, leaderEpoch })
-    const { definite, retriable, code } = thrown
-    const where = `Topic "${this.#source.topic}" partition ${state.partition}, at offset ${offset}`
-    subscription.fail(
-      state,
-      new VltavaError(code, `${where}: ${thrown.message}`, { definite, retriable, cause: thrown }),
-    )
-    this.#source.onRoom()
-  }
-
-  /** Batches wait compressed and are expanded only here, one at a time (SEC-14). @throws VltavaError */
-  #restOf({ state, batch }: TakenBatch): BatchSlice {
+  /** Batches are buffered compressed and decompressed only here, one at a time (SEC-14). @throws VltavaError */
+  #decompress({ topic, taken: { state, batch } }: Current): BatchSlice {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
-    const highWatermark: Offset = state.fetch.highWatermark ?? nextOffset
-    const { topic, cpu } = this.#source
-    const expanded = expandRecords(bytes, cpu)
-    if (expanded !== undefined) this.#source.subscription()!.retainDecompressed(expanded.length)
+    const { partition } = state
+    const highWatermark = state.fetch.highWatermark ?? nextOffset
+    const decompressed = expandRecords(bytes, this.#options.context.environment.cpu)
+    if (decompressed !== undefined) topic.subscription.retainDecompressed(decompressed.length)
     return {
-      topic,
-      partition: state.partition,
+      topic: topic.name,
+      partition,
       bytes,
-      decompressed: expanded,
+      decompressed,
       firstOffset,
       nextOffset,
       leaderEpoch,
       highWatermark,
     }
+  }
+
+  #advance({ topic, taken }: Current, offset: Offset): void {
+    topic.subscription.advance(taken, offset)
+    const { partition, position } = taken.state
+    this.#options.session?.add({
+      topic: topic.tokenTopic!,
+      partition,
+      offset,
+      leaderEpoch: position.leaderEpoch,
+    })
+  }
+
+  /** Fails the partition at its position, because skipping an undecodable record would leave a gap. */
+  #failPartition({ topic: { name, subscription }, taken }: Current, thrown: unknown): void {
+    if (!(thrown instanceof VltavaError)) throw thrown
+    const { state } = taken
+    this.#current = null
+    subscription.putBack(taken)
+    const { offset, leaderEpoch } = state.position
+    subscription.seek(state, { offset, leaderEpoch })
+    const { definite, retriable, code } = thrown
+    const detail = `Topic "${name}" partition ${state.partition}, at offset ${offset}: ${thrown.message}`
+    subscription.fail(state, new VltavaError(code, detail, { definite, retriable, cause: thrown }))
+    this.#fetcher.wake()
+  }
+
+  /** Implements `CausalOrderOptions.find`. */
+  #find({ topic: { topicId }, partition }: Mark): PartitionState | 'expected' | null {
+    for (const topic of this.#fetcher.topics) {
+      if (topic.topicId !== topicId) continue
+      const state = topic.subscription.partition(partition)
+      if (state !== null || !topic.readsAllPartitions) return state
+      this.#options.context.metadata.requestRefresh()
+      return 'expected'
+    }
+    return null
   }
 }
 
@@ -224,20 +236,20 @@ function cursorOver(records: readonly ConsumerRecord[]): Current['records'] {
   return { next: () => records[index++] ?? null }
 }
 
-/** Where a loop over records or batches takes them from. */
+/** The source of a ReadingIterator's values. */
 export interface Reading<T> {
   /** The next value if it is available without waiting; null otherwise. */
   readonly ready: () => T | null
   /** Waits for the next value; null at the end. */
   readonly next: () => Promise<T | null>
-  /** Called once, when the loop was left, has ended or has failed. */
+  /** Called once, when the loop exits for any reason. */
   readonly onEnd: () => void
 }
 
-/** The iterator behind `for await`. Calls of `next` that overlap are served in their order. */
+/** The async iterator for `for await`. Overlapping calls of `next` are served in order. */
 export class ReadingIterator<T> implements AsyncIterableIterator<T> {
   readonly #reading: Reading<T>
-  /** The newest call of `next` that has not settled; null when there is none. */
+  /** The latest unsettled call of `next`, if any. */
   #pending: Promise<unknown> | null = null
   #hasEnded = false
 
@@ -268,7 +280,7 @@ export class ReadingIterator<T> implements AsyncIterableIterator<T> {
     return result
   }
 
-  /** Waits for a pending call of `next`, as the iterator of an async generator does. */
+  /** Waits for a pending call of `next`, as an async generator does. */
   async return(): Promise<IteratorResult<T>> {
     await this.#pending?.catch(() => {})
     this.#end()

@@ -15,6 +15,8 @@ export interface TakenBatch {
   readonly revision: number
 }
 
+const isDeliverable = ({ isPaused, blockedOn }: PartitionState): boolean => !isPaused && blockedOn === null
+
 export class SubscriptionState {
   /** In fetch order: a partition that receives records moves to the end. */
   readonly #partitions = new Map<PartitionIndex, PartitionState>()
@@ -31,11 +33,12 @@ export class SubscriptionState {
     }
   }
 
-  add(partition: PartitionIndex, start: StartPosition): void {
+  add(partition: PartitionIndex, start: StartPosition): PartitionState {
     assert(!this.#partitions.has(partition), `partition ${partition} is read already`)
     const state = new PartitionState(partition, start)
     state.isPaused = this.pausesAdded
     this.#partitions.set(partition, state)
+    return state
   }
 
   /** Removes the partition, dropping its batches and invalidating its in-flight request. */
@@ -66,6 +69,11 @@ export class SubscriptionState {
     for (const { isPaused, failure, batches } of this.#partitions.values())
       if (!isPaused && (failure === null || batches.length > 0)) return true
     return false
+  }
+
+  /** Whether `take` would return a batch. */
+  get hasDeliverable(): boolean {
+    return this.#ready.some(isDeliverable)
   }
 
   /** Sets the start offset from the leader's offset lookup. */
@@ -104,7 +112,7 @@ export class SubscriptionState {
 
   /** Takes the next batch, round-robin over the partitions; null if only paused or blocked partitions have any. */
   take(): TakenBatch | null {
-    const index = this.#ready.findIndex(({ isPaused, blockedOn }) => !isPaused && blockedOn === null)
+    const index = this.#ready.findIndex(isDeliverable)
     if (index === -1) return null
     const [state] = this.#ready.splice(index, 1)
     const batch = state!.batches.shift()!

@@ -1,44 +1,44 @@
-// Writes the records that have failed their last attempt to the dead-letter topic.
+// Produces records that failed their last attempt to the dead-letter topic.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
 import type { ConsumerRecord, ProducerHeader } from '../common/records.ts'
 import { Producer } from '../producer/producer.ts'
 import { resolveProducerOptions } from '../producer/producer-options.ts'
-import type { ConsumerParts } from './consumer-parts.ts'
-import { nameOf } from './held-partition.ts'
+import type { GroupContext } from './group-context.ts'
+import { toTopicPartition } from './held-partition.ts'
 
 const HEADER_PREFIX = 'vltava-dead-letter-'
 
 /**
- * Tried in this order until the record fits; the most widely readable come first. No single codec is enough: gzip finds no
- * repetition that is more than 32 KiB away, and not every process can write zstd.
+ * Codecs to try until the record fits, the most widely supported first. No single one suffices: gzip's window is only 32 KiB, and
+ * not every runtime can write zstd.
  */
 const COMPRESSIONS: readonly CompressionType[] = ['none', 'gzip', 'zstd', 'lz4', 'snappy']
 
 export class DeadLetters {
   readonly topic: string
-  readonly #parts: ConsumerParts
+  readonly #context: GroupContext
   readonly #producers = new Map<CompressionType, Producer>()
 
-  constructor(parts: ConsumerParts, topic: string) {
-    this.#parts = parts
+  constructor(context: GroupContext, topic: string) {
+    this.#context = context
     this.topic = topic
   }
 
-  /** @throws VltavaError if the topic does not exist, or the client may not see it. */
+  /** @throws VltavaError if the topic does not exist or the client is not authorized to see it. */
   async checkTopic(): Promise<void> {
-    const { context, options } = this.#parts
+    const { client, options, log } = this.#context
     const { topic } = this
     try {
-      await context.calls.topic(topic, context.calls.deadlineMs(options.requestTimeoutMs))
+      await client.calls.topic(topic, client.calls.deadlineMs(options.requestTimeoutMs))
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       const { code, message } = cause
-      // The consumer reports an unreachable cluster by itself, or waits for it.
+      // Ignore other errors: the consumer itself reports or waits out an unreachable cluster.
       if (code !== 'UNKNOWN_TOPIC_OR_PARTITION' && code !== 'TOPIC_AUTHORIZATION_FAILED') return
       if (code === 'TOPIC_AUTHORIZATION_FAILED' || !options.waitForTopics)
         throw new VltavaError(code, `run: retry.deadLetterTopic cannot be used. ${message}`, { cause })
-      context.environment.log.warn('dead-letter-topic-missing', {
+      log.warn('dead-letter-topic-missing', {
         group: options.group,
         topic,
         error: message,
@@ -51,17 +51,22 @@ export class DeadLetters {
     record: ConsumerRecord,
     failure: { readonly attempt: number; readonly error: string },
   ): Promise<void> {
-    const { context, options } = this.#parts
+    const { options, log, cpu } = this.#context
     const { topic } = this
-    // It gets the present time, because retention could remove it at once with the old one.
-    const letter = { topic, key: record.key, value: record.value, headers: this.#headersOf(record, failure) }
+    // The dead letter gets a new timestamp; with the original one, retention could delete it at once.
+    const letter = {
+      topic,
+      key: record.key,
+      value: record.value,
+      headers: this.#buildHeaders(record, failure),
+    }
     let tooLarge: VltavaError | null = null
     for (const compression of COMPRESSIONS) {
-      if (compression !== 'none' && context.environment.cpu.codec(compression).compress === null) continue
+      if (compression !== 'none' && cpu.codec(compression).compress === null) continue
       try {
         await this.#producer(compression).send(letter)
-        const source = { group: options.group, ...nameOf(record), offset: record.offset }
-        context.environment.log.warn('dead-letter-sent', { ...source, ...failure, deadLetterTopic: topic })
+        const source = { group: options.group, ...toTopicPartition(record), offset: record.offset }
+        log.warn('dead-letter-sent', { ...source, ...failure, deadLetterTopic: topic })
         return
       } catch (thrown) {
         const error = toVltavaError(thrown)
@@ -70,8 +75,7 @@ export class DeadLetters {
       }
     }
     const { code, message } = tooLarge!
-    const untried =
-      context.environment.cpu.codec('zstd').compress === null ? ' (this process cannot write zstd)' : ''
+    const untried = cpu.codec('zstd').compress === null ? ' (this process cannot write zstd)' : ''
     throw new VltavaError(code, `${message} It does not fit compressed either${untried}.`, { definite: true })
   }
 
@@ -82,7 +86,7 @@ export class DeadLetters {
   #producer(compression: CompressionType): Producer {
     const producer =
       this.#producers.get(compression) ??
-      new Producer(this.#parts.context, {
+      new Producer(this.#context.client, {
         options: resolveProducerOptions({ compression }),
         onClosed: () => {},
       })
@@ -90,12 +94,12 @@ export class DeadLetters {
     return producer
   }
 
-  /** A record that was a dead letter before loses its old headers of this kind, so that they do not pile up. */
-  #headersOf(
+  /** Replaces existing dead-letter headers, so that they do not accumulate on a record that fails again. */
+  #buildHeaders(
     { topic, partition, offset, timestampMs: timestamp, headers }: ConsumerRecord,
     { attempt: attempts, error }: { readonly attempt: number; readonly error: string },
   ): readonly ProducerHeader[] {
-    const group = this.#parts.options.group ?? ''
+    const group = this.#context.options.group ?? ''
     const added = { topic, partition, offset, timestamp, group, attempts, error }
     return [
       ...headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)),

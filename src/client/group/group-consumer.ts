@@ -1,6 +1,7 @@
-// The room of the consumer of several topics. membership.ts hears which partitions it has, handover.ts takes them up and gives
-// them away, holdings.ts hands their records to user-loop.ts or handler-pool.ts, and committer.ts stores how far those got.
-// This file is the public API.
+// The public API of the multi-topic consumer, a facade over three parts:
+// - Assignment: the owned partitions and their records, on top of the Fetcher and Reader that Consumer uses too.
+// - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
+// - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
@@ -12,85 +13,96 @@ import { recordToken } from '../common/token.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { ReadingIterator } from '../consumer/reader.ts'
 import type { Marks } from '../reads/marks.ts'
-import { givenAway } from './committer.ts'
-import { ConsumerLife } from './consumer-life.ts'
+import { Assignment } from './assignment.ts'
+import { ConsumerCoordinator } from './consumer-coordinator.ts'
+import { ChangeNotifier, type GroupContext } from './group-context.ts'
 import type { GroupConsumerHealth } from './group-health.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
-import { HandlerPool } from './handler-pool.ts'
+import { HandlerScheduler } from './handler-scheduler.ts'
 import {
+  type Delivery,
   describePartition,
-  nameOf,
   type TopicPartition,
   type TopicPosition,
-  type Work,
+  toTopicPartition,
 } from './held-partition.ts'
+import { PollLoop } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
-import { UserLoop } from './user-loop.ts'
 
 /**
- * Reads several topics, alone or as a member of a group. Made by `client.consumer({ group, topics })`.
+ * Reads several topics, alone or as a member of a group. Create one with `client.consumer({ group, topics })`.
  *
- * A group processes every record at least once: a position is committed only behind processed records. One loop or one `run`
- * reads at a time. The consumer joins at its first use, and stays a member until it is closed, however slow your code is.
+ * A group processes every record at least once: an offset is committed only after the records before it are processed. Only one
+ * loop or `run` can read at a time. The consumer joins on first use and stays a member until closed, however slow your code is.
  */
 export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
-  readonly #life: ConsumerLife
-  #loop: UserLoop<unknown> | null = null
+  readonly #context: GroupContext
+  readonly #assignment: Assignment
+  readonly #coordinator: ConsumerCoordinator
+  #loop: PollLoop<unknown> | null = null
   #stopWatching: (() => void) | null = null
 
-  /** For the client; users call `client.consumer()`. */
+  /** Internal; use `client.consumer()`. */
   constructor(
-    context: ClientContext,
+    client: ClientContext,
     consumer: {
       readonly options: ResolvedGroupOptions
       readonly session: Marks | null
       readonly onClosed: (consumer: GroupConsumer) => void
     },
   ) {
-    this.#life = new ConsumerLife(context, consumer, () => {
+    const { options, session } = consumer
+    const { clock, log, cpu } = client.environment
+    const fail = (error: unknown): void => this.#coordinator.fail(error)
+    this.#context = { client, options, clock, log, cpu, changes: new ChangeNotifier(clock), fail }
+    this.#assignment = new Assignment(this.#context, session, () => this.#coordinator.scheduleAutoCommit())
+    this.#coordinator = new ConsumerCoordinator(this.#context, this.#assignment, () => {
       this.#stopWatching?.()
       consumer.onClosed(this)
     })
-    const { signal } = consumer.options
-    if (signal?.aborted === true) this.#life.beginClosing()
+    const { signal } = options
+    if (signal?.aborted === true) this.#coordinator.beginClosing()
     else if (signal !== null)
-      this.#stopWatching = context.abortWatch.add(signal, () => this.#life.beginClosing())
+      this.#stopWatching = client.abortWatch.add(signal, () => this.#coordinator.beginClosing())
   }
 
   get group(): string | null {
-    return this.#life.parts.options.group
+    return this.#context.options.group
   }
 
   get topics(): readonly string[] {
-    return this.#life.parts.options.topics
+    return this.#context.options.topics
   }
 
-  /** From the call of `close`, the abort of the signal, or an error that ends the consumer. */
+  /** True as soon as `close` is called, the signal aborts, or a fatal error occurs. */
   get isClosed(): boolean {
-    return this.#life.isClosing
+    return this.#coordinator.isClosing
   }
 
   /**
-   * Reads record by record. A record is processed when the loop asks for the next one. The record at which you leave the loop
-   * comes again, unless the body called `commit()`. Leaving the loop does not close the consumer.
-   * @throws VltavaError (from the loop) as the loop of a Consumer does; UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID,
-   *   INCONSISTENT_GROUP_PROTOCOL and HANDLER_FAILED of a callback, which end the consumer; the coordinator's error if the
-   *   first join fails for `requestTimeoutMs`.
+   * Reads record by record. A record counts as processed when the loop requests the next one. If you exit the loop, the current
+   * record is delivered again, unless the loop body called `commit()`. Exiting does not close the consumer.
+   * @throws VltavaError (from the loop) as a Consumer's loop does; the fatal errors UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID,
+   * INCONSISTENT_GROUP_PROTOCOL and HANDLER_FAILED (from a callback); the coordinator's error if the first join keeps failing for
+   * `requestTimeoutMs`.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord> {
-    return this.#read(() => this.#life.parts.holdings.takeRecord())
+    return this.#read(() => this.#assignment.takeRecord())
   }
 
-  /** Reads batch by batch. A batch is processed as a whole, by the rules for records. @throws VltavaError as that loop does. */
+  /**
+   * Reads batch by batch. A whole batch counts as processed when the loop requests the next. @throws VltavaError as the record
+   * loop does.
+   */
   batches(): AsyncIterableIterator<ConsumerBatch> {
-    return this.#read(() => this.#life.parts.holdings.takeBatch())
+    return this.#read(() => this.#assignment.takeBatch())
   }
 
   /**
    * Calls the handler for each record, and resolves when the consumer has closed.
-   * @throws VltavaError as the loop does; UNKNOWN_TOPIC_OR_PARTITION at the start if the dead-letter topic does not exist;
-   *   HANDLER_FAILED after the last attempt at a record, with the handler's error as its `cause`; the error of a dead letter.
-   *   After the last two the position stays at the oldest unfinished record, which the message names. The consumer stays open.
+   * @throws VltavaError as the record loop does; UNKNOWN_TOPIC_OR_PARTITION at the start if the dead-letter topic does not exist;
+   * HANDLER_FAILED after a record's last attempt, with the handler's error as `cause`; or the error from sending a dead letter.
+   * After the last two, the consumer stays open at the oldest unfinished record, which the message names.
    */
   async run(handler: RecordHandler, options: RunOptions = {}): Promise<void> {
     if (typeof handler !== 'function')
@@ -98,52 +110,55 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
         'INVALID_ARGUMENT',
         `run: the handler must be a function, got ${showValue(handler)}.`,
       )
-    const { parts } = this.#life
-    const pool = new HandlerPool(parts, handler, resolveRunOptions(options, this.topics))
-    this.#life.beginReading()
+    const scheduler = new HandlerScheduler(this.#context, this.#assignment, {
+      ...resolveRunOptions(options, this.topics),
+      handler,
+      hasEnded: () => this.#coordinator.hasEnded(),
+    })
+    this.#coordinator.beginReading()
     try {
-      await pool.run()
+      await scheduler.run()
     } finally {
-      // An error may end the process before the next commit in the background.
-      await parts.group?.committer.commitLast(
-        parts.holdings.feeds.all().filter(({ phase }) => phase === 'reading'),
-      )
-      this.#life.endReading()
+      // Commit now: the error may end the process before the next auto-commit.
+      await this.#coordinator.commitFinal()
+      this.#coordinator.endReading()
     }
   }
 
   /**
-   * Joins, and resolves when the start in every topic is fixed. From then on, `from: 'end'` misses no record. Partitions that
-   * other members must give up first arrive later.
-   * @throws VltavaError as the loop does; after `requestTimeoutMs` the one that holds the consumer up; CLOSED
+   * Joins the group and resolves once the start offsets of every topic are fixed. From then on, `from: 'end'` misses no record.
+   * Partitions that other members must release first are assigned later.
+   * @throws VltavaError as the record loop does; after `requestTimeoutMs`, the error that is blocking the consumer; CLOSED
    */
   ready(): Promise<void> {
-    return this.#life.ready()
+    return this.#coordinator.ready()
   }
 
-  /** The partitions that the consumer holds now. */
+  /** The partitions that the consumer currently owns. */
   assignment(): readonly TopicPartition[] {
-    return this.#life.parts.holdings.feeds.all().map(nameOf)
+    return this.#assignment.partitions().map(toTopicPartition)
   }
 
-  /** The oldest offset that is not processed, for each held partition. @throws VltavaError as `ready` does. */
+  /** The oldest unprocessed offset of each owned partition. @throws VltavaError as `ready` does. */
   async positions(): Promise<readonly TopicPosition[]> {
-    await this.#life.located()
-    return this.#life.parts.holdings.feeds
-      .all()
-      .flatMap((held) => (held.processed === null ? [] : [{ ...nameOf(held), ...held.processed }]))
+    await this.#coordinator.awaitPositions()
+    return this.#assignment
+      .partitions()
+      .flatMap((owned) =>
+        owned.processed === null ? [] : [{ ...toTopicPartition(owned), ...owned.processed }],
+      )
   }
 
   /**
-   * The high watermark of every partition of the topics, held or not.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; errors of a leader after `requestTimeoutMs`; CLOSED
+   * The high watermark of every partition of the topics, whether owned or not.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; a leader's error after `requestTimeoutMs`; CLOSED
    */
   async endOffsets(): Promise<readonly (TopicPartition & { readonly offset: Offset })[]> {
-    this.#life.checkUsable()
-    const { context, options } = this.#life.parts
-    const deadlineMs = context.calls.deadlineMs(options.requestTimeoutMs)
+    this.#coordinator.checkUsable()
+    const { client, options } = this.#context
+    const deadlineMs = client.calls.deadlineMs(options.requestTimeoutMs)
     const ends = this.topics.toSorted().map(async (topic) => {
-      const offsets = await context.calls.allOffsets(topic, {
+      const offsets = await client.calls.allOffsets(topic, {
         deadlineMs,
         queriesFor: ({ partitions }) =>
           new Map(partitions.map(({ partition }) => [partition, { type: 'latest' }])),
@@ -156,110 +171,108 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /**
-   * Stores the processed positions, and resolves when all in-sync replicas have them. While the body of a loop runs, the call
-   * declares its record or batch processed, so do not make it from a timer. It does not do so during `onAssigned` and
-   * `onRevoked`, nor for a running handler of `run`.
-   * @throws VltavaError STALE_MEMBER_EPOCH when a partition was given away; OFFSET_OUT_OF_RANGE after a seek beyond the log;
-   *   the coordinator's error after `requestTimeoutMs`; INVALID_ARGUMENT without a group or with an argument; CLOSED
+   * Commits the processed offsets and resolves once all in-sync replicas have them. While a loop body is running, the call also
+   * marks its current record or batch as processed, so do not call it from a timer. That does not apply during `onAssigned` and
+   * `onRevoked`, nor to a running handler of `run`.
+   * @throws VltavaError STALE_MEMBER_EPOCH if a partition was reassigned; OFFSET_OUT_OF_RANGE after a seek beyond the log end;
+   * the coordinator's error after `requestTimeoutMs`; INVALID_ARGUMENT without a group or with an argument; CLOSED
    */
   async commit(...given: readonly never[]): Promise<void> {
-    // Kafka's clients take offsets here. Ignoring them would store other positions than the caller meant.
+    // Kafka's clients take offsets here. Ignoring them would commit other offsets than the caller intended.
     if (given.length > 0)
       throw new VltavaError(
         'INVALID_ARGUMENT',
         'commit: takes no offsets; it stores the processed positions. For another position, seek first.',
       )
-    const { options, holdings, group } = this.#life.parts
-    if (group === null)
+    if (this.group === null)
       throw new VltavaError(
         'INVALID_ARGUMENT',
         'commit: only a group stores positions. Give the option "group".',
       )
-    this.#life.checkUsable()
-    const work = this.#life.handover.isCalling ? null : (this.#loop?.inBody ?? null)
-    if (work !== null && (work.held.isRevoked || work.held.phase === 'gone')) throw givenAway(work.held)
-    work?.held.finish(work.mark)
-    await group.committer.commit(holdings.feeds.all(), options.requestTimeoutMs)
+    await this.#coordinator.commit(this.#loop?.current ?? null)
   }
 
   /**
-   * Continues a held partition at this offset, which the next commit stores. Revives a failed partition.
+   * Moves an owned partition to this offset, which the next commit stores. Restarts a failed partition.
    *
-   * With `concurrency` above 1, unfinished records before the last one that a handler has received are still handled, and
-   * the commit waits for them. To skip such a record, pass the record itself as `partition`, with an offset after it.
-   * @throws VltavaError INVALID_ARGUMENT, CLOSED, UNKNOWN_TOPIC_OR_PARTITION when the consumer does not hold the partition
+   * With `concurrency` above 1, unfinished records before the last one that a handler has received are still processed, and the
+   * commit waits for them. To skip such a record, pass the record itself as `partition`, with an offset after it.
+   * @throws VltavaError INVALID_ARGUMENT, CLOSED; UNKNOWN_TOPIC_OR_PARTITION if the consumer does not own the partition
    */
   seek(
     partition: TopicPartition,
     to: Offset | { readonly offset: Offset; readonly leaderEpoch?: LeaderEpoch | undefined },
   ): void {
-    const { holdings } = this.#life.parts
     this.#checkPartitions([partition], 'seek')
-    const place = seekPlaceOf(to)
-    const held = holdings.feeds.find(partition)
-    if (held === null) {
+    const target = seekPlaceOf(to)
+    const owned = this.#assignment.find(partition)
+    if (owned === null) {
       const detail = `seek: the consumer does not hold ${describePartition(partition)}. Seek in onAssigned, or look at assignment().`
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
     }
-    holdings.seek(held, place, 'offset' in partition && isNatural(partition.offset) ? partition.offset : null)
+    this.#assignment.seek(
+      owned,
+      target,
+      'offset' in partition && isNatural(partition.offset) ? partition.offset : null,
+    )
   }
 
   /**
-   * Takes no more records of these partitions, whenever the consumer holds them; without the argument of all. `run` still
-   * finishes the records that it has taken.
+   * Stops delivering these partitions, or all without an argument. A pause survives rebalances. `run` still finishes the records
+   * that it has already taken.
    * @throws VltavaError INVALID_ARGUMENT, CLOSED
    */
   pause(partitions?: readonly TopicPartition[]): void {
     this.#checkPartitions(partitions ?? [], 'pause')
-    this.#life.parts.holdings.setPaused(partitions ?? null, true)
+    this.#assignment.setPaused(partitions ?? null, true)
   }
 
-  /** Ends `pause` for these partitions; without the argument for all. @throws VltavaError INVALID_ARGUMENT, CLOSED */
+  /** Resumes these partitions, or all without an argument. @throws VltavaError INVALID_ARGUMENT, CLOSED */
   resume(partitions?: readonly TopicPartition[]): void {
     this.#checkPartitions(partitions ?? [], 'resume')
-    this.#life.parts.holdings.setPaused(partitions ?? null, false)
+    this.#assignment.setPaused(partitions ?? null, false)
   }
 
   /**
-   * The token of a record that this consumer has handed out, for the `dependsOn` of its answer.
-   * @throws VltavaError INVALID_ARGUMENT for another record.
+   * The consistency token of a record from this consumer. Pass it as `dependsOn` when you produce a record in response.
+   * @throws VltavaError INVALID_ARGUMENT for any other record.
    */
   tokenOf(record: ConsumerRecord): string {
-    return recordToken(
-      record,
-      this.#life.parts.holdings.feeds.tokenTopic(objectGiven(record, 'tokenOf').topic),
-    )
+    return recordToken(record, this.#assignment.tokenTopic(objectGiven(record, 'tokenOf').topic))
   }
 
-  /** How the consumer is doing. It sends no request, so you may call it often. */
+  /** The consumer's status. It sends no request, so it is cheap to call. */
   health(): GroupConsumerHealth {
-    return this.#life.health()
+    return this.#coordinator.health()
   }
 
   /**
-   * Waits for the running handlers, calls `onRevoked`, commits and leaves the group. So a handler or a callback must not await
-   * it. The body of a loop may: its record counts as not processed. The option `signal` waits for that body too.
-   * Never rejects: a last commit that fails is logged, and its records are repeated.
+   * Waits for running handlers, calls `onRevoked`, commits and leaves the group, so a handler or callback must not await it. A
+   * loop body may; its current record then counts as unprocessed. (Aborting the `signal` option waits for the loop body too.)
+   * Never rejects: a failed final commit is logged, and its records are delivered again.
    */
   close(): Promise<void> {
-    const work = this.#loop?.inBody ?? null
-    if (work !== null) this.#life.parts.holdings.settle(work, false)
-    return this.#life.close()
+    const delivery = this.#loop?.current ?? null
+    if (delivery !== null) this.#assignment.settle(delivery, false)
+    return this.#coordinator.close()
   }
 
-  #read<T>(take: () => Work<T> | null): AsyncIterableIterator<T> {
-    this.#life.beginReading()
-    this.#life.parts.holdings.isConcurrent = false
-    const loop = new UserLoop(this.#life.parts, take, () => {
-      this.#loop = null
-      this.#life.endReading()
+  #read<T>(take: () => Delivery<T> | null): AsyncIterableIterator<T> {
+    this.#coordinator.beginReading()
+    const loop = new PollLoop(this.#context, this.#assignment, {
+      take,
+      hasEnded: () => this.#coordinator.hasEnded(),
+      onEnded: () => {
+        this.#loop = null
+        this.#coordinator.endReading()
+      },
     })
     this.#loop = loop
     return new ReadingIterator(loop)
   }
 
   #checkPartitions(given: unknown, call: string): void {
-    this.#life.checkUsable()
+    this.#coordinator.checkUsable()
     if (!Array.isArray(given))
       throw new VltavaError(
         'INVALID_ARGUMENT',

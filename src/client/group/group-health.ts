@@ -2,138 +2,144 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { maxTimestampOf } from '../../record/batch-format.ts'
 import { type PartitionHealth, partitionHealth } from '../consumer/consumer-health.ts'
-import type { Trouble } from './consumer-parts.ts'
+import type { Assignment } from './assignment.ts'
+import type { GroupContext, RetryState } from './group-context.ts'
 import type { Stall } from './group-options.ts'
-import type { HandoverParts } from './handover.ts'
-import { describePartition, type HeldPartition, nameOf } from './held-partition.ts'
+import { describePartition, type OwnedPartition, toTopicPartition } from './held-partition.ts'
 
 export interface HeldPartitionHealth extends PartitionHealth {
   readonly topic: string
-  /** The oldest offset that is not processed; null while it is not known. */
+  /** The oldest unprocessed offset; null until it is known. */
   readonly position: Offset | null
-  /** The stored position; null without one. */
+  /** The committed offset; null if there is none. */
   readonly committed: Offset | null
-  /** About the age of the oldest record that is not processed; 0 without lag, null while it is not known. */
+  /** The approximate age of the oldest unprocessed record; 0 without lag, null if unknown. */
   readonly lagSeconds: number | null
 }
 
-/** How a GroupConsumer is doing. */
+/** A GroupConsumer's status, for health checks and monitoring. */
 export interface GroupConsumerHealth {
-  /** It is open, and no error has ended it. */
+  /** The consumer is open and has had no fatal error. */
   readonly live: boolean
-  /** It holds a partition. A group with more members than partitions has healthy members without one. */
+  /** The consumer owns a partition. In a group with more members than partitions, some healthy members own none. */
   readonly assigned: boolean
-  /** Live and not stalled. This stays true without new records. */
+  /** Live and not stalled. Stays true when there are no new records. */
   readonly progressing: boolean
-  /** Trouble that can pass by itself counts only after `problemAfterMs`. */
+  /** Why the consumer is stalled, or null. Transient problems count only after `problemAfterMs`. */
   readonly stalled: Stall | null
   /** null without a group. */
   readonly memberId: string | null
-  /** 0 while it is no member. */
+  /** 0 while the consumer is not a group member. */
   readonly memberEpoch: number
-  /** The sum over the partitions, by their newest fetch answers. */
+  /** Total lag of the owned partitions, as of their latest fetch responses. */
   readonly lagRecords: number
-  /** The largest one of the partitions. */
+  /** The highest `lagSeconds` of the owned partitions. */
   readonly lagSeconds: number
-  /** Bytes of fetched messages and unfinished records in memory. */
+  /** Bytes of fetch responses and unfinished records held in memory. */
   readonly bufferedBytes: number
-  /** The error that ended the consumer, or else one that has not passed yet. */
+  /** The consumer's fatal error, or else an error that still persists. */
   readonly lastError: VltavaError | null
-  /** With `causal`: how often the consumer gave up waiting for a record. */
+  /** With `causal`: how many times the consumer gave up waiting for a dependency. */
   readonly unmetDependencies: number
   readonly partitions: readonly HeldPartitionHealth[]
 }
 
-export interface ConsumerCondition {
+export interface CoordinatorStatus extends Pick<GroupConsumerHealth, 'memberId' | 'memberEpoch'> {
   readonly isOpen: boolean
   readonly fatal: VltavaError | null
-  /** The oldest trouble with the coordinator. */
-  readonly trouble: Trouble | null
-  /** Since when neither a loop nor `run` reads; null while one does. */
+  readonly missingTopicError: VltavaError | null
+  /** The longest-running failure of requests to the coordinator. */
+  readonly retryState: RetryState | null
+  /** Since when no loop or `run` has been reading; null while one is. */
   readonly unreadSinceMs: number | null
 }
 
-export function groupHealth(parts: HandoverParts, condition: ConsumerCondition): GroupConsumerHealth {
-  const { holdings, group, watch } = parts
-  const { isOpen, fatal, trouble } = condition
-  const partitions = partitionsHealth(parts)
-  const stalled = isOpen ? (userStall(parts, condition) ?? clusterStall(parts, trouble, partitions)) : null
-  const ofPartition = partitions.find(({ lastError }) => lastError !== null)?.lastError ?? null
+export function groupHealth(
+  context: GroupContext,
+  assignment: Assignment,
+  status: CoordinatorStatus,
+): GroupConsumerHealth {
+  const { isOpen, fatal, retryState, missingTopicError } = status
+  const partitions = partitionsHealth(context, assignment)
+  const stalled = isOpen
+    ? (userStall(context, assignment, status) ?? clusterStall(context, assignment, { ...status, partitions }))
+    : null
+  const partitionError = partitions.find(({ lastError }) => lastError !== null)?.lastError ?? null
   return {
     live: isOpen,
     assigned: partitions.length > 0,
     progressing: isOpen && stalled === null,
     stalled,
-    memberId: group?.membership.memberId ?? null,
-    memberEpoch: group?.membership.memberEpoch ?? 0,
+    memberId: status.memberId,
+    memberEpoch: status.memberEpoch,
     lagRecords: partitions.reduce((sum, { lagRecords }) => sum + (lagRecords ?? 0), 0),
     lagSeconds: partitions.reduce((max, { lagSeconds }) => Math.max(max, lagSeconds ?? 0), 0),
-    bufferedBytes: holdings.feeds.fetchedBytes + holdings.feeds.ahead.bytes,
-    lastError: fatal ?? watch.missing ?? trouble?.error ?? ofPartition,
-    unmetDependencies: holdings.feeds.unmetDependencies,
+    bufferedBytes: assignment.bufferedBytes,
+    lastError: fatal ?? missingTopicError ?? retryState?.error ?? partitionError,
+    unmetDependencies: assignment.unmetDependencies,
     partitions,
   }
 }
 
-function partitionsHealth({ context, holdings }: HandoverParts): readonly HeldPartitionHealth[] {
-  const { clock } = context.environment
-  return holdings.feeds.all().map((held) => {
-    const fetching = partitionHealth(held.state, clock.monotonicMs())
+function partitionsHealth({ clock }: GroupContext, assignment: Assignment): readonly HeldPartitionHealth[] {
+  return assignment.partitions().map((owned) => {
+    const fetching = partitionHealth(owned.state, clock.monotonicMs())
     const { highWatermark, lastError } = fetching
-    const position = held.processed?.offset ?? null
+    const position = owned.processed?.offset ?? null
     const lagRecords =
       position === null || highWatermark === null ? null : Math.max(0, highWatermark - position)
     return {
-      topic: held.topic,
+      topic: owned.topic,
       ...fetching,
       position,
-      committed: held.committed?.offset ?? null,
+      committed: owned.committed?.offset ?? null,
       lagRecords,
-      lagSeconds: lagRecords === null || lagRecords === 0 ? lagRecords : ageSeconds(held, clock.wallMs()),
-      isPaused: holdings.isPaused(held),
-      lastError: lastError ?? held.refusal,
+      lagSeconds: lagRecords === null || lagRecords === 0 ? lagRecords : ageSeconds(owned, clock.wallMs()),
+      isPaused: assignment.isPaused(owned),
+      lastError: lastError ?? owned.commitError,
     }
   })
 }
 
-/** While the next record is not fetched, the one before it stands in. */
+/** Uses the previous record's timestamp while the next record has not been fetched. */
 function ageSeconds(
-  { oldestUnfinished, state, newestTimestampMs }: HeldPartition,
+  { oldestUnfinished, state, newestTimestampMs }: OwnedPartition,
   wallMs: number,
 ): number | null {
-  const next = state.batches.find(({ isSkipped: isHidden }) => !isHidden)
+  const next = state.batches.find(({ isSkipped }) => !isSkipped)
   const timestampMs =
     oldestUnfinished?.timestampMs ?? (next === undefined ? newestTimestampMs : maxTimestampOf(next.bytes, 0))
   return timestampMs === null ? null : Math.max(0, wallMs - timestampMs) / 1_000
 }
 
 function userStall(
-  { context, options, holdings }: HandoverParts,
-  { unreadSinceMs }: ConsumerCondition,
+  { clock, options }: GroupContext,
+  assignment: Assignment,
+  { unreadSinceMs }: CoordinatorStatus,
 ): Stall | null {
-  const nowMs = context.environment.clock.monotonicMs()
-  const [oldest] = holdings.inHand
-  const forMs = Math.floor(nowMs - (oldest?.mark.startedAtMs ?? nowMs))
+  const nowMs = clock.monotonicMs()
+  const [oldest] = assignment.inFlight
+  const forMs = Math.floor(nowMs - (oldest?.pending.startedAtMs ?? nowMs))
   if (oldest !== undefined && forMs >= options.problemAfterMs) {
-    const record = { ...nameOf(oldest.held), offset: oldest.mark.offset }
+    const record = { ...toTopicPartition(oldest.owned), offset: oldest.pending.offset }
     const detail = `The record at offset ${record.offset} of ${describePartition(record)} is not finished after ${forMs} ms.`
     return { reason: 'handler', detail, record }
   }
   if (unreadSinceMs === null || nowMs - unreadSinceMs < options.problemAfterMs) return null
-  if (!holdings.feeds.hasRecords) return null
+  if (!assignment.hasRecords) return null
   const detail =
     'Records wait, but no loop and no run takes them. Read on, or close the consumer so that others can.'
   return { reason: 'not-reading', detail, record: null }
 }
 
 function clusterStall(
-  parts: HandoverParts,
-  trouble: Trouble | null,
-  partitions: readonly HeldPartitionHealth[],
+  { clock, options }: GroupContext,
+  assignment: Assignment,
+  status: CoordinatorStatus & Pick<GroupConsumerHealth, 'partitions'>,
 ): Stall | null {
-  const { context, options, holdings, watch } = parts
+  const { retryState, missingTopicError, partitions } = status
   const { problemAfterMs } = options
-  if (watch.missing !== null) return { reason: 'topic', detail: watch.missing.message, record: null }
+  if (missingTopicError !== null) return { reason: 'topic', detail: missingTopicError.message, record: null }
   const stuck = partitions.find(
     (one) => !one.isPaused && (one.hasFailed || one.failingForMs >= problemAfterMs),
   )
@@ -141,10 +147,9 @@ function clusterStall(
     const detail = `The consumer cannot read ${describePartition(stuck)}: ${stuck.lastError?.message}`
     return { reason: 'partition', detail, record: null }
   }
-  const isLasting =
-    trouble !== null && context.environment.clock.monotonicMs() - trouble.sinceMs >= problemAfterMs
+  const isLasting = retryState !== null && clock.monotonicMs() - retryState.sinceMs >= problemAfterMs
   const error = isLasting
-    ? trouble.error
-    : (holdings.feeds.all().find(({ refusal }) => refusal !== null)?.refusal ?? null)
+    ? retryState.error
+    : (assignment.partitions().find(({ commitError }) => commitError !== null)?.commitError ?? null)
   return error === null ? null : { reason: 'coordinator', detail: error.message, record: null }
 }

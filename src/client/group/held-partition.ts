@@ -1,5 +1,5 @@
-// One partition while a consumer holds it: the records that the user has not finished, and from them the position that may
-// be committed (TXN-12).
+// A partition that the consumer owns: tracks its unfinished records, and from them the offset that is safe to commit (TXN-12).
+// Pure.
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import {
   type Offset,
@@ -16,63 +16,63 @@ export interface TopicPartition {
   readonly partition: PartitionIndex
 }
 
-/** The next offset to process in a partition, with a leader epoch as in StartPosition. */
+/** The next offset to process in a partition, with a leader epoch as described in StartPosition. */
 export interface TopicPosition extends TopicPartition, EpochPosition {}
 
-/** The id tells a topic from an earlier one of its name. */
+/** The topic id distinguishes a re-created topic from its predecessor. */
 export interface AssignedPartition extends TopicPartition {
   readonly topicId: TopicId
 }
 
-/** A record or a batch that was taken for the user. */
-export interface Work<T = unknown> {
+/** A record or batch that was taken from the reader for the application. */
+export interface Delivery<T = unknown> {
   readonly value: T
-  readonly held: HeldPartition
-  readonly mark: WorkMark
+  readonly owned: OwnedPartition
+  readonly pending: PendingOffset
 }
 
-/** The place and time of a work's first record. It holds no record, so finished work frees its memory. */
-export interface WorkMark extends EpochPosition {
+/** Tracks a delivery by its first record's offset and timestamp. It does not reference the record, whose memory can be freed. */
+export interface PendingOffset extends EpochPosition {
   readonly timestampMs: number
-  /** The order in which the consumer took its work, over all partitions. */
+  /** The order in which deliveries were taken, across all partitions. */
   readonly sequence: number
-  /** `dropped`: its end does not move the position any more. The record is read again, unless a seek passed it. */
+  /** `dropped`: finishing it no longer advances the processed offset. The record is read again, unless a seek skipped it. */
   status: 'open' | 'finished' | 'dropped'
-  /** When the user got it, in monotonic milliseconds; null while it waits for its turn. */
+  /** When the application received it, in monotonic milliseconds; null while it is queued. */
   startedAtMs: number | null
-  /** Behind the signal of its handler; null until that asks for one. */
+  /** Created when the handler first reads its `signal`. */
   abort: AbortController | null
 }
 
-/** Only `reading` hands out records. `starting`: `onAssigned` runs. `leaving`: the work in progress is ending. */
-export type HoldingPhase = 'starting' | 'reading' | 'leaving' | 'gone'
+/** Only `reading` delivers records. `assigning`: `onAssigned` is running. `revoking`: in-flight records are finishing. */
+export type OwnershipPhase = 'assigning' | 'reading' | 'revoking' | 'released'
 
-export class HeldPartition implements AssignedPartition {
+export class OwnedPartition implements AssignedPartition {
   readonly topic: string
   readonly topicId: TopicId
   readonly partition: PartitionIndex
   readonly state: PartitionState
-  /** In the order of their offsets, from the oldest unfinished one on. */
-  readonly #marks: WorkMark[] = []
-  phase: HoldingPhase = 'starting'
-  /** The position to store. It is stored once `committed` is the same object. */
-  wanted: EpochPosition | null
+  /** In offset order, starting at the oldest unfinished delivery. */
+  readonly #pending: PendingOffset[] = []
+  phase: OwnershipPhase = 'assigning'
+  /** The offset to commit. The commit is complete once `committed` is the same object. */
+  commitTarget: EpochPosition | null
   committed: EpochPosition | null
-  /** The highest offset that the coordinator may have. A commit below it must say that it goes back. */
-  highestSent: Offset
-  /** Whether `run` takes no more of its records for now. */
+  /** The highest offset that the coordinator may have stored. A lower commit must set the `rewind` flag. */
+  #highestSent: Offset
+  /** Whether `run` has paused the partition as backpressure. */
   isThrottled = false
-  /** The highest offset that the user has received, whatever seeks followed. */
+  /** The highest offset that the application has received, regardless of later seeks. */
   highestStarted: Offset = -1
-  /** The record whose failure ended `run`, until the next record is taken; otherwise -1. */
+  /** The offset whose failure ended `run`, until the next record is taken; otherwise -1. */
   failedOffset: Offset = -1
-  /** A seek forward that takes effect when the reader reaches `fromOffset`, because the records before it must not be skipped. */
-  deferredSeek: { readonly fromOffset: Offset; readonly place: EpochPosition } | null = null
+  /** A forward seek that applies once the reader reaches `fromOffset`, because earlier records must not be skipped. */
+  deferredSeek: { readonly fromOffset: Offset; readonly target: EpochPosition } | null = null
   /** Whether `onRevoked` was called for it. */
   isRevoked = false
-  /** The coordinator's reason to refuse the newest commit; null when it took it. */
-  refusal: VltavaError | null = null
-  /** The time in the record that was taken last; null before the first and after a seek. */
+  /** The coordinator's rejection of the latest commit; null if it succeeded. */
+  commitError: VltavaError | null = null
+  /** The timestamp of the last record taken; null before the first and after a seek. */
   newestTimestampMs: number | null = null
 
   constructor(assigned: AssignedPartition, state: PartitionState, committed: EpochPosition | null) {
@@ -80,46 +80,60 @@ export class HeldPartition implements AssignedPartition {
     this.topicId = assigned.topicId
     this.partition = assigned.partition
     this.state = state
-    this.wanted = committed
+    this.commitTarget = committed
     this.committed = committed
-    this.highestSent = committed?.offset ?? -1
+    this.#highestSent = committed?.offset ?? -1
   }
 
-  get oldestUnfinished(): WorkMark | null {
-    return this.#marks[0] ?? null
+  get oldestUnfinished(): PendingOffset | null {
+    return this.#pending[0] ?? null
   }
 
-  get newest(): WorkMark | null {
-    return this.#marks.at(-1) ?? null
+  get newest(): PendingOffset | null {
+    return this.#pending.at(-1) ?? null
   }
 
-  /** -1 if no work from the oldest unfinished one on has started. */
+  /** -1 if no pending delivery has started. */
   get lastStartedOffset(): Offset {
-    return this.#marks.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
+    return this.#pending.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
   }
 
-  /** Works from the oldest unfinished one on, finished ones included: a crash repeats them all. */
+  /** Deliveries since the oldest unfinished one, including finished ones: a crash repeats them all. */
   get aheadCount(): number {
-    return this.#marks.length
+    return this.#pending.length
   }
 
-  /** Every record before this position is processed; null while the start is not known. */
+  /** Every record before this position is processed; null until the start offset is known. */
   get processed(): EpochPosition | null {
-    const { offset, leaderEpoch } = this.#marks[0] ?? this.state.position
+    const { offset, leaderEpoch } = this.#pending[0] ?? this.state.position
     return offset < 0 ? null : { offset, leaderEpoch }
   }
 
-  get hasOpenWork(): boolean {
-    return this.#marks.some(({ status }) => status === 'open')
+  /** The offset of the next record that the reader will deliver. */
+  get readOffset(): Offset {
+    return this.state.position.offset
   }
 
-  /** Call it in the turn in which the reader moved the position, or a commit could pass the record. */
-  begin<T>(value: T, first: EpochPosition & { readonly timestampMs: number }, sequence: number): Work<T> {
+  /** The error that stopped the fetching of this partition, if any. */
+  get fetchError(): VltavaError | null {
+    return this.state.failure?.error ?? null
+  }
+
+  get hasUncommitted(): boolean {
+    return this.commitTarget !== this.committed
+  }
+
+  get hasOpenDeliveries(): boolean {
+    return this.#pending.some(({ status }) => status === 'open')
+  }
+
+  /** Registers a delivery. Call it synchronously after the reader has advanced, or a commit could skip the record. */
+  begin<T>(value: T, first: EpochPosition & { readonly timestampMs: number }, sequence: number): Delivery<T> {
     const { offset, leaderEpoch, timestampMs } = first
-    // `autoOffsetReset` moves the reader back when the log has lost records. Their marks would let a commit pass the new ones.
-    this.forgetFrom(offset)
+    // After log truncation, `autoOffsetReset` rewinds the reader. Stale entries would let a commit skip the new records.
+    this.dropFrom(offset)
     this.failedOffset = -1
-    const mark: WorkMark = {
+    const pending: PendingOffset = {
       offset,
       leaderEpoch,
       timestampMs,
@@ -128,90 +142,98 @@ export class HeldPartition implements AssignedPartition {
       startedAtMs: null,
       abort: null,
     }
-    this.#marks.push(mark)
+    this.#pending.push(pending)
     this.newestTimestampMs = timestampMs
-    return { value, held: this, mark }
+    return { value, owned: this, pending }
   }
 
-  finish(mark: WorkMark): void {
-    if (mark.status !== 'open') return
-    mark.status = 'finished'
+  finish(pending: PendingOffset): void {
+    if (pending.status !== 'open') return
+    pending.status = 'finished'
     this.#advance()
   }
 
-  /** Lets the position pass this record, whether or not its handler finishes. */
+  /** Lets the processed offset pass this record, whether or not its handler finishes. */
   skip(offset: Offset): void {
-    const mark = this.#marks.find((one) => one.offset === offset)
-    if (mark === undefined) return
-    mark.status = 'finished'
+    const pending = this.#pending.find((one) => one.offset === offset)
+    if (pending === undefined) return
+    pending.status = 'finished'
     this.#advance()
   }
 
-  /** Forgets the work at and after the offset. The caller moves the reader in the same turn. */
-  forgetFrom(offset: Offset): void {
-    const marks = this.#marks
-    while (marks.length > 0 && marks[marks.length - 1]!.offset >= offset) marks.pop()!.status = 'dropped'
+  /** Drops the deliveries at and after the offset. The caller must move the reader synchronously. */
+  dropFrom(offset: Offset): void {
+    const entries = this.#pending
+    while (entries.length > 0 && entries[entries.length - 1]!.offset >= offset)
+      entries.pop()!.status = 'dropped'
     this.newestTimestampMs = null
   }
 
-  /** The position stays at this work. Nothing behind it starts, so no later record of its key overtakes it. */
-  giveUp(mark: WorkMark): void {
-    if (mark.status !== 'open') return
-    mark.status = 'dropped'
-    this.#dropUnstarted(this.#marks.indexOf(mark))
+  /** Leaves the processed offset at this delivery. No later one starts, so no record with the same key overtakes it. */
+  abandon(pending: PendingOffset): void {
+    if (pending.status !== 'open') return
+    pending.status = 'dropped'
+    this.#dropUnstarted(this.#pending.indexOf(pending))
   }
 
   /**
-   * Drops the work behind the last started one. The work before it goes on, so that the position gets behind every finished
+   * Drops the deliveries after the last started one. Earlier ones still run, so that the final commit covers every finished
    * record and the next owner repeats none.
    */
-  leave(): void {
-    this.phase = 'leaving'
-    this.#dropUnstarted(this.#marks.findLastIndex(({ startedAtMs }) => startedAtMs !== null) + 1)
+  beginRevoke(): void {
+    this.phase = 'revoking'
+    this.#dropUnstarted(this.#pending.findLastIndex(({ startedAtMs }) => startedAtMs !== null) + 1)
   }
 
-  /** Notes the processed position as the one to store. */
-  wantProcessed(): void {
-    // A partition that is gone has forgotten its unfinished work.
-    if (this.phase === 'gone') return
+  /** Makes the processed offset the one to commit. */
+  targetProcessed(): void {
+    // A released partition has dropped its unfinished deliveries, so `processed` would be too high.
+    if (this.phase === 'released') return
     const { processed } = this
-    if (processed !== null && processed.offset !== this.wanted?.offset) this.wanted = processed
+    if (processed !== null && processed.offset !== this.commitTarget?.offset) this.commitTarget = processed
   }
 
-  stored(position: EpochPosition): void {
+  /** Call when a commit of this offset is sent. @returns whether it must set the `rewind` flag. */
+  commitSent(offset: Offset): boolean {
+    this.#highestSent = Math.max(this.#highestSent, offset)
+    return offset < this.#highestSent
+  }
+
+  commitSucceeded(position: EpochPosition): void {
     this.committed = position
-    this.highestSent = position.offset
-    this.refusal = null
+    this.#highestSent = position.offset
+    this.commitError = null
   }
 
-  /** The time for its work is over: nothing starts, and nothing moves the position. */
+  /** Ends the grace period: no delivery starts, and none advances the processed offset. */
   revoke(): void {
     this.isRevoked = true
-    for (const mark of this.#marks) mark.status = 'dropped'
+    for (const pending of this.#pending) pending.status = 'dropped'
   }
 
-  end(): void {
-    this.phase = 'gone'
-    this.forgetFrom(0)
+  release(): void {
+    this.phase = 'released'
+    this.dropFrom(0)
   }
 
   #advance(): void {
-    while (this.#marks[0]?.status === 'finished') this.#marks.shift()
+    while (this.#pending[0]?.status === 'finished') this.#pending.shift()
   }
 
   #dropUnstarted(fromIndex: number): void {
-    for (const mark of this.#marks.slice(fromIndex)) if (mark.startedAtMs === null) mark.status = 'dropped'
+    for (const pending of this.#pending.slice(fromIndex))
+      if (pending.startedAtMs === null) pending.status = 'dropped'
   }
 }
 
-/** Each work has its own signal. On a shared one, the listeners of the handlers would gather. */
-export function signalOf({ held, mark }: Work): AbortSignal {
-  mark.abort ??= new AbortController()
-  if (held.phase === 'gone') mark.abort.abort()
-  return mark.abort.signal
+/** Each delivery has its own signal, because handlers' listeners would accumulate on a shared one. */
+export function deliverySignal({ owned, pending }: Delivery): AbortSignal {
+  pending.abort ??= new AbortController()
+  if (owned.phase === 'released') pending.abort.abort()
+  return pending.abort.signal
 }
 
-export function nameOf({ topic, partition }: TopicPartition): TopicPartition {
+export function toTopicPartition({ topic, partition }: TopicPartition): TopicPartition {
   return { topic, partition }
 }
 
@@ -219,12 +241,12 @@ export function describePartition({ topic, partition }: TopicPartition): string 
   return `partition ${partition} of topic "${topic}"`
 }
 
-export function keyOf({ topicId, partition }: Omit<AssignedPartition, 'topic'>): PartitionKey {
+export function assignedKey({ topicId, partition }: Omit<AssignedPartition, 'topic'>): PartitionKey {
   return partitionKey(topicId, partition)
 }
 
-/** The partitions as requests name them. */
-export function partitionSetOf(
+/** Groups partitions by topic id, as requests list them. */
+export function groupByTopic(
   partitions: Iterable<AssignedPartition>,
 ): readonly { readonly topicId: TopicId; readonly partitions: readonly PartitionIndex[] }[] {
   const byTopic = new Map<TopicId, Set<PartitionIndex>>()

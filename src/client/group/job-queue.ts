@@ -1,58 +1,49 @@
-// Takes records from the reader and decides which may start next. A job waits for earlier records of its key, for its backoff
-// and, with `causal`, for the records that it depends on. None of these waits takes a concurrency slot.
+// Takes records from the assignment and decides which may start next. A job waits for earlier records with its key, for its retry
+// backoff and, with `causal`, for its dependencies. None of these waits occupies a concurrency slot.
 import type { Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { parseDependencies } from '../consumer/causal-order.ts'
 import { murmur2 } from '../producer/partitioner.ts'
-import type { ConsumerParts } from './consumer-parts.ts'
-import type { HeldPartition } from './held-partition.ts'
-import type { Holdings } from './holdings.ts'
-import type { Job } from './job.ts'
-import { ReadAhead } from './read-ahead.ts'
-import type { ResolvedRunOptions } from './run-options.ts'
+import type { Assignment } from './assignment.ts'
+import type { GroupContext } from './group-context.ts'
+import type { OwnedPartition } from './held-partition.ts'
+import type { Job, ReadAhead } from './read-ahead.ts'
 
 export class JobQueue {
-  readonly readAhead: ReadAhead
-  readonly #parts: ConsumerParts
-  readonly #holdings: Holdings
+  readonly #readAhead: ReadAhead
+  readonly #context: GroupContext
+  readonly #assignment: Assignment
   readonly #isConcurrent: boolean
-  /** The jobs of each key, in order. Only the first one is due, running or in its backoff. */
+  /** The jobs of each key hash, in order. Only the first is due, running or backing off. */
   readonly #lanes = new Map<number, Job[]>()
   /** Jobs that only wait for a free handler. */
   readonly #due: Job[] = []
   readonly #backoffs = new Map<Job, Timer>()
-  /** With `causal`: jobs whose causes are unfinished. Each is the newest of its partition, and is not in its lane yet. */
+  /** With `causal`: jobs whose dependencies are unfinished. Each is the newest of its partition and is not in a lane yet. */
   readonly #blocked = new Set<Job>()
-  /** Evicted records that are being fetched again. */
-  readonly #refetching = new WeakMap<HeldPartition, { readonly offset: Offset; readonly attempt: number }>()
+  /** Evicted records that are being refetched, with their attempt number. */
+  readonly #refetching = new WeakMap<OwnedPartition, { readonly offset: Offset; readonly attempt: number }>()
   #seenRevision: number
   #isDraining = false
 
   constructor(
-    parts: ConsumerParts,
-    holdings: Holdings,
-    { concurrency, maxAheadRecords }: ResolvedRunOptions,
+    context: GroupContext,
+    assignment: Assignment,
+    { readAhead, isConcurrent }: { readonly readAhead: ReadAhead; readonly isConcurrent: boolean },
   ) {
-    const { maxBufferedBytes, causal } = parts.options
-    const isConcurrent = concurrency > 1
-    this.#parts = parts
-    this.#holdings = holdings
+    this.#context = context
+    this.#assignment = assignment
+    this.#readAhead = readAhead
     this.#isConcurrent = isConcurrent
-    this.#seenRevision = holdings.revision
-    this.readAhead = new ReadAhead(holdings, {
-      maxBufferedBytes,
-      maxAheadRecords,
-      isConcurrent,
-      mayEvict: !causal,
-    })
+    this.#seenRevision = assignment.revision
   }
 
   get hasDue(): boolean {
     return this.#due.length > 0
   }
 
-  /** @returns a job with its record; null if none may start now. @throws VltavaError of a partition */
+  /** @returns the next job to run; null if none may start now. @throws VltavaError of a failed partition */
   next(): Job | null {
     for (;;) {
       const job = this.#due.shift()
@@ -62,35 +53,35 @@ export class JobQueue {
         return job
       } else {
         if (!this.#isObsolete(job))
-          this.#refetching.set(job.held, { offset: job.mark.offset, attempt: job.attempt })
+          this.#refetching.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
         this.end(job, false)
       }
     }
   }
 
-  /** The job becomes due again after the backoff. Later records of its key wait with it. */
+  /** Makes the job due again after the backoff. Later records with its key wait as well. */
   retry(job: Job, backoffMs: number): void {
-    const { context, changes } = this.#parts
+    const { clock, changes } = this.#context
     job.attempt++
     if (this.#isDraining || this.#isObsolete(job)) {
       this.end(job, false)
       return
     }
-    const timer = context.environment.clock.setTimer(backoffMs, () => {
+    const timer = clock.setTimer(backoffMs, () => {
       this.#backoffs.delete(job)
       this.#due.push(job)
       changes.notify()
     })
     this.#backoffs.set(job, timer)
     for (const delayed of job.lane === null ? [job] : this.#lanes.get(job.lane)!)
-      this.readAhead.delay(delayed)
+      this.#readAhead.delay(delayed)
     changes.notify()
   }
 
-  /** @param isProcessed false: the position stays at the record, unless a seek has passed it. */
+  /** @param isProcessed if false, the processed offset stays at the record, unless a seek has skipped it. */
   end(job: Job, isProcessed: boolean): void {
-    this.#holdings.settle(job, isProcessed)
-    this.readAhead.remove(job)
+    this.#assignment.settle(job, isProcessed)
+    this.#readAhead.remove(job)
     const lane = job.lane === null ? undefined : this.#lanes.get(job.lane)
     if (lane?.[0] !== job) return
     lane.shift()
@@ -98,10 +89,10 @@ export class JobQueue {
     else this.#due.push(lane[0]!)
   }
 
-  /** Ends the jobs that a seek or a handover has dropped, so that they hold up neither their key nor the handover. */
+  /** Ends the jobs that a seek or a rebalance has dropped, so that they block neither their key nor the rebalance. */
   removeObsolete(): void {
-    if (this.#seenRevision === this.#holdings.revision) return
-    this.#seenRevision = this.#holdings.revision
+    if (this.#seenRevision === this.#assignment.revision) return
+    this.#seenRevision = this.#assignment.revision
     for (const lane of this.#lanes.values()) {
       for (const job of lane.splice(1)) {
         if (this.#isObsolete(job)) this.end(job, false)
@@ -110,10 +101,11 @@ export class JobQueue {
     }
     for (const job of [...this.#backoffs.keys(), ...this.#blocked])
       if (this.#isObsolete(job)) this.#cancel(job)
-    for (const held of this.#holdings.feeds.all()) if (held.isThrottled) this.readAhead.updateThrottle(held)
+    for (const owned of this.#assignment.partitions())
+      if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
   }
 
-  /** No more records are taken, and none is retried. */
+  /** Stops taking and retrying records. */
   drain(): void {
     this.#isDraining = true
     for (const job of [...this.#backoffs.keys(), ...this.#blocked]) this.#cancel(job)
@@ -126,40 +118,40 @@ export class JobQueue {
     this.end(job, false)
   }
 
-  #isObsolete({ value, held, mark, attempt }: Job): boolean {
-    // An evicted job has no open mark. The reader waits at its record, unless a seek has moved it.
-    if (value === null) return held.phase !== 'reading' || held.state.position.offset !== mark.offset
-    // A retry must not hold up a handover or a shutdown.
-    return mark.status !== 'open' || (attempt > 1 && held.phase !== 'reading')
+  #isObsolete({ value, owned, pending, attempt }: Job): boolean {
+    // An evicted job has no open entry. The reader stays at its record, unless a seek has moved it.
+    if (value === null) return owned.phase !== 'reading' || owned.readOffset !== pending.offset
+    // A retry must not delay a rebalance or a shutdown.
+    return pending.status !== 'open' || (attempt > 1 && owned.phase !== 'reading')
   }
 
-  /** Puts one more job in line. @returns false when there is none, or none may follow yet. */
+  /** Queues one more job. @returns false if no record is available or none may be taken yet. */
   #take(): boolean {
     if (this.#blocked.size > 0 && this.#unblock()) return true
-    if (!this.readAhead.hasRoom || (this.#blocked.size > 0 && this.#backoffs.size === 0)) return false
-    const work = this.#holdings.takeRecord()
-    if (work === null) return false
-    const { value, held, mark } = work
+    if (!this.#readAhead.hasSpace || (this.#blocked.size > 0 && this.#backoffs.size === 0)) return false
+    const delivery = this.#assignment.takeRecord()
+    if (delivery === null) return false
+    const { value, owned, pending } = delivery
     const lane = this.#isConcurrent && value.key !== null ? murmur2(value.key) : null
     const job: Job = {
       value,
-      held,
-      mark,
+      owned,
+      pending,
       lane,
-      attempt: this.#firstAttempt(held, mark.offset),
+      attempt: this.#firstAttempt(owned, pending.offset),
       bytes: 0,
       isDelayed: false,
     }
-    this.readAhead.add(job)
-    if (this.#hasUnfinishedCause(job)) this.#blocked.add(job)
+    this.#readAhead.add(job)
+    if (this.#hasUnfinishedDependency(job)) this.#blocked.add(job)
     else this.#enqueue(job)
     return true
   }
 
-  #firstAttempt(held: HeldPartition, offset: Offset): number {
-    const evicted = this.#refetching.get(held)
+  #firstAttempt(owned: OwnedPartition, offset: Offset): number {
+    const evicted = this.#refetching.get(owned)
     if (evicted === undefined) return 1
-    this.#refetching.delete(held)
+    this.#refetching.delete(owned)
     return evicted.offset === offset ? evicted.attempt : 1
   }
 
@@ -171,36 +163,36 @@ export class JobQueue {
       return
     }
     lane.push(job)
-    if (lane[0]!.attempt > 1) this.readAhead.delay(job)
+    if (lane[0]!.attempt > 1) this.#readAhead.delay(job)
   }
 
   /**
-   * A cause usually finishes soon, and the whole intake waits for it, which is cheaper than stopping a partition. While a
-   * retry is pending, only the partition of the blocked job stops.
-   * @returns whether a job was put in line.
+   * A dependency usually finishes soon, so all intake waits for it, which is cheaper than pausing a partition. While a retry is
+   * pending, only the blocked job's partition is paused.
+   * @returns whether a job was unblocked.
    */
   #unblock(): boolean {
     for (const job of this.#blocked) {
-      if (!this.#hasUnfinishedCause(job)) {
+      if (!this.#hasUnfinishedDependency(job)) {
         this.#blocked.delete(job)
-        this.readAhead.release(job)
+        this.#readAhead.release(job)
         this.#enqueue(job)
         return true
       }
-      if (this.#backoffs.size > 0) this.readAhead.block(job)
+      if (this.#backoffs.size > 0) this.#readAhead.block(job)
     }
     return false
   }
 
-  /** The reader hands out a cause first, but its handler must also have finished. Only older jobs count, so no cycle can form. */
-  #hasUnfinishedCause({ value, mark }: Job): boolean {
-    const { context, options } = this.#parts
-    if (!options.causal || mark.status !== 'open') return false
-    const causes = parseDependencies(value!, context.environment.cpu)
-    if (causes instanceof VltavaError) return false
-    return causes.some((cause) => {
-      const oldest = this.#holdings.feeds.ofMark(cause)?.oldestUnfinished ?? null
-      return oldest !== null && oldest.sequence < mark.sequence && oldest.offset < cause.offset
+  /** The reader delivers dependencies first, but their handlers must also finish. Only older jobs count, so no cycle can form. */
+  #hasUnfinishedDependency({ value, pending }: Job): boolean {
+    const { options, cpu } = this.#context
+    if (!options.causal || pending.status !== 'open') return false
+    const dependencies = parseDependencies(value!, cpu)
+    if (dependencies instanceof VltavaError) return false
+    return dependencies.some((dependency) => {
+      const oldest = this.#assignment.findByMark(dependency)?.oldestUnfinished ?? null
+      return oldest !== null && oldest.sequence < pending.sequence && oldest.offset < dependency.offset
     })
   }
 }

@@ -1,5 +1,5 @@
-// Keeps one consumer in its group: it joins, sends heartbeats and leaves. It never waits for the user's code, so a slow
-// handler does not cost the membership.
+// A consumer's group membership: joins, sends heartbeats and leaves. It never waits for application code, so a slow handler
+// cannot get the member evicted.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
@@ -11,20 +11,20 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
 import type { MemberListener } from '../cluster/client-context.ts'
-import { COORDINATOR_ATTEMPT_MS, Coordinator } from '../cluster/coordinator.ts'
-import { type ConsumerParts, type Trouble, troubleAfter } from './consumer-parts.ts'
-import { type AssignedPartition, partitionSetOf } from './held-partition.ts'
+import { COORDINATOR_ATTEMPT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
+import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
+import { type AssignedPartition, groupByTopic } from './held-partition.ts'
 
-/** How long `close` tries to leave. The coordinator also removes a member that just stays away. */
+/** How long `close` tries to leave the group. Failing that, the coordinator removes the member by itself. */
 const LEAVE_MS = 2_000
 
 export interface MembershipListener {
-  /** The partitions that the consumer reads, is about to read, or has not given up yet. */
+  /** The partitions that the consumer reads, is about to read, or has not released yet. */
   owned(): Iterable<AssignedPartition>
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
-  /** The group has removed the member. After the call it must own nothing. */
+  /** The group has removed the member. After this call, `owned` must be empty. */
   onLost(): void
-  /** The longest time to give up a partition, in milliseconds. */
+  /** The longest time that releasing a partition can take. */
   readonly rebalanceTimeoutMs: number
 }
 
@@ -35,44 +35,44 @@ export function isFenced({ code }: VltavaError): boolean {
 export class Membership implements MemberListener {
   readonly groupId: string
   readonly memberId: string
-  readonly coordinator: Coordinator
-  readonly #parts: ConsumerParts
+  readonly #coordinator: Coordinator
+  readonly #context: GroupContext
   readonly #listener: MembershipListener
   readonly #sleeper: Sleeper
   #memberEpoch = 0
-  #trouble: Trouble | null = null
+  #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_ATTEMPT_MS
-  /** On a slow link the next heartbeat must leave in time, even while the response to the last one is still queued. */
+  /** A hard timeout: on a slow link the next heartbeat must be sent in time, even if the last response is still queued. */
   #limitMs = Number.POSITIVE_INFINITY
-  /** Whether something happened that the heartbeat in flight may have missed. */
+  /** Whether another heartbeat must follow the one in flight at once. */
   #isDue = false
   #watched: { readonly connection: Connection; readonly stop: () => void } | null = null
   #running: Promise<void> = Promise.resolve()
 
-  constructor(parts: ConsumerParts, groupId: string, listener: MembershipListener) {
-    const { clock, random } = parts.context.environment
+  constructor(context: GroupContext, groupId: string, listener: MembershipListener) {
+    const { clock, random } = context.client.environment
     const id = new Uint8Array(16)
     random.fill(id)
     this.groupId = groupId
     this.memberId = toBase64Url(id)
-    this.coordinator = new Coordinator(parts.context, groupId, { create: true })
-    this.#parts = parts
+    this.#coordinator = new Coordinator(context.client, groupId, { create: true })
+    this.#context = context
     this.#listener = listener
     this.#sleeper = new Sleeper(clock)
   }
 
-  /** 0 while the consumer is no member. */
+  /** 0 while the consumer is not a group member. */
   get memberEpoch(): number {
     return this.#memberEpoch
   }
 
-  get trouble(): Trouble | null {
-    return this.#trouble
+  get retryState(): RetryState | null {
+    return this.#retryState
   }
 
   start(): void {
-    this.#parts.context.members.set(this.memberId, this)
-    this.#running = this.#run().catch(this.#parts.fail)
+    this.#context.client.members.set(this.memberId, this)
+    this.#running = this.#run().catch(this.#context.fail)
   }
 
   heartbeatNow(): void {
@@ -80,28 +80,38 @@ export class Membership implements MemberListener {
     this.#sleeper.wake()
   }
 
-  applyHint(hint: RequestOf<typeof metadataChanged>): void {
-    if (this.coordinator.applyHint(hint)) this.heartbeatNow()
+  /** Sends one request to the group's coordinator, without retries. @throws VltavaError */
+  request<T>(request: CoordinatorRequest<T>): Promise<T> {
+    return this.#coordinator.once(request)
+  }
+
+  /** Waits before retrying a `request`, or until the coordinator changes. @param failures consecutive failures, from 1. */
+  backOff(failures: number): Promise<void> {
+    return this.#coordinator.pause(failures)
+  }
+
+  applyHint(change: RequestOf<typeof metadataChanged>): void {
+    if (this.#coordinator.applyHint(change)) this.heartbeatNow()
   }
 
   /** Never rejects. */
   async leave(): Promise<void> {
-    const { members, environment } = this.#parts.context
+    const { client, clock } = this.#context
     this.#sleeper.stop()
-    if (this.#watched !== null) await settledWithin(environment.clock, [this.#sendLeave()], LEAVE_MS)
+    if (this.#watched !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_MS)
     this.#watched?.stop()
     this.#memberEpoch = 0
-    this.coordinator.close()
-    members.delete(this.memberId)
+    this.#coordinator.close()
+    client.members.delete(this.memberId)
   }
 
   async #sendLeave(): Promise<void> {
-    const { context, options } = this.#parts
-    const deadlineMs = context.calls.deadlineMs(LEAVE_MS)
-    // A join in flight could undo the leave.
+    const { client, options } = this.#context
+    const deadlineMs = client.calls.deadlineMs(LEAVE_MS)
+    // Wait for an in-flight join, which could otherwise undo the leave.
     if (this.#memberEpoch === 0) await this.#running
     const body = { groupId: this.groupId, memberId: this.memberId, willReturn: options.instanceId !== null }
-    await this.coordinator.ask(
+    await this.#coordinator.ask(
       (connection, timeoutMs) => connection.request(leaveGroup, body, { timeoutMs }),
       deadlineMs,
     )
@@ -111,15 +121,15 @@ export class Membership implements MemberListener {
     while (!this.#sleeper.isStopped) {
       this.#isDue = false
       try {
-        const answer = await this.coordinator.once(
+        const response = await this.#coordinator.once(
           (connection) => this.#heartbeat(connection),
           this.#timeoutMs,
         )
-        if (answer === null || this.#sleeper.isStopped) return
-        this.#answered(answer)
-        if (!this.#isDue) await this.#sleeper.sleep(answer.heartbeatIntervalMs)
+        if (response === null || this.#sleeper.isStopped) return
+        this.#handleResponse(response)
+        if (!this.#isDue) await this.#sleeper.sleep(response.heartbeatIntervalMs)
       } catch (thrown) {
-        if (!this.#sleeper.isStopped) await this.#failed(toVltavaError(thrown))
+        if (!this.#sleeper.isStopped) await this.#handleFailure(toVltavaError(thrown))
       }
     }
   }
@@ -131,40 +141,41 @@ export class Membership implements MemberListener {
       this.#watched?.stop()
       this.#watched = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
     }
-    const { topics, instanceId, assignor } = this.#parts.options
+    const { client, options } = this.#context
+    const { topics, instanceId, assignor } = options
     const request = {
       groupId: this.groupId,
       memberId: this.memberId,
       memberEpoch: this.#memberEpoch,
       instanceId,
-      clientId: this.#parts.context.settings.clientId,
-      rack: this.#parts.context.settings.rack,
+      clientId: client.settings.clientId,
+      rack: client.settings.rack,
       topics,
       assignor,
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
-      owned: partitionSetOf(this.#listener.owned()),
+      owned: groupByTopic(this.#listener.owned()),
     }
     const times = { timeoutMs: this.#timeoutMs, limitMs: this.#limitMs }
     return (await connection.request(groupHeartbeat, request, times)).body
   }
 
-  #answered(answer: ResponseOf<typeof groupHeartbeat>): void {
-    this.#trouble = null
-    this.#memberEpoch = answer.memberEpoch
-    // A frozen coordinator must be given up while the session at its successor still lasts.
-    this.#timeoutMs = Math.min(COORDINATOR_ATTEMPT_MS, Math.ceil(answer.sessionTimeoutMs / 3))
-    this.#limitMs = Math.ceil(answer.sessionTimeoutMs / 2)
-    const partitions = answer.assignment.flatMap(({ topic, topicId, partitions: indexes }) =>
+  #handleResponse(response: ResponseOf<typeof groupHeartbeat>): void {
+    this.#retryState = null
+    this.#memberEpoch = response.memberEpoch
+    // Time out a frozen coordinator early enough to reach its successor before the session expires.
+    this.#timeoutMs = Math.min(COORDINATOR_ATTEMPT_MS, Math.ceil(response.sessionTimeoutMs / 3))
+    this.#limitMs = Math.ceil(response.sessionTimeoutMs / 2)
+    const partitions = response.assignment.flatMap(({ topic, topicId, partitions: indexes }) =>
       indexes.map((partition) => ({ topic, topicId, partition })),
     )
-    this.#listener.onAssignment(partitions, answer.missingTopics)
+    this.#listener.onAssignment(partitions, response.missingTopics)
   }
 
-  /** @throws VltavaError that joining again does not solve. */
-  async #failed(error: VltavaError): Promise<void> {
-    const { clock, log } = this.#parts.context.environment
-    this.#trouble = troubleAfter(this.#trouble, error, clock.monotonicMs())
-    const { failures } = this.#trouble
+  /** @throws VltavaError if rejoining cannot fix it. */
+  async #handleFailure(error: VltavaError): Promise<void> {
+    const { clock, log } = this.#context
+    this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
+    const { failures } = this.#retryState
     log.debug('heartbeat-failed', { group: this.groupId, failures, code: error.code })
     if (!error.retriable) {
       log.warn('membership-lost', { group: this.groupId, code: error.code, detail: messageWithCauses(error) })
@@ -172,7 +183,7 @@ export class Membership implements MemberListener {
       this.#listener.onLost()
       if (!isFenced(error)) throw error
     }
-    this.#parts.changes.notify()
-    if (failures > 1) await this.coordinator.pause(failures - 1)
+    this.#context.changes.notify()
+    if (failures > 1) await this.#coordinator.pause(failures - 1)
   }
 }

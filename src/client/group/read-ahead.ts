@@ -1,17 +1,36 @@
-// Limits the unfinished records of one `run`, and throttles the partitions that have their share.
+// Limits the memory of the unfinished records of one `run`, and throttles partitions that exceed their share.
 //
-// They get half of `maxBufferedBytes`. Jobs that a retry delays may stay for hours, so they are counted apart, and the other
-// jobs get half of what they leave. Beyond a quarter of the buffer, the partitions with the most delayed bytes are throttled,
-// and their newest record is evicted. So retries stop no other partition, however many records wait.
-import type { HeldPartition } from './held-partition.ts'
-import type { Holdings } from './holdings.ts'
-import { copyRecord, type Job, recordBytes } from './job.ts'
+// Unfinished records get half of `maxBufferedBytes`. Jobs delayed by a retry may stay for hours, so they are counted separately,
+// and active jobs get half of what remains. Once delayed jobs exceed a quarter of the buffer, the partitions with the most
+// delayed bytes are throttled and their newest record is evicted. So retries never block other partitions.
+
+import type { ConsumerRecord } from '../common/records.ts'
+import { copyBytes } from '../consumer/fetched-batches.ts'
+import type { Assignment } from './assignment.ts'
+import type { Delivery, OwnedPartition } from './held-partition.ts'
+
+/** Approximate memory overhead of a record's objects. */
+const RECORD_OVERHEAD_BYTES = 512
+
+/** A record that `run` has taken and not finished. */
+export interface Job extends Delivery<ConsumerRecord | null> {
+  /** null once evicted: the job keeps its place in the queue, and the record is refetched when the job is due. */
+  value: ConsumerRecord | null
+  /** The key's hash; null if the job is unordered. A hash collision only costs concurrency. */
+  readonly lane: number | null
+  /** The number of the current or next attempt, from 1. */
+  attempt: number
+  /** The size of the job's own copy of the record; 0 if it has none. */
+  bytes: number
+  /** Whether a retry (its own or an earlier record's) has delayed the job. Stays set until the job ends. */
+  isDelayed: boolean
+}
 
 export interface ReadAheadOptions {
   readonly maxBufferedBytes: number
   readonly maxAheadRecords: number
   readonly isConcurrent: boolean
-  /** Not with `causal`: a record that depends on an evicted one would no longer find it unfinished. */
+  /** False with `causal`: a record that depends on an evicted one would no longer see it as unfinished. */
   readonly mayEvict: boolean
 }
 
@@ -19,20 +38,20 @@ export interface ReadAheadOptions {
 interface Delayed {
   count: number
   bytes: number
-  /** No record may be taken after this job until it ends or is released. */
+  /** No later record may be taken until this job ends or is released. */
   barrier: Job | null
 }
 
 export class ReadAhead {
-  readonly #holdings: Holdings
+  readonly #assignment: Pick<Assignment, 'unread' | 'throttle'>
   readonly #options: ReadAheadOptions
   readonly #limitBytes: number
-  readonly #delayed = new Map<HeldPartition, Delayed>()
+  readonly #delayed = new Map<OwnedPartition, Delayed>()
   #activeBytes = 0
   #delayedBytes = 0
 
-  constructor(holdings: Holdings, options: ReadAheadOptions) {
-    this.#holdings = holdings
+  constructor(assignment: Pick<Assignment, 'unread' | 'throttle'>, options: ReadAheadOptions) {
+    this.#assignment = assignment
     this.#options = options
     this.#limitBytes = Math.floor(options.maxBufferedBytes / 2)
   }
@@ -47,74 +66,74 @@ export class ReadAhead {
     return Math.min(this.#limitBytes, activeBytes + this.#delayedBytes)
   }
 
-  get hasRoom(): boolean {
+  get hasSpace(): boolean {
     if (this.#activeBytes === 0 && this.#options.mayEvict) return true
     return this.#activeBytes <= (this.#limitBytes - this.#delayedBytes) / 2
   }
 
-  /** Without concurrency the reader stays at the record, so it needs no copy unless it is delayed. */
+  /** Without concurrency the reader stays at the record, so it is copied only if it gets delayed. */
   add(job: Job): void {
     if (!this.#options.isConcurrent) return
     this.#copy(job)
-    this.updateThrottle(job.held)
+    this.updateThrottle(job.owned)
   }
 
-  /** The job waits for a retry. It may be evicted. */
+  /** Counts the job as waiting for a retry, and evicts its record if delayed jobs use too much memory. */
   delay(job: Job): void {
-    const { held, mark } = job
-    if (job.value === null || mark.status !== 'open') return
+    const { owned, pending } = job
+    if (job.value === null || pending.status !== 'open') return
     const delayed = this.#countAsDelayed(job)
     const isOverLimit = this.#delayedBytes > this.#limitBytes || this.#isOverShare(delayed)
-    // Going back for an older record would repeat the finished ones after it.
-    const isNewest = held.newest === mark && delayed.barrier === null
-    if (isOverLimit && isNewest && this.#options.mayEvict && held.phase === 'reading') {
-      this.#holdings.unread(job)
+    // Only the newest record can be evicted: refetching an older one would repeat the finished records after it.
+    const isNewest = owned.newest === pending && delayed.barrier === null
+    if (isOverLimit && isNewest && this.#options.mayEvict && owned.phase === 'reading') {
+      this.#assignment.unread(job)
       this.#delayedBytes -= job.bytes
       delayed.bytes -= job.bytes
       delayed.barrier = job
       job.bytes = 0
       job.value = null
     }
-    this.updateThrottle(held)
+    this.updateThrottle(owned)
   }
 
-  /** Delays the job, and stops its partition until `release` or the end of the job. */
+  /** Delays the job, and pauses its partition until `release` or the end of the job. */
   block(job: Job): void {
     this.#countAsDelayed(job).barrier = job
-    this.updateThrottle(job.held)
+    this.updateThrottle(job.owned)
   }
 
   release(job: Job): void {
-    const delayed = this.#delayed.get(job.held)
+    const delayed = this.#delayed.get(job.owned)
     if (delayed?.barrier === job) delayed.barrier = null
-    this.updateThrottle(job.held)
+    this.updateThrottle(job.owned)
   }
 
   remove(job: Job): void {
-    const { held, bytes, isDelayed } = job
+    const { owned, bytes, isDelayed } = job
     if (isDelayed) {
-      const delayed = this.#delayed.get(held)!
+      const delayed = this.#delayed.get(owned)!
       this.#delayedBytes -= bytes
       delayed.bytes -= bytes
-      if (--delayed.count === 0) this.#delayed.delete(held)
+      if (--delayed.count === 0) this.#delayed.delete(owned)
       this.release(job)
     } else {
       this.#activeBytes -= bytes
-      if (held.isThrottled) this.updateThrottle(held)
+      if (owned.isThrottled) this.updateThrottle(owned)
     }
   }
 
-  updateThrottle(held: HeldPartition): void {
+  updateThrottle(owned: OwnedPartition): void {
     const { isConcurrent, maxAheadRecords } = this.#options
-    const delayed = this.#delayed.get(held)
-    const isHeldUp =
+    const delayed = this.#delayed.get(owned)
+    const isDelayed =
       delayed !== undefined && (!isConcurrent || delayed.barrier !== null || this.#isOverShare(delayed))
-    // It resumes only at half of the limit, because the reader opens its batch anew after each stop.
-    const isTooFar = held.isThrottled
-      ? held.aheadCount > maxAheadRecords / 2
-      : held.aheadCount >= maxAheadRecords
-    const isThrottled = isHeldUp || (isConcurrent && isTooFar)
-    if (isThrottled !== held.isThrottled) this.#holdings.throttle(held, isThrottled)
+    // Resume only at half of the limit, because the reader must reopen its batch after each pause.
+    const isTooFar = owned.isThrottled
+      ? owned.aheadCount > maxAheadRecords / 2
+      : owned.aheadCount >= maxAheadRecords
+    const isThrottled = isDelayed || (isConcurrent && isTooFar)
+    if (isThrottled !== owned.isThrottled) this.#assignment.throttle(owned, isThrottled)
   }
 
   #isOverShare({ bytes }: Delayed): boolean {
@@ -123,7 +142,7 @@ export class ReadAhead {
   }
 
   #countAsDelayed(job: Job): Delayed {
-    const delayed = this.#delayed.get(job.held) ?? { count: 0, bytes: 0, barrier: null }
+    const delayed = this.#delayed.get(job.owned) ?? { count: 0, bytes: 0, barrier: null }
     if (job.isDelayed) return delayed
     if (job.bytes === 0) this.#copy(job)
     job.isDelayed = true
@@ -131,7 +150,7 @@ export class ReadAhead {
     this.#delayedBytes += job.bytes
     delayed.bytes += job.bytes
     delayed.count++
-    this.#delayed.set(job.held, delayed)
+    this.#delayed.set(job.owned, delayed)
     return delayed
   }
 
@@ -140,4 +159,20 @@ export class ReadAhead {
     job.bytes = recordBytes(job.value)
     this.#activeBytes += job.bytes
   }
+}
+
+/** Copies the bytes, so that a slow record does not keep its whole fetch response in memory. */
+function copyRecord(record: ConsumerRecord): ConsumerRecord {
+  const headers = record.headers.map(({ key, value }) => ({ key, value: copyNullable(value) }))
+  return { ...record, key: copyNullable(record.key), value: copyNullable(record.value), headers }
+}
+
+const copyNullable = (bytes: Uint8Array | null): Uint8Array | null => bytes && copyBytes(bytes)
+
+function recordBytes({ key, value, headers }: ConsumerRecord): number {
+  const headersBytes = headers.reduce(
+    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
+    0,
+  )
+  return RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0) + headersBytes
 }

@@ -41,9 +41,9 @@ export async function verifyMarks(
     readonly deadlineMs: number
   },
 ): Promise<TopicView> {
-  const { marks, mismatched: doubted, name, deadlineMs } = check
+  const { marks, mismatched, name, deadlineMs } = check
   const rejectedBy = (known: TopicView): readonly Mark[] =>
-    doubted.filter((mark) => mismatchReason(mark, known) !== null)
+    mismatched.filter((mark) => mismatchReason(mark, known) !== null)
   let { topic } = await calls.topic(name, deadlineMs)
   const ahead = rejectedBy(topic).find((mark) => mark.topic.topicId === topic.topicId)
   if (ahead !== undefined) {

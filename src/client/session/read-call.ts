@@ -41,13 +41,13 @@ export class ReadCall {
   }
 
   async run(): Promise<ReadResponse> {
-    const { readMetadata: known, options } = this.#call
+    const { readMetadata, options } = this.#call
     const { readFrom } = options
     const target = await this.#target()
     const waitEndMs = Math.min(this.#nowMs() + options.maxWaitMs, this.#deadlineMs)
     if (readFrom === 'leader') return this.#fromLeader(waitEndMs)
     if (typeof readFrom === 'number') return this.#fromReplica(readFrom, waitEndMs)
-    const replica = known.choose(target.topic, target.partition, readFrom)
+    const replica = readMetadata.choose(target.topic, target.partition, readFrom)
     if (replica === null) return this.#fromLeader(this.#deadlineMs)
     try {
       return await this.#fromReplica(replica.brokerId, waitEndMs)
@@ -56,7 +56,7 @@ export class ReadCall {
       if (isTokenError(error)) throw error
       const response = await this.#fromLeader(this.#deadlineMs)
       // Avoid the replica only after the leader succeeded; otherwise one bad request would divert all other reads.
-      if (error.code !== 'SERVER_BUSY') known.avoid(replica)
+      if (error.code !== 'SERVER_BUSY') readMetadata.avoid(replica)
       return response
     }
   }
@@ -147,9 +147,9 @@ export class ReadCall {
 
   /** Resolves the topic and partition. The cache may be stale, so the arguments are rejected only on fresh metadata. */
   async #target(): Promise<Target> {
-    const { context, readMetadata: known, options, marks } = this.#call
+    const { context, readMetadata, options, marks } = this.#call
     const { topic: name } = options
-    const cached = await known.topic(name, this.#deadlineMs)
+    const cached = await readMetadata.topic(name, this.#deadlineMs)
     const mismatched = mismatchedMarks(marks, cached, context.metadata.view.clusterId!)
     const guess = this.#partitionIn(cached)
     if (typeof guess === 'number' && mismatched.length === 0) return { topic: cached, partition: guess }
@@ -179,9 +179,9 @@ export class ReadCall {
   }
 
   #backOff(): Promise<void> {
-    const { context, readMetadata: known } = this.#call
+    const { context, readMetadata } = this.#call
     const pauseMs = retryPauseMs(++this.#failures, context.settings, context.environment.random)
-    return known.sleep(Math.min(pauseMs, this.#deadlineMs - this.#nowMs()))
+    return readMetadata.sleep(Math.min(pauseMs, this.#deadlineMs - this.#nowMs()))
   }
 
   /** Treats the last part of the timeout as expired: a request started then would time out and hide the real error. */

@@ -42,8 +42,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     item: 'CHK-6, CHK-8',
     edit: {
       file: 'src/client/consumer/consumer-batch.ts',
-      text: 'while (cursor.offset < this.#rest.firstOffset)',
-      replacement: 'while (cursor.offset < this.#rest.firstOffset || cursor.offset % 1_000 === 999)',
+      text: 'while (cursor.offset < this.#slice.firstOffset)',
+      replacement: 'while (cursor.offset < this.#slice.firstOffset || cursor.offset % 1_000 === 999)',
     },
     killer: { kind: 'simulation', expected: /CHK-|LIVENESS/ },
   },

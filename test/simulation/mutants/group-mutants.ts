@@ -8,9 +8,9 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-12',
     edit: {
       file: 'src/client/group/held-partition.ts',
-      text: 'this.wanted = processed',
+      text: 'this.commitTarget = processed',
       replacement:
-        'this.wanted = { ...processed, offset: Math.max(this.committed?.offset ?? 0, processed.offset - 1) }',
+        'this.commitTarget = { ...processed, offset: Math.max(this.committed?.offset ?? 0, processed.offset - 1) }',
     },
     killer: { kind: 'simulation', expected: /TXN-12/ },
   },
@@ -20,7 +20,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-12',
     edit: {
       file: 'src/client/group/held-partition.ts',
-      text: 'this.#marks[0] ?? this.state.position',
+      text: 'this.#pending[0] ?? this.state.position',
       replacement: 'this.state.position',
     },
     killer: { kind: 'simulation', expected: /AT-LEAST-ONCE/ },
@@ -64,9 +64,9 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'a seek from a concurrent handler drops the unfinished records before its target',
     item: 'TXN-12',
     edit: {
-      file: 'src/client/group/holdings.ts',
-      text: "if (!this.isConcurrent || held.phase === 'starting') {",
-      replacement: "if (held.phase !== 'gone') {",
+      file: 'src/client/group/assignment.ts',
+      text: "if (!this.#isConcurrent || owned.phase === 'assigning') {",
+      replacement: "if (owned.phase !== 'released') {",
     },
     killer: { kind: 'simulation', expected: /AT-LEAST-ONCE/ },
   },

@@ -1,28 +1,31 @@
-// Follows the topics of one consumer in the metadata: which are missing, and which partitions are newer than the consumer.
+// Tracks a consumer's topics in the metadata: which are missing, and which partitions were created after the consumer started.
 import type { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
-import type { ConsumerParts } from './consumer-parts.ts'
+import type { GroupContext } from './group-context.ts'
 import type { AssignedPartition } from './held-partition.ts'
 
-export class TopicWatch {
-  readonly #parts: ConsumerParts
+export class TopicWatcher {
+  readonly #context: GroupContext
   readonly #onChanged: () => void
   readonly #present = new Map<string, TopicView>()
   readonly #missing = new Map<string, VltavaError>()
   /** Each topic as the consumer first saw it; null if it was missing. */
-  readonly #first = new Map<string, { readonly topicId: TopicId; readonly partitionsCount: number } | null>()
+  readonly #firstSeen = new Map<
+    string,
+    { readonly topicId: TopicId; readonly partitionsCount: number } | null
+  >()
   #stopListening: (() => void) | null = null
 
-  /** @param onChanged called when a topic has come, gone or grown. */
-  constructor(parts: ConsumerParts, onChanged: () => void) {
-    this.#parts = parts
+  /** @param onChanged called when a topic appears, disappears or gains partitions. */
+  constructor(context: GroupContext, onChanged: () => void) {
+    this.#context = context
     this.#onChanged = onChanged
   }
 
   /** Whether every topic is known to exist or to be missing. */
   get isComplete(): boolean {
-    return this.#present.size + this.#missing.size === this.#parts.options.topics.length
+    return this.#present.size + this.#missing.size === this.#context.options.topics.length
   }
 
   /** The error of a missing topic; null while none is missing. */
@@ -37,38 +40,41 @@ export class TopicWatch {
     )
   }
 
-  /** Whether the partition was made after the consumer began. Then all its records are news, whatever `from` says. */
+  /** Whether the partition was created after the consumer started. It is then read from its beginning, regardless of `from`. */
   isNew({ topic, topicId, partition }: AssignedPartition): boolean {
-    const first = this.#first.get(topic)
+    const first = this.#firstSeen.get(topic)
     return first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
   }
 
-  /** Brokers announce no deletion, and a member without partitions fetches nothing that could fail. */
-  doubt(topics: readonly string[]): void {
-    if (topics.some((topic) => this.#present.has(topic))) this.#parts.context.metadata.requestRefresh()
+  /**
+   * Rechecks topics that the coordinator reports as missing. Brokers do not announce deletions, and an idle member would not
+   * notice.
+   */
+  recheck(topics: readonly string[]): void {
+    if (topics.some((topic) => this.#present.has(topic))) this.#context.client.metadata.requestRefresh()
   }
 
   start(): void {
-    const { context, options } = this.#parts
-    for (const topic of options.topics) context.metadata.join(topic)
-    this.#stopListening = context.metadata.onUpdate(() => this.#look())
-    this.#look()
+    const { client, options } = this.#context
+    for (const topic of options.topics) client.metadata.join(topic)
+    this.#stopListening = client.metadata.onUpdate(() => this.#check())
+    this.#check()
   }
 
   close(): void {
     if (this.#stopListening === null) return
-    const { context, options } = this.#parts
+    const { client, options } = this.#context
     this.#stopListening()
-    for (const topic of options.topics) context.metadata.leave(topic)
+    for (const topic of options.topics) client.metadata.leave(topic)
   }
 
-  #look(): void {
-    const { context, options, changes, fail } = this.#parts
-    // `waitForTopics` waits for a topic, not for the right to read it.
-    const refusal = options.topics
-      .map((name) => context.metadata.view.unknownTopic(name)?.error)
+  #check(): void {
+    const { client, options, changes, fail } = this.#context
+    // `waitForTopics` waits for a topic to exist, not for permission to read it.
+    const denied = options.topics
+      .map((name) => client.metadata.view.unknownTopic(name)?.error)
       .find((error) => error?.code === 'TOPIC_AUTHORIZATION_FAILED')
-    const failure = refusal ?? context.metadata.bootstrapFailure
+    const failure = denied ?? client.metadata.bootstrapFailure
     if (failure !== null) {
       fail(failure)
       return
@@ -80,12 +86,14 @@ export class TopicWatch {
 
   /** @returns whether the topic has changed. */
   #update(name: string): boolean {
-    const { metadata, environment } = this.#parts.context
+    const { client, clock } = this.#context
+    const { metadata } = client
     const topic = metadata.view.topic(name)
     if (topic !== null) {
       const before = this.#present.get(name)
       const { topicId, partitions } = topic
-      if (!this.#first.has(name)) this.#first.set(name, { topicId, partitionsCount: partitions.length })
+      if (!this.#firstSeen.has(name))
+        this.#firstSeen.set(name, { topicId, partitionsCount: partitions.length })
       this.#present.set(name, topic)
       this.#missing.delete(name)
       return before?.topicId !== topicId || before.partitions.length !== partitions.length
@@ -93,8 +101,8 @@ export class TopicWatch {
     metadata.requestRefresh()
     const unknown = metadata.view.unknownTopic(name)
     if (unknown === null || this.#missing.has(name)) return false
-    if (!this.#first.has(name)) this.#first.set(name, null)
-    const nowMs = environment.clock.monotonicMs()
+    if (!this.#firstSeen.has(name)) this.#firstSeen.set(name, null)
+    const nowMs = clock.monotonicMs()
     const error = unknownTopicError(name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
     if (error === null) return false
     this.#present.delete(name)

@@ -1,0 +1,46 @@
+// Divides a consumer's buffer among its topics, so that a busy or slowly consumed topic cannot starve the others. Pure.
+//
+// Each topic has an equal share. A fetch has only one byte limit for all of its topics, so a busy topic can receive bytes that
+// were meant for a quiet one. Such borrowing stops when the topics above their share hold half of the buffer, and the other
+// topics divide the rest equally.
+
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
+
+/** A snapshot of the buffer. Its methods identify a topic by the bytes that the topic has buffered. */
+export class BufferShares {
+  readonly usedBytes: number
+  readonly #equalBytes: number
+  readonly #reducedBytes: number
+  readonly #freeBytes: number
+  readonly #lendableBytes: number
+
+  /** @param bufferedBytes one entry per topic. */
+  constructor(maxBytes: number, bufferedBytes: readonly number[]) {
+    this.usedBytes = sum(bufferedBytes)
+    this.#equalBytes = Math.floor(maxBytes / bufferedBytes.length)
+    const above = bufferedBytes.filter((bytes) => bytes > this.#equalBytes)
+    this.#reducedBytes = Math.floor((maxBytes - sum(above)) / (bufferedBytes.length - above.length))
+    this.#freeBytes = maxBytes - this.usedBytes
+    this.#lendableBytes = Math.floor(maxBytes / 2) - sum(above)
+  }
+
+  /** The most that a topic may buffer now. */
+  limitBytes(ownBytes: number): number {
+    const shareBytes = ownBytes > this.#equalBytes ? this.#equalBytes : this.#reducedBytes
+    return Math.min(shareBytes, this.#equalBytes, this.#freeBytes + ownBytes)
+  }
+
+  isFull(ownBytes: number): boolean {
+    return ownBytes >= this.limitBytes(ownBytes)
+  }
+
+  /**
+   * The byte limit of one fetch; 0 or less if none may be sent.
+   * @param allowedBytes for each topic of the fetch, the bytes that fit into its share.
+   */
+  fetchBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
+    if (allowedBytes.length === 0) return 0
+    const pooledBytes = Math.min(sum(allowedBytes), this.#lendableBytes - inFlightBytes)
+    return Math.min(Math.max(Math.min(...allowedBytes), pooledBytes), this.#freeBytes - inFlightBytes)
+  }
+}

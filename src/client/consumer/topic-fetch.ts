@@ -1,0 +1,252 @@
+// The per-topic half of the Fetcher: plans the topic's requests, looks up start offsets, and applies each partition's part of
+// a fetch response to the subscription.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId, TopicId } from '../../model/ids.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { errorOfWire } from '../../protocol/error-schema.ts'
+import type { fetch } from '../../protocol/fetch.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import { querySpecOf, startOffsetOf } from '../cluster/start-position.ts'
+import { type TokenTopic, tokenTopic } from '../common/token.ts'
+import type { Marks } from '../reads/marks.ts'
+import type { FetchOptions } from './consumer-options.ts'
+import { type BrokerPlan, type FetchPlan, planFetches } from './fetch-plan.ts'
+import { type FetchedFrame, readFetchedBatches } from './fetched-batches.ts'
+import { isCurrent, type PendingRequest } from './leader-session.ts'
+import { PartitionErrors, retriableIfCorrupt } from './partition-errors.ts'
+import type { PartitionState } from './partition-state.ts'
+import { PausedRecords } from './paused-records.ts'
+import { ReplicaLagWatch } from './replica-lag-watch.ts'
+import { SubscriptionState } from './subscription-state.ts'
+import { TokenGate } from './token-gate.ts'
+
+/** How a consumer binds a topic name to a topic and its partitions. An error that a method throws is fatal. */
+export interface TopicResolver {
+  readonly name: string
+  /** null until the topic has been found. */
+  readonly topicId: TopicId | null
+  /** Whether partitions that are added to the topic will be consumed too. */
+  readonly readsAllPartitions: boolean
+  /** @returns the topic's metadata; null while the topic cannot be fetched. */
+  lookup(nowMs: number): TopicView | null
+  /** Called before each plan. Absent if the consumer assigns the partitions itself. */
+  addPartitions?(topic: TopicView, subscription: SubscriptionState): void
+}
+
+export interface TopicFetchOptions {
+  readonly context: ClientContext
+  readonly options: FetchOptions
+  readonly marks: Marks
+  readonly resolver: TopicResolver
+  readonly onProgress: () => void
+  readonly onFatal: (error: VltavaError) => void
+}
+
+export class TopicFetch {
+  readonly name: string
+  readonly readsAllPartitions: boolean
+  readonly subscription: SubscriptionState = new SubscriptionState(new Map())
+  readonly #options: TopicFetchOptions
+  readonly #errors: PartitionErrors
+  readonly #gate: TokenGate
+  readonly #paused = new PausedRecords()
+  #lagWatch: ReplicaLagWatch | null = null
+  /** The metadata of the latest plan; null if there was none. */
+  #view: TopicView | null = null
+  #brokersCount = 0
+  #tokenTopic: TokenTopic | null = null
+  #hasFailed = false
+
+  constructor(topicOptions: TopicFetchOptions) {
+    const { context, options, marks, resolver, onProgress } = topicOptions
+    this.name = resolver.name
+    this.readsAllPartitions = resolver.readsAllPartitions
+    this.#options = topicOptions
+    this.#errors = new PartitionErrors(context, { ...options, topic: this.name }, this.subscription)
+    this.#gate = new TokenGate({
+      context,
+      marks,
+      onFailed: (pending, error) => this.requestFailed(pending, error),
+      onRejected: (state, error) =>
+        state === null ? this.#fail(error) : this.#errors.leaderFailed(state, error),
+      onProgress,
+    })
+    context.metadata.join(this.name)
+  }
+
+  get topicId(): TopicId | null {
+    return this.#options.resolver.topicId
+  }
+
+  /** The topic's identity in tokens; null until its metadata has arrived. */
+  get tokenTopic(): TokenTopic | null {
+    return this.#tokenTopic
+  }
+
+  get isFetchable(): boolean {
+    return this.#view !== null
+  }
+
+  /** How many brokers the topic is fetched from. */
+  get brokersCount(): number {
+    return this.#brokersCount
+  }
+
+  /** @returns the requests that are due; null while the topic cannot be fetched. */
+  plan(nowMs: number): Pick<FetchPlan, 'byBroker' | 'dueMs'> | null {
+    this.#view = this.#resolve(nowMs)
+    const topic = this.#view
+    if (topic === null) return null
+    const { context, options } = this.#options
+    const { metadata, environment, settings } = context
+    const { readFrom } = options
+    if (readFrom !== 'leader') this.#lagWatch ??= new ReplicaLagWatch(context, this.name, this.subscription)
+    const plan = planFetches(
+      this.subscription.partitions(),
+      { view: metadata.view, topic, nowMs, readFrom, rack: settings.rack, random: environment.random },
+      (state) => !this.#gate.isOpen(state, topic),
+    )
+    this.#brokersCount = plan.brokersCount
+    if (plan.lacksReplica) metadata.requestRefresh()
+    let { dueMs } = plan
+    for (const state of plan.leaderless) {
+      const { retry } = state.fetch
+      const detail = `Partition ${state.partition} of topic "${this.name}" has no leader at the moment.`
+      retry.tried(topic.partitions[state.partition]?.leaderEpoch ?? retry.triedEpoch)
+      this.#errors.leaderFailed(state, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+      dueMs = Math.min(dueMs, retry.notBeforeMs)
+    }
+    for (const state of plan.outdated) {
+      this.#errors.leaderOutdated(state, topic.partitions[state.partition]!.leaderEpoch)
+      dueMs = Math.min(dueMs, state.fetch.retry.notBeforeMs)
+    }
+    return { byBroker: plan.byBroker, dueMs }
+  }
+
+  /** Sends the plan's offset lookups and token checks. @returns the partitions to fetch. */
+  prepare({ broker, locate, confirm, fetch: due }: BrokerPlan): readonly PartitionState[] {
+    if (locate.length > 0) this.#locate(broker.brokerId, locate)
+    for (const state of confirm) this.#gate.wait(this.begin(state, broker.brokerId), broker, this.#view!)
+    if (!this.#options.options.causal) return due
+    return due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBuffered)
+  }
+
+  /** Marks a request for the partition as in flight to this broker. */
+  begin(state: PartitionState, brokerId: NodeId): PendingRequest {
+    const { leader, leaderEpoch } = this.#view!.partitions[state.partition]!
+    const request = { brokerId, leaderEpoch, fromReplica: brokerId !== leader }
+    state.fetch.begin(request)
+    return { state, request }
+  }
+
+  /** Validates and buffers one partition's batches. @returns false if the partition got an error instead. */
+  handleResponse(
+    pending: PendingRequest,
+    response: ResponseOf<typeof fetch>['partitions'][number],
+    { batches, frame }: { readonly batches: Uint8Array; readonly frame: FetchedFrame },
+  ): boolean {
+    const { state, request } = pending
+    const { brokerId, leaderEpoch, fromReplica } = request
+    const { diverging, logStartOffset } = response
+    const { cpu, log } = this.#options.context.environment
+    // Only the leader's response may reset the position: a follower's log may begin and end elsewhere (REP-34).
+    if (response.error !== null) {
+      const error = retriableIfCorrupt(errorOfWire(response.error))
+      if (error.code !== 'OFFSET_OUT_OF_RANGE' || fromReplica) this.requestFailed(pending, error)
+      else this.#errors.outOfRange(state, { error, logStartOffset })
+      return false
+    }
+    if (diverging !== null) {
+      const detail = `Broker ${brokerId} holds leader epoch ${diverging.epoch} up to offset ${diverging.endOffset} only.`
+      if (fromReplica) this.requestFailed(pending, new VltavaError('LOG_TRUNCATED', detail))
+      else this.#errors.diverged(state, diverging)
+      return false
+    }
+    try {
+      const { fetchOffset } = state.position
+      this.subscription.received(state, readFetchedBatches(batches, { fetchOffset, leaderEpoch, frame, cpu }))
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      this.requestFailed(pending, thrown)
+      return false
+    }
+    if (fromReplica && batches.length > 0 && state.source.servedBy(brokerId))
+      log.debug('consume-from-replica', { topic: this.name, partition: state.partition, brokerId })
+    state.fetch.succeeded(response.highWatermark)
+    return true
+  }
+
+  requestFailed({ state, request }: PendingRequest, error: VltavaError): void {
+    if (request.fromReplica) this.#errors.replicaFailed(state, request.brokerId, error)
+    else this.#errors.leaderFailed(state, error)
+  }
+
+  /** Counts a failed connection attempt as an error of the partitions that were waiting for it. */
+  dialFailed(brokerId: NodeId, error: VltavaError): void {
+    const topic = this.#options.context.metadata.view.topic(this.name)
+    for (const state of this.subscription.partitions()) {
+      const view = topic?.partitions[state.partition]
+      const isWaiting = state.phase !== 'failed' && state.fetch.inFlight === null
+      if (view === undefined || state.source.brokerId !== brokerId || !isWaiting) continue
+      state.fetch.retry.tried(view.leaderEpoch)
+      if (view.leader === brokerId) this.#errors.leaderFailed(state, error)
+      else this.#errors.replicaFailed(state, brokerId, error)
+    }
+  }
+
+  /** Call when the topic's share of the buffer is too full for a fetch. @returns when to check again. */
+  evictPaused(nowMs: number): number {
+    return this.#paused.evict(this.subscription, nowMs)
+  }
+
+  close(): void {
+    this.#lagWatch?.close()
+    this.#options.context.metadata.leave(this.name)
+  }
+
+  #resolve(nowMs: number): TopicView | null {
+    if (this.#hasFailed) return null
+    const { context, resolver } = this.#options
+    const { metadata } = context
+    try {
+      const topic = resolver.lookup(nowMs)
+      if (topic === null) return null
+      metadata.refreshIfOld(topic, nowMs)
+      if (!this.#gate.isValidFor(topic)) return null
+      this.#tokenTopic ??= tokenTopic(metadata.view.clusterId!, topic)
+      resolver.addPartitions?.(topic, this.subscription)
+      return topic
+    } catch (thrown) {
+      this.#fail(toVltavaError(thrown))
+      return null
+    }
+  }
+
+  /** Looks up the start offsets of these partitions at their leader. */
+  #locate(brokerId: NodeId, states: readonly PartitionState[]): void {
+    const { context, onProgress } = this.#options
+    const requests = states.map((state) => this.begin(state, brokerId))
+    const queries = new Map(
+      states.map(({ partition, position }) => [partition, querySpecOf(position.start!)!]),
+    )
+    context.calls.offsets({ view: context.metadata.view, topic: this.#view! }, queries).then((results) => {
+      for (const { state } of requests.filter(isCurrent)) {
+        state.fetch.end()
+        const result = results.get(state.partition)!
+        if (result instanceof VltavaError) this.#errors.leaderFailed(state, retriableIfCorrupt(result))
+        else this.subscription.located(state, startOffsetOf(state.position.start!, result))
+      }
+      onProgress()
+    }, throwUncaught)
+  }
+
+  #fail(error: VltavaError): void {
+    this.#hasFailed = true
+    this.#options.onFatal(error)
+  }
+}
+
+export function throwUncaught(error: unknown): never {
+  throw error
+}

@@ -1,0 +1,366 @@
+// The partitions that a GroupConsumer owns. Keeps the Fetcher in step with them, turns their records into deliveries, and
+// implements seek and pause.
+import type { Timer } from '../../base/clock.ts'
+import type { EpochPosition } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { StartPosition } from '../cluster/start-position.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import type { Mark, TokenTopic } from '../common/token.ts'
+import { ConsumerBatch } from '../consumer/consumer-batch.ts'
+import { Fetcher } from '../consumer/fetcher.ts'
+import { Reader } from '../consumer/reader.ts'
+import type { SubscriptionState } from '../consumer/subscription-state.ts'
+import type { TopicFetch } from '../consumer/topic-fetch.ts'
+import { Marks } from '../reads/marks.ts'
+import type { GroupContext } from './group-context.ts'
+import {
+  type AssignedPartition,
+  assignedKey,
+  type Delivery,
+  OwnedPartition,
+  type TopicPartition,
+} from './held-partition.ts'
+
+/**
+ * How long records are delivered before yielding to the event loop. A handler that never waits for I/O would otherwise work
+ * through the whole buffer, and the member would miss its heartbeats.
+ */
+const TIME_SLICE_MS = 20
+
+/** The memory of the unfinished records of `run`, which shares `maxBufferedBytes` with the fetcher. */
+interface ReadAheadMemory {
+  readonly reservedBytes: number
+  readonly bytes: number
+}
+
+interface OwnedTopic {
+  readonly fetch: TopicFetch
+  readonly partitions: Map<PartitionIndex, OwnedPartition>
+}
+
+export class Assignment {
+  readonly #context: GroupContext
+  readonly #onProgress: () => void
+  readonly #fetcher: Fetcher
+  readonly #reader: Reader
+  readonly #topics = new Map<string, OwnedTopic>()
+  /** Kept for `tokenOf`, because a handler may outlive its partition. */
+  readonly #formerTopics = new Map<string, TokenTopic | null>()
+  readonly #inFlight = new Set<Delivery>()
+  /** Whether the latest `run` processes several records of a partition at once. Its handlers may outlive it. */
+  #isConcurrent = false
+  #readAhead: ReadAheadMemory | null = null
+  #revision = 0
+  #sequence = 0
+  #pausesAll = false
+  /** The exceptions to `#pausesAll`, as `topic/partition`, so that a pause survives a rebalance. */
+  readonly #exceptions = new Set<string>()
+  #timeSlice: { readonly endMs: number; readonly timer: Timer } | null = null
+
+  /**
+   * @param session the marks of the session that created the consumer.
+   * @param onProgress called when a processed offset may have moved.
+   */
+  constructor(context: GroupContext, session: Marks | null, onProgress: () => void) {
+    const { client, options, changes, fail } = context
+    this.#context = context
+    this.#onProgress = () => {
+      onProgress()
+      changes.notify()
+    }
+    this.#fetcher = new Fetcher({
+      context: client,
+      options,
+      marks: (session ?? new Marks()).addToken(options.after),
+      hasDynamicAssignment: true,
+      reservedBytes: () => this.#readAhead?.reservedBytes ?? 0,
+      onProgress: this.#onProgress,
+      onFatal: fail,
+    })
+    this.#reader = new Reader(this.#fetcher, {
+      context: client,
+      options,
+      session,
+      onDue: () => changes.notify(),
+    })
+  }
+
+  /** The deliveries that the application is processing, oldest first. They may outlive their partitions. */
+  get inFlight(): ReadonlySet<Delivery> {
+    return this.#inFlight
+  }
+
+  /** Changes whenever a seek or a rebalance drops deliveries. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  get bufferedBytes(): number {
+    return this.#fetcher.bufferShares().usedBytes + (this.#readAhead?.bytes ?? 0)
+  }
+
+  /** Whether buffered records are ready to be taken. */
+  get hasRecords(): boolean {
+    return this.#reader.hasRecords
+  }
+
+  get unmetDependencies(): number {
+    return this.#reader.unmetDependencies
+  }
+
+  /** Sorted by topic, then by partition. */
+  partitions(): readonly OwnedPartition[] {
+    return [...this.#topics.keys()]
+      .toSorted()
+      .flatMap((name) =>
+        [...this.#topics.get(name)!.partitions.values()].toSorted((a, b) => a.partition - b.partition),
+      )
+  }
+
+  find({ topic, partition }: TopicPartition): OwnedPartition | null {
+    return this.#topics.get(topic)?.partitions.get(partition) ?? null
+  }
+
+  findByMark({ topic, partition }: Mark): OwnedPartition | null {
+    for (const { fetch, partitions } of this.#topics.values())
+      if (fetch.topicId === topic.topicId) return partitions.get(partition) ?? null
+    return null
+  }
+
+  tokenTopic(topic: string): TokenTopic | null {
+    return this.#topics.get(topic)?.fetch.tokenTopic ?? this.#formerTopics.get(topic) ?? null
+  }
+
+  /** Adds a partition, paused until `activate`. All partitions of an earlier topic with this name must have been released. */
+  add(assigned: AssignedPartition, start: StartPosition, committed: EpochPosition | null): OwnedPartition {
+    const { topic, partition } = assigned
+    const { fetch, partitions } = this.#topics.get(topic) ?? this.#addTopic(assigned)
+    const state = fetch.subscription.add(partition, start)
+    const owned = new OwnedPartition(assigned, state, committed)
+    partitions.set(partition, owned)
+    state.isPaused = true
+    this.#fetcher.wake()
+    return owned
+  }
+
+  activate(owned: OwnedPartition): void {
+    if (owned.phase === 'assigning') owned.phase = 'reading'
+    this.#updatePause(owned)
+  }
+
+  /** Stops taking the partition's records. Those in flight may still finish. */
+  beginRevoke(owned: OwnedPartition): void {
+    owned.beginRevoke()
+    this.#revision++
+    this.#updatePause(owned)
+  }
+
+  /** Removes the partition, and aborts the signals of its running handlers. */
+  release(owned: OwnedPartition): void {
+    if (owned.phase === 'released') return
+    const { topic, partition, state } = owned
+    const { fetch, partitions } = this.#topics.get(topic)!
+    fetch.subscription.remove(state)
+    partitions.delete(partition)
+    this.#reader.forget(state)
+    if (partitions.size === 0) {
+      this.#fetcher.removeTopic(fetch)
+      this.#formerTopics.set(topic, this.tokenTopic(topic))
+      this.#topics.delete(topic)
+    }
+    this.#fetcher.wake()
+    owned.release()
+    this.#revision++
+    for (const delivery of this.#inFlight) if (delivery.owned === owned) delivery.pending.abort?.abort()
+    this.#context.changes.notify()
+  }
+
+  /** Call when a loop or `run` starts. */
+  beginReading(isConcurrent: boolean, readAhead: ReadAheadMemory | null): void {
+    this.#isConcurrent = isConcurrent
+    this.#readAhead = readAhead
+  }
+
+  /** Rewinds each partition to its oldest unfinished record, for the next loop or `run`. */
+  endReading(): void {
+    this.#readAhead = null
+    this.#reader.putBack()
+    for (const owned of this.partitions()) {
+      if (owned.oldestUnfinished !== null) this.#move(owned, owned.processed!, 0)
+      if (owned.isThrottled) this.throttle(owned, false)
+    }
+  }
+
+  /** False once the time slice is used up; a change notification follows after the event loop has run. */
+  mayStart(nowMs: number): boolean {
+    return this.#timeSlice === null || nowMs < this.#timeSlice.endMs
+  }
+
+  /** @throws VltavaError of a failed partition */
+  takeRecord(): Delivery<ConsumerRecord> | null {
+    for (let record = this.#reader.pollRecord(); record !== null; record = this.#reader.pollRecord()) {
+      const owned = this.find(record)!
+      const seek = owned.deferredSeek
+      if (seek !== null && record.offset >= seek.fromOffset) {
+        owned.deferredSeek = null
+        if (record.offset < seek.target.offset) {
+          this.#move(owned, seek.target, record.offset)
+          continue
+        }
+      }
+      return owned.begin(record, record, this.#sequence++)
+    }
+    return null
+  }
+
+  /** @throws VltavaError of a failed partition */
+  takeBatch(): Delivery<ConsumerBatch> | null {
+    const batch = this.#reader.pollBatch()
+    if (batch === null) return null
+    const owned = this.find(batch)!
+    // A batch is delivered whole, so it cannot omit the records that an earlier `run` wanted to skip.
+    owned.deferredSeek = null
+    return owned.begin(batch, ConsumerBatch.startOf(batch), this.#sequence++)
+  }
+
+  /** Call when the application receives the delivery. */
+  start(delivery: Delivery, nowMs: number): void {
+    const { clock, changes } = this.#context
+    const { owned, pending } = delivery
+    pending.startedAtMs = nowMs
+    owned.highestStarted = Math.max(owned.highestStarted, pending.offset)
+    this.#inFlight.add(delivery)
+    if (this.#timeSlice !== null) return
+    const timer = clock.afterPendingIo(() => {
+      this.#timeSlice = null
+      changes.notify()
+    })
+    this.#timeSlice = { endMs: nowMs + TIME_SLICE_MS, timer }
+  }
+
+  /** Call when the application has finished or abandoned the delivery. */
+  settle(delivery: Delivery, isProcessed: boolean): void {
+    const { owned, pending } = delivery
+    this.#inFlight.delete(delivery)
+    if (isProcessed) owned.finish(pending)
+    else owned.abandon(pending)
+    this.#onProgress()
+  }
+
+  /** Whether any of these partitions has a running or queued delivery. */
+  isBusy(partitions: ReadonlySet<OwnedPartition>): boolean {
+    for (const { owned } of this.#inFlight) if (partitions.has(owned)) return true
+    return [...partitions].some((owned) => owned.hasOpenDeliveries)
+  }
+
+  /** Drops a partition's newest delivery, whose record is then refetched. */
+  unread({ owned, pending }: Delivery): void {
+    this.#move(owned, pending, pending.offset)
+  }
+
+  /**
+   * A handler that seeks cannot know which earlier records are unfinished, or which ones another handler has just rewound to.
+   * So with concurrency, a seek skips nothing before the caller's own record. Unless the call names that record, any running
+   * handler may be the caller.
+   * @param recordOffset the offset of the record that was passed to `seek`; null if only a partition was passed.
+   */
+  seek(owned: OwnedPartition, target: EpochPosition, recordOffset: Offset | null): void {
+    owned.deferredSeek = null
+    if (!this.#isConcurrent || owned.phase === 'assigning') {
+      this.#move(owned, target, 0)
+      return
+    }
+    // An entry from `endOffsets` has an offset too, but is not a delivered record.
+    const named = recordOffset !== null && recordOffset <= owned.highestStarted ? recordOffset : null
+    const callerOffset = named ?? this.#highestInFlight(owned)
+    const keepBelow = Math.min(target.offset, Math.max(callerOffset, owned.lastStartedOffset + 1))
+    if (named !== null && named < target.offset) owned.skip(named)
+    if (owned.fetchError !== null || owned.readOffset >= Math.min(callerOffset, target.offset))
+      this.#move(owned, target, keepBelow)
+    else if (target.offset > callerOffset) owned.deferredSeek = { fromOffset: callerOffset, target }
+    // Otherwise an earlier seek went further back, and the reader will pass the target anyway.
+  }
+
+  isPaused({ topic, partition }: TopicPartition): boolean {
+    return this.#pausesAll !== this.#exceptions.has(`${topic}/${partition}`)
+  }
+
+  /** @param partitions null: all partitions, including those assigned later. */
+  setPaused(partitions: readonly TopicPartition[] | null, isPaused: boolean): void {
+    if (partitions === null) {
+      this.#pausesAll = isPaused
+      this.#exceptions.clear()
+    }
+    for (const { topic, partition } of partitions ?? []) {
+      if (isPaused === this.#pausesAll) this.#exceptions.delete(`${topic}/${partition}`)
+      else this.#exceptions.add(`${topic}/${partition}`)
+    }
+    for (const owned of this.partitions()) this.#updatePause(owned)
+  }
+
+  throttle(owned: OwnedPartition, isThrottled: boolean): void {
+    owned.isThrottled = isThrottled
+    this.#updatePause(owned)
+  }
+
+  close(): void {
+    this.#timeSlice?.timer.cancel()
+    this.#reader.close()
+  }
+
+  #addTopic({ topic: name, topicId }: AssignedPartition): OwnedTopic {
+    const { metadata } = this.#context.client
+    const fetch = this.#fetcher.addTopic({
+      name,
+      topicId,
+      readsAllPartitions: this.#context.options.group === null,
+      // A deleted or re-created topic is only skipped here; the next rebalance releases its partitions.
+      lookup: () => {
+        const topic = metadata.view.topic(name)
+        if (topic?.topicId === topicId) return topic
+        metadata.requestRefresh()
+        return null
+      },
+    })
+    const added = { fetch, partitions: new Map() }
+    this.#topics.set(name, added)
+    return added
+  }
+
+  #subscription({ topic }: OwnedPartition): SubscriptionState {
+    return this.#topics.get(topic)!.fetch.subscription
+  }
+
+  /** Moves the reader, and drops the deliveries at and after `keepBelow`. */
+  #move(owned: OwnedPartition, target: EpochPosition, keepBelow: Offset): void {
+    owned.dropFrom(keepBelow)
+    this.#subscription(owned).seek(owned.state, target)
+    this.#fetcher.wake()
+    this.#revision++
+    this.#onProgress()
+  }
+
+  /** Includes handlers that started before the partition was lost and assigned again. */
+  #highestInFlight(partition: OwnedPartition): Offset {
+    const key = assignedKey(partition)
+    let highest = partition.failedOffset
+    for (const { owned, pending } of this.#inFlight)
+      if (assignedKey(owned) === key) highest = Math.max(highest, pending.offset)
+    return highest
+  }
+
+  /** The fetcher sees a partition as paused during a rebalance, a user's `pause`, or backpressure from `run`. */
+  #updatePause(owned: OwnedPartition): void {
+    if (owned.phase === 'released') return
+    const { state } = owned
+    const isStopped = owned.phase !== 'reading' || this.isPaused(owned)
+    state.isThrottled = owned.isThrottled && !isStopped
+    state.isPaused = isStopped || owned.isThrottled
+    this.#fetcher.wake()
+    // Its buffered records could block the other partitions. If all are paused, none needs the space.
+    const areAllPaused = this.#pausesAll && this.#exceptions.size === 0
+    if (isStopped && !areAllPaused && state.position.hasBuffered && state.failure === null)
+      this.#subscription(owned).dropFetched(state)
+    this.#context.changes.notify()
+  }
+}

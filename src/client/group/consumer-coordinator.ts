@@ -1,0 +1,238 @@
+// The control plane of a GroupConsumer. It wires group membership, rebalancing and offset commits together, starts them on
+// first use, and shuts them down in order. Without a group, it assigns all partitions of the topics to the consumer.
+import type { Timer } from '../../base/clock.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { closedError } from '../common/options.ts'
+import type { Assignment } from './assignment.ts'
+import type { GroupContext } from './group-context.ts'
+import { type GroupConsumerHealth, groupHealth } from './group-health.ts'
+import type { Delivery } from './held-partition.ts'
+import { isFenced, Membership } from './membership.ts'
+import { notOwnedError, OffsetCommitter } from './offset-committer.ts'
+import { Rebalancer, rebalanceMaxMs } from './rebalancer.ts'
+import { StartOffsets } from './start-offsets.ts'
+import { TopicWatcher } from './topic-watcher.ts'
+
+export class ConsumerCoordinator {
+  readonly #context: GroupContext
+  readonly #assignment: Assignment
+  readonly #topicWatcher: TopicWatcher
+  readonly #rebalancer: Rebalancer
+  /** This and the next two are null without a group. */
+  readonly #membership: Membership | null
+  readonly #committer: OffsetCommitter | null
+  readonly #startOffsets: StartOffsets | null
+  readonly #onClosed: () => void
+  #isStarted = false
+  #hasJoined = false
+  #isReading = false
+  #unreadSinceMs = 0
+  #stallTimer: Timer | null = null
+  #fatal: VltavaError | null = null
+  #closing: Promise<void> | null = null
+  #hasClosed = false
+
+  constructor(context: GroupContext, assignment: Assignment, onClosed: () => void) {
+    const { group } = context.options
+    this.#context = context
+    this.#assignment = assignment
+    this.#onClosed = onClosed
+    const topicWatcher = new TopicWatcher(context, () => {
+      if (group === null && topicWatcher.isComplete) this.#rebalancer.assign(topicWatcher.partitions())
+    })
+    const membership = group === null ? null : this.#createMembership(group)
+    const committer = membership && new OffsetCommitter(context, membership, assignment)
+    const startOffsets = membership && new StartOffsets(context, membership, topicWatcher)
+    this.#topicWatcher = topicWatcher
+    this.#membership = membership
+    this.#committer = committer
+    this.#startOffsets = startOffsets
+    this.#rebalancer = new Rebalancer(context, {
+      assignment,
+      topicWatcher,
+      membership,
+      committer,
+      startOffsets,
+    })
+  }
+
+  get isClosing(): boolean {
+    return this.#closing !== null
+  }
+
+  /** Handlers and callbacks may use the consumer while it closes. @throws VltavaError once it has closed. */
+  checkUsable(): void {
+    if (this.#hasClosed) throw this.#fatal ?? closedError('consumer')
+  }
+
+  /** @throws VltavaError INVALID_ARGUMENT if a loop or `run` is already reading. */
+  beginReading(): void {
+    if (this.#isReading) {
+      const detail =
+        'The consumer is being read already; leave that loop or run first, or make another consumer.'
+      throw new VltavaError('INVALID_ARGUMENT', detail)
+    }
+    this.#isReading = true
+    this.#start()
+  }
+
+  endReading(): void {
+    this.#isReading = false
+    this.#unreadSinceMs = this.#context.clock.monotonicMs()
+  }
+
+  /**
+   * Whether a loop or `run` must end. That is only after the final commit, so that the program can exit right after it.
+   * @throws VltavaError that the loop or `run` must throw.
+   */
+  hasEnded(): boolean {
+    if (this.#hasClosed && this.#fatal !== null) throw this.#fatal
+    if (this.isClosing) return this.#hasClosed
+    const { options, clock } = this.#context
+    const { missing } = this.#topicWatcher
+    if (missing !== null && !options.waitForTopics) throw missing
+    // A member waits out any outage, but a consumer that has never joined is more likely misconfigured.
+    const retry = this.#hasJoined ? null : (this.#membership?.retryState ?? null)
+    if (retry !== null && clock.monotonicMs() - retry.sinceMs >= options.requestTimeoutMs) throw retry.error
+    return false
+  }
+
+  /** Waits for the assignment, and until the position of each owned partition is known. @throws VltavaError */
+  async awaitPositions(): Promise<void> {
+    const { client, options, changes } = this.#context
+    this.#start()
+    const areKnown = (): boolean => {
+      if (this.hasEnded()) throw closedError('consumer')
+      const unknown = this.#assignment.partitions().find(({ processed }) => processed === null)
+      if (unknown?.fetchError) throw unknown.fetchError
+      // A rebalance may be waiting for the very handler or callback that makes this call.
+      const { isSettled, isInCallback } = this.#rebalancer
+      const isAssigned = isSettled || isInCallback || this.#assignment.inFlight.size > 0
+      return isAssigned && this.#topicWatcher.isComplete && unknown === undefined
+    }
+    if (await changes.until(areKnown, options.requestTimeoutMs)) return
+    const detail = `The partitions and their positions were not found within ${options.requestTimeoutMs} ms.`
+    throw (
+      this.health().lastError ??
+      client.metadata.lastFailure ??
+      new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
+    )
+  }
+
+  /** Like `awaitPositions`, but also commits the initial offsets of topics whose partitions have no owner yet. */
+  async ready(): Promise<void> {
+    const { client, options, clock } = this.#context
+    const deadlineMs = client.calls.deadlineMs(options.requestTimeoutMs)
+    for (let failures = 1; ; failures++) {
+      await this.awaitPositions()
+      if (this.isClosing) throw this.#fatal ?? closedError('consumer')
+      if (this.#startOffsets === null || options.from === 'beginning') return
+      try {
+        await this.#startOffsets.resolve(this.#topicWatcher.partitions())
+        return
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        if (!(error.retriable || isFenced(error)) || clock.monotonicMs() >= deadlineMs) throw error
+        await this.#membership!.backOff(failures)
+      }
+    }
+  }
+
+  scheduleAutoCommit(): void {
+    this.#committer?.scheduleAutoCommit()
+  }
+
+  /** Requires a group. @param current the delivery of a running loop body; outside of callbacks it counts as processed. */
+  commit(current: Delivery | null): Promise<void> {
+    this.checkUsable()
+    if (current !== null && !this.#rebalancer.isInCallback) {
+      const { owned, pending } = current
+      if (owned.isRevoked || owned.phase === 'released') throw notOwnedError(owned)
+      owned.finish(pending)
+    }
+    return this.#committer!.commit(this.#assignment.partitions(), this.#context.options.requestTimeoutMs)
+  }
+
+  /** The commit at the end of `run`; undefined without a group. Never rejects. */
+  commitFinal(): Promise<void> | undefined {
+    return this.#committer?.commitFinal(
+      this.#assignment.partitions().filter(({ phase }) => phase === 'reading'),
+    )
+  }
+
+  health(): GroupConsumerHealth {
+    const [retryState = null] = [this.#membership, this.#committer, this.#rebalancer]
+      .flatMap((component) => component?.retryState ?? [])
+      .toSorted((a, b) => a.sinceMs - b.sinceMs)
+    return groupHealth(this.#context, this.#assignment, {
+      isOpen: !this.isClosing,
+      fatal: this.#fatal,
+      missingTopicError: this.#topicWatcher.missing,
+      memberId: this.#membership?.memberId ?? null,
+      memberEpoch: this.#membership?.memberEpoch ?? 0,
+      retryState,
+      unreadSinceMs: this.#isReading ? null : this.#unreadSinceMs,
+    })
+  }
+
+  /** Never rejects. */
+  close(): Promise<void> {
+    this.beginClosing()
+    return this.#closing!
+  }
+
+  beginClosing(): void {
+    this.#closing ??= this.#close()
+  }
+
+  fail(thrown: unknown): void {
+    this.#fatal ??= toVltavaError(thrown)
+    this.beginClosing()
+  }
+
+  #createMembership(groupId: string): Membership {
+    return new Membership(this.#context, groupId, {
+      rebalanceTimeoutMs: rebalanceMaxMs(this.#context.options.revokeTimeoutMs),
+      owned: () => this.#rebalancer.owned(),
+      onAssignment: (partitions, missingTopics) => {
+        this.#hasJoined = true
+        this.#topicWatcher.recheck(missingTopics)
+        this.#rebalancer.assign(partitions)
+      },
+      onLost: () => this.#rebalancer.lose(),
+    })
+  }
+
+  #start(): void {
+    if (this.#isStarted || this.isClosing) return
+    this.#isStarted = true
+    this.#unreadSinceMs = this.#context.clock.monotonicMs()
+    this.#watchStalls()
+    this.#membership?.start()
+    this.#topicWatcher.start()
+  }
+
+  #watchStalls(): void {
+    const { options, clock, log } = this.#context
+    this.#stallTimer = clock.setTimer(options.problemAfterMs, () => {
+      this.#watchStalls()
+      const { stalled } = this.health()
+      if (stalled === null) return
+      const { reason, detail, record } = stalled
+      log.warn('consumer-stalled', { group: options.group, ...record, reason, detail })
+      options.onStalled?.(stalled)
+    })
+  }
+
+  async #close(): Promise<void> {
+    this.#stallTimer?.cancel()
+    await this.#rebalancer.close()
+    this.#assignment.close()
+    this.#topicWatcher.close()
+    this.#committer?.close()
+    await this.#membership?.leave()
+    this.#hasClosed = true
+    this.#context.changes.notify()
+    this.#onClosed()
+  }
+}

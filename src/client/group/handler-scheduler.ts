@@ -1,0 +1,129 @@
+// Implements one call of `run`: starts up to `concurrency` handlers on jobs from the JobQueue, and drains after a failure.
+
+import type { Assignment } from './assignment.ts'
+import type { GroupContext } from './group-context.ts'
+import { type Failure, HandlerInvoker, type Outcome } from './handler-invoker.ts'
+import { JobQueue } from './job-queue.ts'
+import { type Job, ReadAhead } from './read-ahead.ts'
+import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
+
+export interface HandlerSchedulerOptions extends ResolvedRunOptions {
+  readonly handler: RecordHandler
+  /** Whether the consumer has finished closing. @throws the error that ends `run`. */
+  readonly hasEnded: () => boolean
+}
+
+export class HandlerScheduler {
+  readonly #context: GroupContext
+  readonly #assignment: Assignment
+  readonly #readAhead: ReadAhead
+  readonly #options: HandlerSchedulerOptions
+  readonly #invoker: HandlerInvoker
+  readonly #queue: JobQueue
+  #runningCount = 0
+  /** The lowest-offset failure in the partition that failed first. */
+  #failure: Failure | null = null
+  #hasFinished = false
+
+  constructor(context: GroupContext, assignment: Assignment, options: HandlerSchedulerOptions) {
+    const { maxBufferedBytes, causal } = context.options
+    const { handler, retry, concurrency, maxAheadRecords } = options
+    const isConcurrent = concurrency > 1
+    this.#context = context
+    this.#assignment = assignment
+    this.#options = options
+    this.#invoker = new HandlerInvoker(context, handler, retry)
+    this.#readAhead = new ReadAhead(assignment, {
+      maxBufferedBytes,
+      maxAheadRecords,
+      isConcurrent,
+      mayEvict: !causal,
+    })
+    this.#queue = new JobQueue(context, assignment, { readAhead: this.#readAhead, isConcurrent })
+  }
+
+  /** Resolves when the consumer has closed. After an error it waits for the running handlers, then rejects. */
+  async run(): Promise<void> {
+    const { changes } = this.#context
+    const { concurrency, retry, hasEnded } = this.#options
+    this.#assignment.beginReading(concurrency > 1, this.#readAhead)
+    try {
+      if (retry.deadLetterTopic !== null) await changes.unless(hasEnded, this.#invoker.checkDeadLetterTopic())
+      while (!hasEnded() && this.#failure === null) {
+        // Subscribe first, because a handler can notify synchronously.
+        const changed = changes.next()
+        this.#startHandlers()
+        await changed
+      }
+    } finally {
+      await this.#finish()
+    }
+    if (this.#failure === null) return
+    this.#failure.owned.failedOffset = this.#failure.pending.offset
+    throw this.#invoker.toRunError(this.#failure)
+  }
+
+  /**
+   * Records before a failed one are still processed, so that the position reaches it and skipping it loses nothing else. They may
+   * start only in the first half of `revokeTimeoutMs`, which leaves them time to finish.
+   */
+  async #finish(): Promise<void> {
+    const { options, clock, changes } = this.#context
+    const lastStartMs = clock.monotonicMs() + options.revokeTimeoutMs / 2
+    this.#invoker.stop()
+    this.#queue.drain()
+    await changes.until(() => {
+      const mayStart =
+        this.#failure !== null &&
+        this.#failure.owned.phase !== 'released' &&
+        clock.monotonicMs() < lastStartMs
+      if (mayStart) this.#startHandlers()
+      return (
+        !(mayStart && this.#queue.hasDue) &&
+        [...this.#assignment.inFlight].every(({ owned }) => owned.phase === 'released')
+      )
+    }, options.revokeTimeoutMs)
+    this.#hasFinished = true
+    this.#assignment.endReading()
+    await this.#invoker.close()
+  }
+
+  #startHandlers(): void {
+    const { clock } = this.#context
+    for (;;) {
+      // On every iteration, because the handler that just started may have called `seek`.
+      this.#queue.removeObsolete()
+      if (this.#runningCount >= this.#options.concurrency) return
+      const nowMs = clock.monotonicMs()
+      const job = this.#assignment.mayStart(nowMs) ? this.#queue.next() : null
+      if (job === null) return
+      if (this.#failure === null || isBefore(job, this.#failure)) this.#start(job, nowMs)
+      else this.#queue.end(job, false)
+    }
+  }
+
+  #start(job: Job, nowMs: number): void {
+    const { fail } = this.#context
+    this.#runningCount++
+    if (job.pending.startedAtMs === null) this.#assignment.start(job, nowMs)
+    this.#invoker.invoke(job, job.value!).then((outcome) => this.#settle(job, outcome), fail)
+  }
+
+  #settle(job: Job, outcome: Outcome): void {
+    this.#runningCount--
+    if (this.#hasFinished) {
+      // Bypass the queue, which must not throttle the partitions of the next `run`.
+      this.#assignment.settle(job, false)
+    } else if (outcome === 'retry') {
+      this.#queue.retry(job, this.#invoker.backoffMs(job.attempt))
+    } else {
+      const hasFailed = typeof outcome === 'object' && job.pending.status === 'open'
+      if (hasFailed && (this.#failure === null || isBefore(job, this.#failure))) this.#failure = outcome
+      this.#queue.end(job, outcome === 'processed')
+    }
+  }
+}
+
+function isBefore({ owned, pending }: Job, failure: Failure): boolean {
+  return owned === failure.owned && pending.offset < failure.pending.offset
+}

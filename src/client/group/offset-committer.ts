@@ -1,0 +1,219 @@
+// Commits a member's processed offsets. Only one commit is in flight at a time, and each attempt carries the latest offsets, so a
+// retry cannot move an offset backwards (TXN-15).
+
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import type { Timer } from '../../base/clock.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Connection } from '../../net/connection.ts'
+import { errorOfWire } from '../../protocol/error-schema.ts'
+import { commitPositions } from '../../protocol/groups/positions.ts'
+import type { Assignment } from './assignment.ts'
+import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
+import {
+  describePartition,
+  type OwnedPartition,
+  type TopicPosition,
+  toTopicPartition,
+} from './held-partition.ts'
+import { isFenced, type Membership } from './membership.ts'
+
+/** Timeout of a partition's final commit: longer than a failover, yet short enough for a shutdown. */
+export const FINAL_COMMIT_MS = 10_000
+
+/**
+ * Above the default `offsets.commit.timeout.ms`, so that the coordinator's own error arrives. Heartbeats detect a frozen
+ * coordinator.
+ */
+const COMMIT_TIMEOUT_MS = 8_000
+
+interface Outcome {
+  readonly owned: OwnedPartition
+  readonly position: EpochPosition
+  readonly error: VltavaError | null
+}
+
+const isUncommitted = ({ hasUncommitted }: OwnedPartition): boolean => hasUncommitted
+
+export class OffsetCommitter {
+  readonly #context: GroupContext
+  readonly #membership: Membership
+  readonly #assignment: Pick<Assignment, 'partitions'>
+  #timer: Timer | null = null
+  /** Sequence numbers of the latest requested commit and of the latest one that got a response. */
+  #requestedSequence = 0
+  #completedSequence = 0
+  #retryState: RetryState | null = null
+  #isClosed = false
+
+  constructor(context: GroupContext, membership: Membership, assignment: Pick<Assignment, 'partitions'>) {
+    this.#context = context
+    this.#membership = membership
+    this.#assignment = assignment
+  }
+
+  get retryState(): RetryState | null {
+    return this.#retryState
+  }
+
+  /** Call when a processed offset may have moved. */
+  scheduleAutoCommit(): void {
+    const { options, clock } = this.#context
+    if (this.#timer !== null || !options.autoCommit || this.#isClosed) return
+    this.#timer = clock.setTimer(options.autoCommitIntervalMs, () => {
+      this.#timer = null
+      // Skip partitions in a callback: `onAssigned` may still seek, and `onRevoked` may still fail.
+      this.#request(this.#assignment.partitions().filter(({ phase }) => phase === 'reading'))
+    })
+  }
+
+  /**
+   * Commits the currently processed offsets.
+   * @throws VltavaError the coordinator's rejection; on timeout the latest error, while retries continue in the background.
+   */
+  async commit(partitions: readonly OwnedPartition[], timeoutMs: number): Promise<void> {
+    await this.#awaitCommit(this.#request(partitions), timeoutMs)
+  }
+
+  /** The automatic commit when partitions are revoked or `run` ends. Never rejects: a failure only repeats records. */
+  async commitFinal(partitions: readonly OwnedPartition[]): Promise<void> {
+    const { options, log } = this.#context
+    try {
+      // Without `autoCommit`, only wait for a commit that the user did not await.
+      if (options.autoCommit) await this.commit(partitions, FINAL_COMMIT_MS)
+      else await this.#awaitCommit(partitions.filter(isUncommitted), FINAL_COMMIT_MS)
+    } catch (thrown) {
+      log.warn('last-commit-failed', {
+        group: options.group,
+        detail: messageWithCauses(toVltavaError(thrown)),
+      })
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  /** @returns the partitions that need a commit. */
+  #request(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
+    for (const owned of partitions) owned.targetProcessed()
+    const uncommitted = partitions.filter(isUncommitted)
+    if (uncommitted.length === 0) return uncommitted
+    const isIdle = this.#completedSequence === this.#requestedSequence
+    this.#requestedSequence++
+    if (isIdle) this.#run().catch(this.#context.fail)
+    return uncommitted
+  }
+
+  /** Waits for the response to the latest requested commit. */
+  async #awaitCommit(uncommitted: readonly OwnedPartition[], timeoutMs: number): Promise<void> {
+    if (uncommitted.length === 0) return
+    const sequence = this.#requestedSequence
+    const isDone = (): boolean =>
+      this.#completedSequence >= sequence || uncommitted.every(({ phase }) => phase === 'released')
+    if (!(await this.#context.changes.until(isDone, timeoutMs))) {
+      const detail = `The coordinator of group "${this.#membership.groupId}" did not answer the commit within ${timeoutMs} ms.`
+      const cause = this.#retryState?.error ?? new VltavaError('REQUEST_TIMED_OUT')
+      throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause, definite: false })
+    }
+    for (const owned of uncommitted) {
+      if (owned.commitError !== null) throw owned.commitError
+      if (owned.phase === 'released' && owned.hasUncommitted) throw notOwnedError(owned)
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { clock, log, changes } = this.#context
+    const membership = this.#membership
+    while (this.#completedSequence < this.#requestedSequence && !this.#isClosed) {
+      const sequence = this.#requestedSequence
+      try {
+        this.#applyOutcomes(await membership.request((connection) => this.#send(connection)))
+        this.#retryState = null
+        this.#completedSequence = sequence
+        changes.notify()
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
+        log.debug('commit-retry', {
+          group: membership.groupId,
+          failures: this.#retryState.failures,
+          code: error.code,
+        })
+        await membership.backOff(this.#retryState.failures)
+      }
+    }
+  }
+
+  /** Reads the offsets and the member epoch synchronously with sending them. @throws VltavaError if it is retriable */
+  async #send(connection: Connection): Promise<readonly Outcome[]> {
+    const { groupId, memberId, memberEpoch } = this.#membership
+    const due = this.#assignment
+      .partitions()
+      .filter(isUncommitted)
+      .map((owned) => ({ owned, position: owned.commitTarget! }))
+    if (due.length === 0) return []
+    const positions = due.map(({ owned, position: { offset, leaderEpoch } }) => {
+      const { topicId, partition } = owned
+      return { topicId, partition, offset, leaderEpoch, rewind: owned.commitSent(offset) }
+    })
+    try {
+      const request = { groupId, member: { memberId, memberEpoch }, initial: false, positions }
+      const { body } = await connection.request(commitPositions, request, { timeoutMs: COMMIT_TIMEOUT_MS })
+      if (body.positions.length !== due.length) {
+        const detail = `The answer is about ${body.positions.length} positions, not ${due.length}.`
+        throw new VltavaError('PROTOCOL_VIOLATION', detail)
+      }
+      return body.positions.map(({ error }, i) => ({
+        ...due[i]!,
+        error: error === null ? null : errorOfWire(error),
+      }))
+    } catch (thrown) {
+      const error = toVltavaError(thrown)
+      if (error.retriable) throw error
+      return due.map((one) => ({ ...one, error }))
+    }
+  }
+
+  /** @throws VltavaError if a partition got a retriable error. */
+  #applyOutcomes(outcomes: readonly Outcome[]): void {
+    const committed: TopicPosition[] = []
+    let retriable: VltavaError | null = null
+    for (const { owned, position, error } of outcomes) {
+      if (error === null) {
+        owned.commitSucceeded(position)
+        committed.push({ ...toTopicPartition(owned), ...position })
+      } else if (error.retriable && error.code !== 'UNKNOWN_TOPIC_ID') {
+        retriable = error
+      } else {
+        this.#handleRejection(owned, error)
+      }
+    }
+    const { onCommitted } = this.#context.options
+    // In a microtask, so that an error in the callback is uncaught.
+    if (onCommitted !== null && committed.length > 0) queueMicrotask(() => onCommitted(committed))
+    if (retriable !== null) throw retriable
+  }
+
+  #handleRejection(owned: OwnedPartition, error: VltavaError): void {
+    const { log } = this.#context
+    const { groupId: group } = this.#membership
+    const isReassigned = isFenced(error) || error.code === 'STALE_MEMBER_EPOCH'
+    if (owned.commitError === null)
+      log.warn('commit-refused', {
+        group,
+        ...toTopicPartition(owned),
+        code: error.code,
+        detail: error.message,
+      })
+    owned.commitError = isReassigned ? notOwnedError(owned) : error
+    if (isReassigned) this.#membership.heartbeatNow()
+  }
+}
+
+export function notOwnedError(owned: OwnedPartition): VltavaError {
+  const detail = `This consumer no longer holds ${describePartition(owned)}. Its next owner repeats the records since the last commit.`
+  // An earlier attempt of this commit may have succeeded.
+  return new VltavaError('STALE_MEMBER_EPOCH', detail, { definite: false })
+}

@@ -1,0 +1,68 @@
+// Implements one `for await` loop over a GroupConsumer. A record counts as processed when the loop requests the next (TXN-12).
+import type { Reading } from '../consumer/reader.ts'
+import type { Assignment } from './assignment.ts'
+import type { GroupContext } from './group-context.ts'
+import type { Delivery } from './held-partition.ts'
+
+export interface PollLoopOptions<T> {
+  readonly take: () => Delivery<T> | null
+  /** Whether the consumer has finished closing. @throws the error that ends the loop. */
+  readonly hasEnded: () => boolean
+  readonly onEnded: () => void
+}
+
+export class PollLoop<T> implements Reading<T> {
+  readonly #context: GroupContext
+  readonly #assignment: Assignment
+  readonly #options: PollLoopOptions<T>
+  #current: Delivery<T> | null = null
+  /** An error caught in `ready`, which must not throw; `next` rethrows it. */
+  #failure: { readonly error: unknown } | null = null
+
+  constructor(context: GroupContext, assignment: Assignment, options: PollLoopOptions<T>) {
+    this.#context = context
+    this.#assignment = assignment
+    this.#options = options
+    assignment.beginReading(false, null)
+  }
+
+  /** The delivery that the loop body is processing; null while the loop waits. */
+  get current(): Delivery<T> | null {
+    return this.#current
+  }
+
+  ready(): T | null {
+    const { clock } = this.#context
+    this.#settle(true)
+    const nowMs = clock.monotonicMs()
+    try {
+      if (this.#failure !== null || this.#options.hasEnded() || !this.#assignment.mayStart(nowMs)) return null
+      this.#current = this.#options.take()
+    } catch (error) {
+      this.#failure = { error }
+    }
+    if (this.#current === null) return null
+    this.#assignment.start(this.#current, nowMs)
+    return this.#current.value
+  }
+
+  async next(): Promise<T | null> {
+    for (;;) {
+      const value = this.ready()
+      if (this.#failure !== null) throw this.#failure.error
+      if (value !== null || this.#options.hasEnded()) return value
+      await this.#context.changes.next()
+    }
+  }
+
+  onEnd(): void {
+    this.#settle(false)
+    this.#assignment.endReading()
+    this.#options.onEnded()
+  }
+
+  #settle(isProcessed: boolean): void {
+    if (this.#current !== null) this.#assignment.settle(this.#current, isProcessed)
+    this.#current = null
+  }
+}

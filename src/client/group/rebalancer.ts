@@ -1,0 +1,220 @@
+// Reconciles the owned partitions with the target assignment, one step at a time so that `onAssigned` and `onRevoked` never
+// overlap. Partitions that stay assigned are consumed throughout.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { PartitionKey } from '../../model/ids.ts'
+import type { Assignment } from './assignment.ts'
+import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
+import {
+  type AssignedPartition,
+  assignedKey,
+  type OwnedPartition,
+  toTopicPartition,
+} from './held-partition.ts'
+import { isFenced, type Membership } from './membership.ts'
+import { FINAL_COMMIT_MS, type OffsetCommitter } from './offset-committer.ts'
+import type { StartOffsets } from './start-offsets.ts'
+import type { TopicWatcher } from './topic-watcher.ts'
+
+export interface RebalancerOptions {
+  readonly assignment: Assignment
+  readonly topicWatcher: Pick<TopicWatcher, 'isNew'>
+  /** This and the next two are null without a group. */
+  readonly membership: Pick<Membership, 'heartbeatNow' | 'backOff'> | null
+  readonly committer: Pick<OffsetCommitter, 'commitFinal'> | null
+  readonly startOffsets: StartOffsets | null
+}
+
+/** The longest time to release a partition: a step in progress, then its own, each with handlers, callback and commit. */
+export function rebalanceMaxMs(revokeTimeoutMs: number): number {
+  return 2 * (2 * revokeTimeoutMs + FINAL_COMMIT_MS) + FINAL_COMMIT_MS
+}
+
+export class Rebalancer {
+  readonly #context: GroupContext
+  readonly #options: RebalancerOptions
+  /** Replaced, never mutated, on each change; null before the first assignment and after the membership is lost. */
+  #target: ReadonlyMap<PartitionKey, AssignedPartition> | null = null
+  /** Lost partitions that have not been passed to `onRevoked` yet. */
+  readonly #lost = new Set<OwnedPartition>()
+  #running: Promise<void> | null = null
+  #retryState: RetryState | null = null
+  /** Includes callbacks that have timed out but are still running. */
+  #runningCallbacks = 0
+  #isClosing = false
+
+  constructor(context: GroupContext, options: RebalancerOptions) {
+    this.#options = options
+    this.#context = context
+  }
+
+  /** Whether the owned partitions equal the target assignment. */
+  get isSettled(): boolean {
+    return this.#target !== null && this.#running === null
+  }
+
+  /** Whether `onAssigned` or `onRevoked` is running. */
+  get isInCallback(): boolean {
+    return this.#runningCallbacks > 0
+  }
+
+  get retryState(): RetryState | null {
+    return this.#retryState
+  }
+
+  owned(): readonly AssignedPartition[] {
+    const { assignment } = this.#options
+    return [...(this.#target?.values() ?? []), ...assignment.partitions()]
+  }
+
+  assign(partitions: readonly AssignedPartition[]): void {
+    const { assignment, membership } = this.#options
+    const before = this.#target
+    if (before?.size === partitions.length && partitions.every((one) => before.has(assignedKey(one)))) return
+    this.#target = new Map(partitions.map((one) => [assignedKey(one), one]))
+    this.#wake()
+    // A partition that was never acquired can be reported as released at once.
+    const isFree = (one: AssignedPartition): boolean =>
+      !this.#target!.has(assignedKey(one)) && assignment.find(one) === null
+    if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()
+  }
+
+  /** Drops all partitions at once, without a commit: other members may already own them. */
+  lose(): void {
+    const { assignment } = this.#options
+    this.#target = null
+    for (const owned of assignment.partitions()) {
+      if (!owned.isRevoked) this.#lost.add(owned)
+      assignment.release(owned)
+    }
+    this.#wake()
+  }
+
+  /** Releases all partitions. Never rejects. */
+  async close(): Promise<void> {
+    this.#isClosing = true
+    this.#wake()
+    await this.#running
+  }
+
+  #wake(): void {
+    const { changes, fail } = this.#context
+    const { assignment } = this.#options
+    for (const owned of assignment.partitions()) {
+      if (this.#isClosing || this.#target?.has(assignedKey(owned)) !== true) assignment.beginRevoke(owned)
+    }
+    this.#running ??= Promise.resolve()
+      .then(() => this.#run())
+      .catch(fail)
+    changes.notify()
+  }
+
+  async #run(): Promise<void> {
+    for (let step = this.#nextStep(); step !== null; step = this.#nextStep()) await step
+    this.#running = null
+    this.#retryState = null
+    this.#context.changes.notify()
+  }
+
+  #nextStep(): Promise<unknown> | null {
+    const { assignment } = this.#options
+    if (this.#lost.size > 0) {
+      const lost = [...this.#lost]
+      this.#lost.clear()
+      return this.#notifyRevoked(lost, true)
+    }
+    const revoking = assignment.partitions().filter(({ phase }) => phase === 'revoking')
+    if (revoking.length > 0) return this.#release(revoking)
+    const added = [...(this.#target?.values() ?? [])].filter((one) => assignment.find(one) === null)
+    return added.length === 0 || this.#isClosing ? null : this.#acquire(added)
+  }
+
+  async #release(partitions: readonly OwnedPartition[]): Promise<void> {
+    const { options, log, changes } = this.#context
+    const { assignment, membership, committer } = this.#options
+    const revoking = new Set(partitions)
+    const isLost = (): boolean => partitions[0]!.phase === 'released'
+    if (!(await changes.until(() => isLost() || !assignment.isBusy(revoking), options.revokeTimeoutMs)))
+      log.warn('work-abandoned', { group: options.group, revokeTimeoutMs: options.revokeTimeoutMs })
+    if (isLost()) return
+    // Records that finish after `onRevoked` has started must not be committed.
+    for (const owned of partitions) owned.revoke()
+    if (await this.#notifyRevoked(partitions, false)) await committer?.commitFinal(partitions)
+    for (const owned of partitions) assignment.release(owned)
+    if (!this.#isClosing) membership?.heartbeatNow()
+  }
+
+  async #acquire(partitions: readonly AssignedPartition[]): Promise<void> {
+    const { options, log, fail } = this.#context
+    const { assignment, topicWatcher, membership } = this.#options
+    const target = this.#target
+    // If the target changes, another member may have owned a partition since its committed offset was read.
+    const isOutdated = (): boolean => this.#target !== target || this.#isClosing
+    const committed =
+      membership === null
+        ? new Map<PartitionKey, EpochPosition>()
+        : await this.#resolveOffsets(partitions, isOutdated)
+    if (committed === null || isOutdated()) return
+    const added = partitions.map((one) => {
+      const offset = committed.get(assignedKey(one)) ?? null
+      const start = membership !== null || topicWatcher.isNew(one) ? 'beginning' : options.from
+      return assignment.add(one, offset ?? start, offset)
+    })
+    log.info('partitions-assigned', { group: options.group, count: added.length })
+    if (!(await this.#runCallback('onAssigned', () => options.onAssigned?.(added.map(toTopicPartition))))) {
+      const detail = `onAssigned did not return within ${options.revokeTimeoutMs} ms. Shorten it, or raise revokeTimeoutMs.`
+      fail(new VltavaError('HANDLER_FAILED', detail))
+    }
+    for (const owned of added) assignment.activate(owned)
+  }
+
+  /** Makes one attempt, and backs off if it fails. @returns null if it failed or is outdated. */
+  async #resolveOffsets(
+    partitions: readonly AssignedPartition[],
+    isOutdated: () => boolean,
+  ): Promise<ReadonlyMap<PartitionKey, EpochPosition> | null> {
+    const { clock, changes, fail } = this.#context
+    const { membership, startOffsets } = this.#options
+    const attempt = startOffsets!.resolve(partitions).catch(async (thrown: unknown) => {
+      if (isOutdated()) return null
+      const error = toVltavaError(thrown)
+      this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
+      if (isFenced(error)) membership!.heartbeatNow()
+      else if (!error.retriable) fail(error)
+      await membership!.backOff(this.#retryState.failures)
+      return null
+    })
+    return await changes.unless(isOutdated, attempt)
+  }
+
+  #notifyRevoked(partitions: readonly OwnedPartition[], isLost: boolean): Promise<boolean> {
+    const { options, log } = this.#context
+    log.info('partitions-revoked', {
+      group: options.group,
+      count: partitions.length,
+      isLost,
+    })
+    return this.#runCallback('onRevoked', () =>
+      options.onRevoked?.(partitions.map(toTopicPartition), { isLost }),
+    )
+  }
+
+  /** @returns whether the callback returned in time. An error that it throws is fatal. */
+  async #runCallback(name: string, callback: () => unknown): Promise<boolean> {
+    const { options, clock, log, fail } = this.#context
+    let hasReturned = false
+    const call = async (): Promise<void> => {
+      await callback()
+      hasReturned = true
+    }
+    const failed = (cause: unknown): void =>
+      fail(new VltavaError('HANDLER_FAILED', `${name} threw: ${toVltavaError(cause).message}`, { cause }))
+    this.#runningCallbacks++
+    const calling = call()
+      .catch(failed)
+      .finally(() => this.#runningCallbacks--)
+    await settledWithin(clock, [calling], options.revokeTimeoutMs)
+    if (!hasReturned) log.warn('callback-failed', { group: options.group, callback: name })
+    return hasReturned
+  }
+}

@@ -1,0 +1,140 @@
+// Finds where newly assigned partitions start: fetches the committed offsets, and commits initial ones for a topic that has none.
+// That commit precedes the first read, because a successor that looked up "the end" again would skip the records in between.
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import { type EpochPosition, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
+import { errorOfWire } from '../../protocol/error-schema.ts'
+import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
+import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
+import { COORDINATOR_ATTEMPT_MS } from '../cluster/coordinator.ts'
+import { querySpecOf, type StartPosition, startOffsetOf } from '../cluster/start-position.ts'
+import type { GroupContext } from './group-context.ts'
+import { type AssignedPartition, assignedKey, groupByTopic, type TopicPosition } from './held-partition.ts'
+import type { Membership } from './membership.ts'
+import type { TopicWatcher } from './topic-watcher.ts'
+
+const STARTS_AT_END =
+  'The group is new or its committed offsets have expired, so it skips the records before this offset. ' +
+  "To read them, reset the group; to avoid this, set from: 'beginning'."
+
+/** A partition's start offset according to `from`. */
+interface Start extends AssignedPartition {
+  readonly offset: Offset
+  /** How many offsets are skipped if the start is the log end; otherwise 0. */
+  readonly skippedAtEnd: number
+}
+
+export class StartOffsets {
+  readonly #context: GroupContext
+  readonly #membership: Membership
+  readonly #topicWatcher: TopicWatcher
+  /**
+   * Starts at the end of non-empty partitions that were sent but not logged yet. They may be committed even without a response.
+   */
+  readonly #unreported = new Map<PartitionKey, Start>()
+
+  constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
+    this.#context = context
+    this.#membership = membership
+    this.#topicWatcher = topicWatcher
+  }
+
+  /**
+   * Makes one attempt. A partition that is missing from the result starts at its beginning.
+   * @throws VltavaError
+   */
+  async resolve(partitions: readonly AssignedPartition[]): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
+    const committed = await this.#fetchCommitted(partitions)
+    if (this.#context.options.from === 'beginning') return committed
+    const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
+    for (const one of partitions) if (committed.has(assignedKey(one))) unstarted.delete(one.topicId)
+    await Promise.all([...unstarted].map(([topicId, topic]) => this.#commitInitial(topic, topicId)))
+    if (this.#unreported.size > 0) await this.#warnOfStartsAtEnd()
+    return unstarted.size === 0 ? committed : await this.#fetchCommitted(partitions)
+  }
+
+  /** A new group is indistinguishable from one whose offsets have expired, and for the latter the skipped records are lost. */
+  async #warnOfStartsAtEnd(): Promise<void> {
+    const { options, log } = this.#context
+    const { group, onStartedAtEnd } = options
+    const sent = [...this.#unreported.values()]
+    const committed = await this.#fetchCommitted(sent)
+    const positions: TopicPosition[] = []
+    for (const start of sent) {
+      const { topic, partition, offset, skippedAtEnd: skipped } = start
+      // The coordinator ignores the initial commit if the topic replaces one that the group has consumed.
+      const isCommitted = (committed.get(assignedKey(start))?.offset ?? 0) > 0
+      if (!this.#unreported.delete(assignedKey(start)) || !isCommitted) continue
+      log.warn('group-starts-at-end', {
+        group,
+        topic,
+        partition,
+        offset,
+        skipped,
+        detail: STARTS_AT_END,
+      })
+      positions.push({ topic, partition, offset, leaderEpoch: -1 })
+    }
+    // In a microtask, so that an error in the callback is uncaught.
+    if (onStartedAtEnd !== null && positions.length > 0) queueMicrotask(() => onStartedAtEnd(positions))
+  }
+
+  async #fetchCommitted(
+    partitions: readonly AssignedPartition[],
+  ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
+    const { groupId } = this.#membership
+    const request = { groupId, topics: groupByTopic(partitions) }
+    const { body } = await this.#membership.request((connection, timeoutMs) =>
+      connection.request(fetchPositions, request, { timeoutMs }),
+    )
+    return new Map(
+      body.positions.map((one) => [assignedKey(one), { offset: one.offset, leaderEpoch: one.leaderEpoch }]),
+    )
+  }
+
+  /** The coordinator accepts the first member's initial commit, for all partitions at once, and ignores later ones. */
+  async #commitInitial(topic: string, topicId: TopicId): Promise<void> {
+    const { calls } = this.#context.client
+    const snapshot = await calls.topic(topic, calls.deadlineMs(COORDINATOR_ATTEMPT_MS))
+    if (snapshot.topic.topicId !== topicId)
+      throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
+    const starts = await this.#locate(snapshot)
+    const atEnd = starts.filter(({ skippedAtEnd }) => skippedAtEnd > 0)
+    // The group may already have offsets for this topic if this member owns only partitions that were added later.
+    if (atEnd.length > 0 && (await this.#fetchCommitted(starts)).size > 0) return
+    for (const start of atEnd) this.#unreported.set(assignedKey(start), start)
+    const positions = starts.map(({ offset, partition }) => ({
+      topicId,
+      partition,
+      offset,
+      leaderEpoch: -1,
+      rewind: false,
+    }))
+    const { groupId, memberId, memberEpoch } = this.#membership
+    const request = { groupId, member: { memberId, memberEpoch }, initial: true, positions }
+    const { body } = await this.#membership.request((connection, timeoutMs) =>
+      connection.request(commitPositions, request, { timeoutMs }),
+    )
+    for (const { error } of body.positions) if (error !== null) throw errorOfWire(error)
+  }
+
+  async #locate(snapshot: TopicSnapshot): Promise<readonly Start[]> {
+    const { client, options } = this.#context
+    const { name: topic, topicId, partitions } = snapshot.topic
+    const starts = partitions.map(
+      ({ partition }): StartPosition =>
+        this.#topicWatcher.isNew({ topic, topicId, partition }) ? 'beginning' : options.from,
+    )
+    const queries = new Map(
+      starts.map((start, partition) => [partition, querySpecOf(start) ?? { type: 'latest' as const }]),
+    )
+    const results = await client.calls.offsets(snapshot, queries)
+    return starts.map((start, partition) => {
+      const result = results.get(partition)!
+      if (result instanceof VltavaError) throw result
+      const offset = startOffsetOf(start, result)
+      const skippedAtEnd = offset < result.highWatermark ? 0 : result.highWatermark - result.logStartOffset
+      return { topic, topicId, partition, offset, skippedAtEnd }
+    })
+  }
+}
