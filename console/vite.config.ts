@@ -27,6 +27,7 @@ const withoutApiDocs: Plugin = {
 const LEFT_OUT = [
   /^\.\/(group\/group-(consumer|options)|session\/session|causal-runs|drain-plan|(acl|quota|token|user)-admin)\.ts$/,
   /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-fields)\.ts$/,
+  /^\.\/(token-gate|replica-lag-watch)\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
 ]
 

@@ -1,5 +1,5 @@
-// The page joins no group, has no session or causal order, drains no broker, manages no access and keeps no log. vite.config.ts
-// puts this file in place of those parts of the client, which keeps the page below 150 KB.
+// The page joins no group, has no session or causal order, consumes only from leaders, drains no broker, manages no access and
+// keeps no log. vite.config.ts puts this file in place of those parts of the client, which keeps the page below 150 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
 import { metadataChanged } from '../../src/protocol/cluster-metadata.ts'
@@ -16,8 +16,10 @@ function leftOut(): never {
 /** Every client constructs these parts of its admin. */
 class WithoutCalls {}
 
-export function createCausalRuns(_environment: unknown, { causal }: { readonly causal: boolean }): null {
-  return causal ? leftOut() : null
+/** The page's consumers have no token to wait for. */
+export class TokenGate {
+  isValidFor = (): boolean => true
+  isOpen = (): boolean => true
 }
 
 export function createDefaultLog(): Log {
@@ -33,6 +35,8 @@ export {
   leftOut as isLogger,
   leftOut as toLog,
   leftOut as drainPlan,
+  leftOut as CausalRuns,
+  leftOut as ReplicaLagWatch,
   leftOut as GroupConsumer,
   leftOut as resolveGroupOptions,
   leftOut as Session,

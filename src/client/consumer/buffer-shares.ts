@@ -4,7 +4,7 @@
 // were meant for a quiet one. Such borrowing stops when the topics above their share hold half of the buffer, and the other
 // topics divide the rest equally.
 
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
+export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 
 /** A snapshot of the buffer. Its methods identify a topic by the bytes that the topic has buffered. */
 export class BufferShares {
@@ -24,7 +24,6 @@ export class BufferShares {
     this.#lendableBytes = Math.floor(maxBytes / 2) - sum(above)
   }
 
-  /** The most that a topic may buffer now. */
   limitBytes(ownBytes: number): number {
     const shareBytes = ownBytes > this.#equalBytes ? this.#equalBytes : this.#reducedBytes
     return Math.min(shareBytes, this.#equalBytes, this.#freeBytes + ownBytes)

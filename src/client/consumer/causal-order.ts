@@ -41,7 +41,6 @@ export class CausalOrder {
     this.#options = options
   }
 
-  /** Number of dependencies that were abandoned. */
   get unmetCount(): number {
     return this.#unmetCount
   }
@@ -50,7 +49,6 @@ export class CausalOrder {
     return this.#blocked
   }
 
-  /** Whether all of the record's dependencies have been delivered. */
   isSatisfied(state: PartitionState, record: ConsumerRecord): boolean {
     if (record.headers.length === 0) return true
     const marks = parseDependencies(record, this.#options.cpu)

@@ -1,6 +1,5 @@
 // Splits fetched batches into runs of consecutive records whose causal dependencies are met, and keeps buffer space free for the
 // records that blocked partitions wait for.
-
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -11,14 +10,6 @@ import { BatchRecords, type BatchSlice } from './consumer-batch.ts'
 import type { ConsumerProblem, FetchOptions } from './consumer-options.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
-
-export interface CausalRunsOptions {
-  readonly environment: Pick<ClientEnvironment, 'clock' | 'cpu'>
-  readonly order: CausalOrder
-  readonly maxBufferedBytes: number
-  /** Called when a wait may have expired. */
-  readonly onDue: () => void
-}
 
 /** The deliverable part of a batch. It ends at `slice.nextOffset`. */
 export interface Run {
@@ -35,37 +26,33 @@ interface Bookmark {
   readonly offset: Offset
 }
 
-/** @returns null unless the `causal` option is set. */
-export function createCausalRuns(
-  environment: ClientEnvironment,
-  options: FetchOptions,
-  { find, onDue }: Pick<CausalOrderOptions & CausalRunsOptions, 'find' | 'onDue'>,
-): CausalRuns | null {
-  const { causal, causalWaitMs, maxBufferedBytes, onProblem } = options
-  if (!causal) return null
-  const onUnmet = (problem: ConsumerProblem): void => {
-    environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
-    // In a microtask, so that an error in the callback is uncaught. It still runs before the record is delivered.
-    if (onProblem !== null) queueMicrotask(() => onProblem(problem))
-  }
-  const order = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onUnmet })
-  return new CausalRuns({ environment, order, maxBufferedBytes, onDue })
-}
-
 export class CausalRuns {
-  readonly #options: CausalRunsOptions
+  readonly #environment: ClientEnvironment
+  readonly #order: CausalOrder
+  readonly #maxBufferedBytes: number
   readonly #timer: WakeTimer
   /** Without bookmarks, two interdependent partitions would decompress and rescan a batch for every record. */
   readonly #bookmarks = new Map<PartitionState, Bookmark>()
   #decompressedBytes = 0
 
-  constructor(options: CausalRunsOptions) {
-    this.#options = options
-    this.#timer = new WakeTimer(options.environment.clock, options.onDue)
+  constructor(
+    environment: ClientEnvironment,
+    { causalWaitMs, maxBufferedBytes, onProblem }: FetchOptions,
+    { find, onDue }: Pick<CausalOrderOptions, 'find'> & { readonly onDue: () => void },
+  ) {
+    const onUnmet = (problem: ConsumerProblem): void => {
+      environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
+      // In a microtask, so that an error in the callback is uncaught. It still runs before the record is delivered.
+      if (onProblem !== null) queueMicrotask(() => onProblem(problem))
+    }
+    this.#environment = environment
+    this.#order = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onUnmet })
+    this.#maxBufferedBytes = maxBufferedBytes
+    this.#timer = new WakeTimer(environment.clock, onDue)
   }
 
   get unmetCount(): number {
-    return this.#options.order.unmetCount
+    return this.#order.unmetCount
   }
 
   /**
@@ -74,7 +61,7 @@ export class CausalRuns {
    * @throws VltavaError INVALID_RECORD
    */
   next({ state, batch }: TakenBatch, open: () => BatchSlice): Run {
-    const { environment, order, maxBufferedBytes } = this.#options
+    const order = this.#order
     const { firstOffset } = batch
     const kept = this.#takeBookmark(state)
     const bookmark =
@@ -83,7 +70,8 @@ export class CausalRuns {
     const records: ConsumerRecord[] = []
     let { record } = bookmark
     // Advance over a compaction gap before blocking: other partitions may depend on the offsets in the gap.
-    let passes = record?.offset === firstOffset && order.admit(state, record, environment.clock.monotonicMs())
+    let passes =
+      record?.offset === firstOffset && order.admit(state, record, this.#environment.clock.monotonicMs())
     while (passes) {
       records.push(record!)
       record = cursor.next()
@@ -91,7 +79,7 @@ export class CausalRuns {
     }
     const nextOffset = record?.offset ?? batch.nextOffset
     const bytes = slice.decompressed?.length ?? 0
-    if (record !== null && this.#decompressedBytes + bytes <= maxBufferedBytes / 2) {
+    if (record !== null && this.#decompressedBytes + bytes <= this.#maxBufferedBytes / 2) {
       this.#bookmarks.set(state, { slice, cursor, record, offset: nextOffset })
       this.#decompressedBytes += bytes
     }
@@ -100,9 +88,9 @@ export class CausalRuns {
 
   /** Call before taking a batch. @returns whether any partition was unblocked. */
   checkWaits(): boolean {
-    const { order, environment } = this.#options
+    const order = this.#order
     const { size } = order.blocked
-    if (size > 0) this.#timer.arm(order.checkWaits(environment.clock.monotonicMs()))
+    if (size > 0) this.#timer.arm(order.checkWaits(this.#environment.clock.monotonicMs()))
     return order.blocked.size < size
   }
 
@@ -112,8 +100,7 @@ export class CausalRuns {
    * @param maxBufferedBytes this topic's share of the buffer.
    */
   evictBlocked(subscription: SubscriptionState, maxBufferedBytes: number): void {
-    const { order } = this.#options
-    for (const state of order.blocked) {
+    for (const state of this.#order.blocked) {
       if (subscription.bufferedBytes <= maxBufferedBytes / 2) return
       if (subscription.partition(state.partition) !== state) continue
       this.#takeBookmark(state)
@@ -121,7 +108,6 @@ export class CausalRuns {
     }
   }
 
-  /** Call when the partition is unassigned. */
   forget(state: PartitionState): void {
     this.#takeBookmark(state)
   }
@@ -131,7 +117,7 @@ export class CausalRuns {
   }
 
   #begin(slice: BatchSlice): Bookmark {
-    const cursor = new BatchRecords(slice, this.#options.environment.cpu)
+    const cursor = new BatchRecords(slice, this.#environment.cpu)
     return { slice, cursor, record: cursor.next(), offset: slice.firstOffset }
   }
 

@@ -8,25 +8,20 @@ import type { ConsumerRecord } from '../common/records.ts'
 export interface BatchSlice {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** One encoded record batch. */
   readonly bytes: Uint8Array
   /** The decompressed records; undefined if the batch is not compressed. */
   readonly decompressed: Uint8Array | undefined
-  /** The first offset to deliver. */
   readonly firstOffset: Offset
   readonly nextOffset: Offset
   readonly leaderEpoch: LeaderEpoch
-  /** The high watermark when the batch was fetched. */
   readonly highWatermark: Offset
 }
 
-/** Decodes the records of one batch, one at a time. */
 export class BatchRecords {
   readonly #slice: BatchSlice
   readonly #cpu: Cpu
   readonly #cursor: RecordCursor
 
-  /** @throws VltavaError INVALID_RECORD */
   constructor(slice: BatchSlice, cpu: Cpu) {
     this.#slice = slice
     this.#cpu = cpu
@@ -117,7 +112,6 @@ export class ConsumerBatch {
     return this.#records
   }
 
-  /** Whether compaction has removed none of the batch's records. */
   get #isUncompacted(): boolean {
     const { bytes } = this.#slice
     return recordsCountOf(bytes, 0) > lastOffsetDeltaOf(bytes, 0)

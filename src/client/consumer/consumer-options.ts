@@ -10,6 +10,7 @@ import {
   type Given,
   integerOption,
   isNatural,
+  type Option,
   objectGiven,
   type Resolved,
   resolveOptions,
@@ -39,6 +40,11 @@ const isPartitions = (value: unknown): boolean =>
   value === null ||
   (Array.isArray(value) && value.length > 0 && new Set(value).size === value.length && value.every(isNatural))
 
+export function callbackOption<Callback>(): Option<Callback | null> {
+  const check = (value: unknown): boolean => value === null || typeof value === 'function'
+  return customOption({ fallback: null, allowed: 'a function or null', check })
+}
+
 export const CONSUMER_OPTIONS = {
   /** The partitions to read. Default: those that `from` names; if it names none, all of them, including any added later. */
   partitions: customOption<readonly PartitionIndex[] | null>({
@@ -46,10 +52,7 @@ export const CONSUMER_OPTIONS = {
     allowed: 'a list of different partition numbers from 0, or null for all',
     check: isPartitions,
   }),
-  /**
-   * Where to start reading; resolved when the consumer is first used. Partitions added to the topic later are read from their
-   * beginning. Default `'end'`, as in Kafka.
-   */
+  /** Where to start, resolved on first use. Partitions added later start at their beginning. Default `'end'`, as in Kafka. */
   from: customOption<StartPositions>({ fallback: 'end', allowed: ALLOWED_START, check: isStartPositions }),
   /**
    * Which replica to fetch from:
@@ -97,9 +100,7 @@ export const CONSUMER_OPTIONS = {
    * size. 65,536 to 1,073,741,824, default 16,777,216.
    */
   maxBufferedBytes: integerOption({ min: 65_536, max: 1024 * MIB, fallback: 16 * MIB }),
-  /**
-   * Maximum bytes per fetch response; lowered on a slow link. Kafka's `fetch.max.bytes`. 1,024 to 16,777,216, default 16,777,216.
-   */
+  /** Maximum bytes per fetch; lowered on a slow link. Kafka's `fetch.max.bytes`. 1,024 to 16,777,216, default 16,777,216. */
   maxBytes: integerOption({ min: 1024, max: FETCH_RESPONSE_MAX_BYTES, fallback: FETCH_RESPONSE_MAX_BYTES }),
   /**
    * Maximum bytes per partition in a fetch response; a larger batch is returned on its own. Kafka's `max.partition.fetch.bytes`.
@@ -129,11 +130,7 @@ export const CONSUMER_OPTIONS = {
    * Called every `problemAfterMs` while a partition is unreadable, and before a causal consumer delivers a record out of order.
    * Must not throw. Default: none; `health()` reports the same.
    */
-  onProblem: customOption<((problem: ConsumerProblem) => void) | null>({
-    fallback: null,
-    allowed: 'a function or null',
-    check: (value) => value === null || typeof value === 'function',
-  }),
+  onProblem: callbackOption<(problem: ConsumerProblem) => void>(),
   /** Aborting it closes the consumer; a running loop then ends without an error. Default: none. */
   signal: customOption<AbortSignal | null>({
     fallback: null,

@@ -1,6 +1,5 @@
 // The public API of the single-topic consumer. A record's path: fetcher.ts requests it, topic-fetch.ts validates its batch,
 // subscription-state.ts buffers the batch, and reader.ts delivers the record.
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -9,6 +8,7 @@ import { closedError, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { Marks } from '../reads/marks.ts'
+import { ChangeNotifier } from './change-notifier.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
 import type { ResolvedConsumerOptions } from './consumer-options.ts'
@@ -38,6 +38,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: ClientContext
   readonly #options: ResolvedConsumerOptions
   readonly #onClosed: (consumer: Consumer) => void
+  readonly #changes: ChangeNotifier
   readonly #fetcher: Fetcher
   readonly #reader: Reader
   /** null until the first use. */
@@ -47,8 +48,6 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   #fatal: VltavaError | null = null
   #isReading = false
   #isClosed = false
-  /** Resolved when the fetcher makes progress; waiters then recheck their condition. */
-  #progress: Deferred<void> | null = null
   /** Seeks and pauses made before the partitions were known, in call order. */
   readonly #deferred: ((subscription: SubscriptionState) => void)[] = []
   #stopWatching: (() => void) | null = null
@@ -59,7 +58,6 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     consumer: {
       readonly options: ResolvedConsumerOptions
       readonly onClosed: (consumer: Consumer) => void
-      /** The marks of the session that created the consumer. */
       readonly session: Marks | null
     },
   ) {
@@ -67,7 +65,8 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#options = consumer.options
     this.#onClosed = consumer.onClosed
     const { session, options } = consumer
-    const onProgress = (): void => this.#notifyProgress()
+    this.#changes = new ChangeNotifier(context.environment.clock)
+    const onProgress = (): void => this.#changes.notify()
     this.#fetcher = new Fetcher({
       context,
       options,
@@ -244,33 +243,20 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
 
   /** Waits until every start offset is known. A partition added while the promise resolves is not included. */
   async #whenLocated(): Promise<readonly PartitionState[]> {
-    const { clock } = this.#context.environment
     const { requestTimeoutMs } = this.#options
-    const deadlineMs = clock.monotonicMs() + requestTimeoutMs
-    const timer = clock.setTimer(requestTimeoutMs, () => this.#notifyProgress())
-    try {
-      for (;;) {
-        const states = this.#locatedPartitions(clock.monotonicMs() >= deadlineMs)
-        if (states !== null) return states
-        await this.#progressed()
-      }
-    } finally {
-      timer.cancel()
+    let states: readonly PartitionState[] = []
+    let missing: PartitionState | undefined
+    const isLocated = (): boolean => {
+      if (this.#isClosed) throw closedError('consumer')
+      this.#start()
+      states = [...(this.#subscription?.partitions() ?? [])]
+      missing = states.find(({ position }) => position.offset < 0)
+      const error = this.#fatal ?? missing?.failure?.error
+      if (error !== undefined) throw error
+      return this.#subscription !== null && missing === undefined
     }
-  }
-
-  /** Starts the consumer. @returns null while a start offset is unknown. @throws VltavaError as `ready` does. */
-  #locatedPartitions(isLate: boolean): readonly PartitionState[] | null {
-    if (this.#isClosed) throw closedError('consumer')
-    this.#start()
-    if (this.#fatal !== null) throw this.#fatal
-    const subscription = this.#subscription
-    const states = [...(subscription?.partitions() ?? [])]
-    const missing = states.find(({ position }) => position.offset < 0)
-    if (subscription !== null && missing === undefined) return states
-    if (missing !== undefined && missing.failure !== null) throw missing.failure.error
-    if (!isLate) return null
-    const detail = `The positions were not found within ${this.#options.requestTimeoutMs} ms.`
+    if (await this.#changes.until(isLocated, requestTimeoutMs)) return states
+    const detail = `The positions were not found within ${requestTimeoutMs} ms.`
     throw missing?.lastError ?? new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
   }
 
@@ -280,7 +266,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#stopWatching?.()
     this.#reader.close()
     if (this.#topic !== null) this.#fetcher.removeTopic(this.#topic)
-    this.#notifyProgress()
+    this.#changes.notify()
     this.#onClosed(this)
   }
 
@@ -300,14 +286,13 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     })
   }
 
-  /** Waits for the next value. @returns null once the consumer is closed. */
   async #next<T>(poll: () => T | null): Promise<T | null> {
     while (!this.#isClosed) {
       this.#start()
       const value = poll()
       if (value !== null) return value
       if (this.#fatal !== null) throw this.#fatal
-      await this.#progressed()
+      await this.#changes.next()
     }
     return null
   }
@@ -320,14 +305,13 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
         onSubscribed: (subscription) => {
           for (const change of this.#deferred.splice(0)) change(subscription)
           this.#subscription = subscription
-          this.#notifyProgress()
+          this.#changes.notify()
         },
         wakeAt: (dueMs) => this.#fetcher.wakeAt(dueMs),
       }),
     )
   }
 
-  /** Applies the change now, or as soon as the partitions are known. */
   #change(change: (subscription: SubscriptionState) => void): void {
     if (this.#isClosed) throw closedError('consumer')
     const subscription = this.#subscription
@@ -337,7 +321,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     }
     change(subscription)
     this.#fetcher.wake()
-    this.#notifyProgress()
+    this.#changes.notify()
   }
 
   #setPaused(partitions: readonly PartitionIndex[] | undefined, isPaused: boolean): void {
@@ -362,17 +346,6 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     const read = [...subscription.partitions()].map((other) => other.partition).toSorted((a, b) => a - b)
     const detail = `Partition ${partition} of topic "${this.topic}" is not being read; ${read.join(', ')} are.`
     throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
-  }
-
-  #progressed(): Promise<void> {
-    this.#progress ??= deferred<void>()
-    return this.#progress.promise
-  }
-
-  #notifyProgress(): void {
-    const progress = this.#progress
-    this.#progress = null
-    progress?.resolve()
   }
 }
 

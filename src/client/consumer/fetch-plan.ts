@@ -2,10 +2,10 @@
 // but it updates partition state when the metadata has changed.
 import type { LeaderEpoch, NodeId } from '../../model/ids.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
-import { type ReadFrom, readableReplicas } from '../reads/replica-choice.ts'
+import { readableReplicas } from '../reads/replica-choice.ts'
+import type { FetchOptions } from './consumer-options.ts'
 import type { PartitionState, ReadSourceContext } from './partition-state.ts'
 
-/** The requests due to one broker. */
 export interface BrokerPlan {
   readonly broker: BrokerView
   /** Partitions that need an offset lookup. These always go to the leader, since only it knows the log end. */
@@ -17,7 +17,6 @@ export interface BrokerPlan {
 
 export interface FetchPlan {
   readonly byBroker: ReadonlyMap<NodeId, BrokerPlan>
-  /** Due partitions without a reachable leader. */
   readonly leaderless: readonly PartitionState[]
   /** Due partitions whose known leader epoch is older than the epoch of their last fetched record. */
   readonly outdated: readonly PartitionState[]
@@ -25,7 +24,6 @@ export interface FetchPlan {
   readonly dueMs: number
   /** Whether a preferred replica is out of sync, so that the metadata should be refreshed. */
   readonly lacksReplica: boolean
-  /** How many brokers the partitions are read from. */
   readonly brokersCount: number
 }
 
@@ -111,16 +109,9 @@ export function fetchBytes(buffer: {
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
-/**
- * A causal consumer needs the next records of all partitions at once. So it fetches into the half of the buffer that blocked
- * records cannot occupy, and gives each partition a part of that.
- */
+/** A causal consumer needs all partitions at once, so each gets a part of the buffer half that blocked records cannot take. */
 export function causalLimits(
-  options: {
-    readonly causal: boolean
-    readonly maxBufferedBytes: number
-    readonly maxPartitionBytes: number
-  },
+  options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },
 ): { readonly brokersCount: number; readonly maxPartitionBytes: number } {
   const { causal, maxBufferedBytes, maxPartitionBytes } = options
@@ -135,23 +126,21 @@ export function causalLimits(
 const IDLE_WAIT_MS = 30_000
 const IDLE_BYTES_FRACTION = 1 / 64
 
-/**
- * An idle fetch polls longer and reserves almost no buffer. A leader returns a new record at once anyway, whereas 10,000 idle
- * members would otherwise cause 20,000 empty responses a second.
- */
+/** An idle fetch polls longer and reserves almost no buffer: 10,000 idle members would cause 20,000 responses a second. */
 export function fetchLimits(
-  {
-    maxWaitMs,
-    minBytes,
-    readFrom,
-  }: { readonly maxWaitMs: number; readonly minBytes: number; readonly readFrom: ReadFrom },
-  { roomBytes, isIdle }: { readonly roomBytes: number; readonly isIdle: boolean },
+  { maxWaitMs, minBytes, readFrom }: FetchOptions,
+  { limitBytes, isIdle }: { readonly limitBytes: number; readonly isIdle: boolean },
 ): { readonly maxBytes: number; readonly maxWaitMs: number } {
-  if (!isIdle || minBytes !== 1 || readFrom !== 'leader') return { maxBytes: roomBytes, maxWaitMs }
+  if (!isIdle || minBytes !== 1 || readFrom !== 'leader') return { maxBytes: limitBytes, maxWaitMs }
   return {
-    maxBytes: Math.ceil(roomBytes * IDLE_BYTES_FRACTION),
+    maxBytes: Math.ceil(limitBytes * IDLE_BYTES_FRACTION),
     maxWaitMs: Math.max(maxWaitMs, IDLE_WAIT_MS),
   }
+}
+
+export interface FetchLimits {
+  readonly maxBytes: number
+  readonly maxPartitionBytes: number
 }
 
 /** A partition's limit may grow to this multiple of the largest partition in the last response. */
@@ -164,12 +153,10 @@ const PARTITION_GROWTH = 4
  * @param largestPartitionBytes from the last response. Lets a partition with a backlog grow into the whole window.
  */
 export function fitFetchLimits(
-  limits: { readonly maxBytes: number; readonly maxPartitionBytes: number },
-  {
-    windowBytes,
-    largestPartitionBytes,
-  }: { readonly windowBytes: number; readonly largestPartitionBytes: number },
-): { readonly maxBytes: number; readonly maxPartitionBytes: number } {
+  limits: FetchLimits,
+  link: { readonly windowBytes: number; readonly largestPartitionBytes: number },
+): FetchLimits {
+  const { windowBytes, largestPartitionBytes } = link
   const { maxBytes, maxPartitionBytes } = limits
   if (windowBytes >= maxBytes) return limits
   const proportionalBytes = Math.ceil((maxPartitionBytes * windowBytes) / maxBytes)

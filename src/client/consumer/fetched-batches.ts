@@ -50,7 +50,6 @@ export function readFetchedBatches(
   bytes: Uint8Array,
   fetched: {
     readonly fetchOffset: Offset
-    /** The leader epoch that the request was sent with. */
     readonly leaderEpoch: LeaderEpoch
     readonly frame: FetchedFrame
     readonly cpu: Cpu

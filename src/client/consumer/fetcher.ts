@@ -7,16 +7,13 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import { endsStatement } from '../../protocol/fetch-session.ts'
 import type { SessionRequest } from '../../protocol/fetch-session-reader.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
-import type { Marks } from '../reads/marks.ts'
-import { BufferShares } from './buffer-shares.ts'
-import type { FetchOptions } from './consumer-options.ts'
-import { type BrokerPlan, causalLimits, fetchBytes, fetchLimits } from './fetch-plan.ts'
+import { BufferShares, sum } from './buffer-shares.ts'
+import { type BrokerPlan, causalLimits, type FetchLimits, fetchBytes, fetchLimits } from './fetch-plan.ts'
+import { FetchSessionHandler, isCurrent, type PendingFetch } from './fetch-session-handler.ts'
 import { copyBytes, FetchedFrame } from './fetched-batches.ts'
-import { FetchSessionHandler, isCurrent, type PendingFetch } from './leader-session.ts'
 import type { PartitionState } from './partition-state.ts'
-import { TopicFetch, type TopicResolver, throwUncaught } from './topic-fetch.ts'
+import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught } from './topic-fetch.ts'
 
 /** Backoff after an empty response that arrived before `maxWaitMs`, so that such a broker is not polled in a tight loop. */
 const EMPTY_RESPONSE_BACKOFF_MS = 5
@@ -27,25 +24,11 @@ const FOLLOWER_TIMEOUT_MS = 5_000
 /** In-flight fetches per session. The second one adds partitions, which makes the broker complete the first at once. */
 const FETCHES_PER_SESSION_MAX = 2
 
-export interface FetcherOptions {
-  readonly context: ClientContext
-  readonly options: FetchOptions
-  /** The log positions that a replica must have before it is read. */
-  readonly marks: Marks
+export interface FetcherOptions extends TopicFetchOptions {
   /** Whether partitions can be assigned at any time, so that long polls must not delay new ones. */
   readonly hasDynamicAssignment: boolean
   /** The part of `maxBufferedBytes` that is currently not available for fetched data. */
   readonly reservedBytes: () => number
-  /** Called when batches or partition errors may be available. */
-  readonly onProgress: () => void
-  /** Called when a topic can no longer be fetched at all. */
-  readonly onFatal: (error: VltavaError) => void
-}
-
-/** How much one topic may receive in the next fetch. */
-interface Allowance {
-  readonly bytes: number
-  readonly maxPartitionBytes: number
 }
 
 interface FetchInFlight {
@@ -57,7 +40,6 @@ interface FetchInFlight {
   readonly sentAtMs: number
 }
 
-/** The partitions to add to a session. */
 type Additions = ReadonlyMap<TopicFetch, readonly PartitionState[]>
 
 export class Fetcher {
@@ -75,23 +57,14 @@ export class Fetcher {
     this.#options = options
   }
 
-  /** In round-robin order; see `moveToBack`. */
   get topics(): ReadonlySet<TopicFetch> {
     return this.#topics
   }
 
   /** Starts fetching the partitions that are added to the returned topic's subscription. */
   addTopic(resolver: TopicResolver): TopicFetch {
-    const { context, options, marks, onFatal } = this.#options
     this.#loop ??= this.#start()
-    const topic = new TopicFetch({
-      context,
-      options,
-      marks,
-      resolver,
-      onProgress: () => this.#progress(),
-      onFatal,
-    })
+    const topic = new TopicFetch(resolver, { ...this.#options, onProgress: () => this.#progress() })
     this.#topics.add(topic)
     this.wake()
     return topic
@@ -122,7 +95,6 @@ export class Fetcher {
     return new BufferShares(options.maxBufferedBytes - reservedBytes(), bufferedBytes)
   }
 
-  /** Call when buffer space was freed or a subscription has changed. */
   wake(): void {
     this.#loop?.wake()
   }
@@ -169,7 +141,6 @@ export class Fetcher {
     this.wakeAt(dueMs)
   }
 
-  /** Sends the requests that are due to one broker. */
   #sendPlanned(plans: ReadonlyMap<TopicFetch, BrokerPlan>): void {
     const { broker } = plans.values().next().value!
     const connection = this.#options.context.connections.openTo(broker)
@@ -182,11 +153,11 @@ export class Fetcher {
       const states = topic.prepare(plan)
       if (states.length > 0) additions.set(topic, states)
     }
-    if (additions.size > 0) this.#fetch(this.#sessionWith(broker.brokerId, connection), additions)
+    if (additions.size > 0) this.#fetch(this.#sessionFor(broker.brokerId, connection), additions)
   }
 
   /** A new connection gets a new session, which requests every partition again. */
-  #sessionWith(brokerId: NodeId, connection: Connection): FetchSessionHandler {
+  #sessionFor(brokerId: NodeId, connection: Connection): FetchSessionHandler {
     const found = this.#sessions.get(brokerId)
     if (found?.connection === connection) return found
     if (found !== undefined) this.#drop(found)
@@ -204,47 +175,39 @@ export class Fetcher {
   }
 
   #hasFetchInFlight(session: FetchSessionHandler): boolean {
-    for (const inFlight of this.#fetches) if (inFlight.session === session) return true
-    return false
+    return [...this.#fetches].some((one) => one.session === session)
   }
 
   /** Sends the session's next fetch, unless earlier fetches or a full buffer prevent it. */
   #fetch(session: FetchSessionHandler, additions: Additions): void {
     const { options, hasDynamicAssignment } = this.#options
-    const inSession = [...this.#fetches].filter(
-      (one) => one.session === session && one.request.session !== null,
-    )
+    const inSession = [...this.#fetches].filter((one) => one.session === session && one.request.session)
     if (session.isOpen && inSession.length >= FETCHES_PER_SESSION_MAX) return
     if (additions.size === 0 && inSession.some(isStillWanted)) return
-    // The response to an invalidated fetch is dropped, so it needs no buffer space and blocks no other fetch.
-    const earlier = [...this.#fetches].filter(isStillWanted)
     const shares = this.bufferShares()
-    const allowances = this.#allowances(session, { additions, earlier, shares })
+    const allowances = this.#allowances(session, additions, shares)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
-    const allowedBytes = [...allowances.values()].map(({ bytes }) => bytes)
-    const inFlightBytes = earlier.reduce((sum, { maxBytes }) => sum + maxBytes, 0)
-    const roomBytes = Math.min(options.maxBytes, shares.fetchBytes(allowedBytes, inFlightBytes))
-    if (roomBytes <= 0) return
+    const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
+    const inFlightBytes = sum([...this.#fetches].filter(isStillWanted).map((one) => one.maxBytes))
+    const limitBytes = Math.min(options.maxBytes, shares.fetchBytes(allowedBytes, inFlightBytes))
+    if (limitBytes <= 0) return
 
-    const fitted = (maxPartitionBytes: number): ReturnType<typeof session.fitToLink> =>
-      session.fitToLink({ maxBytes: roomBytes, maxPartitionBytes }, options.minBytes)
+    const fitted = (maxPartitionBytes: number): FetchLimits =>
+      session.fitToLink({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
     const isIdle = hasDynamicAssignment && session.isIdle && additions.size === 0
-    const { maxBytes, maxWaitMs } = fetchLimits(options, { roomBytes: fitted(roomBytes).maxBytes, isIdle })
-    const totalBytes = allowedBytes.reduce((sum, bytes) => sum + bytes)
+    const { maxBytes, maxWaitMs } = fetchLimits(options, { limitBytes: fitted(limitBytes).maxBytes, isIdle })
+    const totalBytes = sum(allowedBytes)
     const reservedBytes = new Map<TopicFetch, number>()
     const partitionLimits = new Map<TopicId, number>()
-    for (const [topic, { bytes, maxPartitionBytes }] of allowances) {
+    for (const [topic, { maxBytes: bytes, maxPartitionBytes }] of allowances) {
       reservedBytes.set(topic, Math.ceil(maxBytes * (bytes / totalBytes)))
       partitionLimits.set(topic.topicId!, fitted(maxPartitionBytes).maxPartitionBytes)
     }
     if (!this.#hasFetchInFlight(session)) session.raiseLimits(partitionLimits)
     for (const topic of allowances.keys()) {
+      const topicId = topic.topicId!
       for (const state of additions.get(topic) ?? [])
-        session.add(
-          topic.begin(state, session.brokerId),
-          topic.topicId!,
-          partitionLimits.get(topic.topicId!)!,
-        )
+        session.add(topic.begin(state, session.brokerId), topicId, partitionLimits.get(topicId)!)
     }
     // A topic whose share is full leaves the session, or its partitions would fill the space of the others.
     const request = session.nextRequest((topicId) =>
@@ -256,20 +219,17 @@ export class Fetcher {
   /** The topics that can take part in the session's next fetch, each with the free part of its share of the buffer. */
   #allowances(
     session: FetchSessionHandler,
-    next: {
-      readonly additions: Additions
-      readonly earlier: readonly FetchInFlight[]
-      readonly shares: BufferShares
-    },
-  ): ReadonlyMap<TopicFetch, Allowance> {
-    const { additions, earlier, shares } = next
+    additions: Additions,
+    shares: BufferShares,
+  ): ReadonlyMap<TopicFetch, FetchLimits> {
+    const earlier = [...this.#fetches].filter(isStillWanted)
     const { options, hasDynamicAssignment } = this.#options
     const watched = session.isOpen ? [...session.topicIds()].map((id) => this.#topicsById.get(id)) : []
     const mayOverlap = session.isOpen && additions.size > 0
     const blocking = earlier.filter(
       (other) => other.session.brokerId === session.brokerId && !(mayOverlap && other.session === session),
     )
-    const allowances = new Map<TopicFetch, Allowance>()
+    const allowances = new Map<TopicFetch, FetchLimits>()
     for (const topic of new Set([...additions.keys(), ...watched])) {
       if (!topic?.isFetchable || blocking.some(({ reservedBytes }) => reservedBytes.has(topic))) continue
       const { subscription, brokersCount } = topic
@@ -280,25 +240,21 @@ export class Fetcher {
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
         partitionsCount: subscription.size,
       })
-      const takenBytes = earlier.reduce(
-        (sum, one) => sum + (one.reservedBytes.get(topic) ?? 0),
-        bufferedBytes,
-      )
+      const takenBytes = bufferedBytes + sum(earlier.map((one) => one.reservedBytes.get(topic) ?? 0))
       const bytes = shares.isFull(bufferedBytes) ? null : fetchBytes({ ...limits, ...divided, takenBytes })
       if (bytes === null) this.wakeAt(topic.evictPaused(this.#nowMs()))
-      else allowances.set(topic, { bytes, maxPartitionBytes: divided.maxPartitionBytes })
+      else allowances.set(topic, { maxBytes: bytes, maxPartitionBytes: divided.maxPartitionBytes })
     }
     return allowances
   }
 
   #send(inFlight: FetchInFlight, maxWaitMs: number): void {
     const { session, request, maxBytes } = inFlight
-    const { options, hasDynamicAssignment } = this.#options
-    const { minBytes, requestTimeoutMs } = options
+    const { minBytes, requestTimeoutMs } = this.#options.options
     this.#fetches.add(inFlight)
     const body = {
       // Partitions can join a session only after its first response, so that one must not wait.
-      maxWaitMs: hasDynamicAssignment && request.number === 1 ? 0 : maxWaitMs,
+      maxWaitMs: this.#options.hasDynamicAssignment && request.number === 1 ? 0 : maxWaitMs,
       minBytes: Math.min(minBytes, maxBytes),
       maxBytes,
       partitions: request.stated.map(({ statement }) => statement.body),
@@ -327,7 +283,7 @@ export class Fetcher {
   #handleResponse(inFlight: FetchInFlight, response: ResponseOf<typeof fetch>, payload: Uint8Array): void {
     const { session, request, sentAtMs } = inFlight
     const { partitions, sessionId, about } = response
-    const payloadBytes = partitions.reduce((sum, { batchesBytes }) => sum + batchesBytes, 0)
+    const payloadBytes = sum(partitions.map(({ batchesBytes }) => batchesBytes))
     const ends = partitions.map(endsStatement)
     const matched =
       payloadBytes === payload.length ? session.handleResponse(request, { sessionId, about, ends }) : null
@@ -383,7 +339,7 @@ export class Fetcher {
   }
 }
 
-/** Whether any part of the response will be used. */
+/** Whether any part of the response will be used. If not, the fetch needs no buffer space and blocks no other. */
 function isStillWanted({ session, request }: FetchInFlight): boolean {
   if (request.session === null || !session.isOpen)
     return request.stated.some(({ statement }) => isCurrent(statement))

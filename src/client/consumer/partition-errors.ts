@@ -1,5 +1,4 @@
 // Handles a consumer's partition-level errors: retry with backoff, fail the partition, or reset its position (REP-13, REP-33).
-
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -26,7 +25,6 @@ export class PartitionErrors {
     this.#subscription = subscription
   }
 
-  /** Handles a failed request to the leader, or a missing leader. */
   leaderFailed(state: PartitionState, error: VltavaError): void {
     const action = retryAction(error)
     if (action === 'fail' || this.#isPersistentCorruption(state, error)) {
@@ -40,10 +38,7 @@ export class PartitionErrors {
     else if (action === 'refresh') this.#context.metadata.requestRefresh()
   }
 
-  /**
-   * Handles a failed request to a follower by falling back to the leader for a while. OFFSET_NOT_AVAILABLE is retried once first,
-   * because a follower learns the high watermark slightly later than the leader.
-   */
+  /** Falls back to the leader. OFFSET_NOT_AVAILABLE is retried once first: a follower learns the high watermark late. */
   replicaFailed(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
     const { partition, fetch, source } = state
     if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
@@ -58,10 +53,7 @@ export class PartitionErrors {
     if (error.code !== 'OFFSET_NOT_AVAILABLE') this.#context.metadata.requestRefresh()
   }
 
-  /**
-   * Handles metadata whose leader epoch is older than that of the last fetched record. That leader cannot have the record, so it
-   * is not contacted; another broker must know its successor (KIP-320).
-   */
+  /** The known leader's epoch is older than the last fetched record's, so its successor must be found first (KIP-320). */
   leaderOutdated(state: PartitionState, leaderEpoch: LeaderEpoch): void {
     const detail =
       `Partition ${state.partition} of topic "${this.#options.topic}" was read up to leader epoch ` +
@@ -142,10 +134,7 @@ export class PartitionErrors {
     fetch.retry.waitUntil(this.#context.environment.clock.monotonicMs() + this.#options.retryBackoffMs)
   }
 
-  /**
-   * Whether it is too early to trust an out-of-range error: until `verifyOutOfRangeMs` have passed and the metadata has been
-   * refreshed, waiting at most `requestTimeoutMs` longer for the refresh.
-   */
+  /** An out-of-range error is trusted after `verifyOutOfRangeMs` and a metadata refresh (awaited for `requestTimeoutMs`). */
   #isUnverified(sinceMs: number, nowMs: number): boolean {
     const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options
     const elapsedMs = nowMs - sinceMs
@@ -178,7 +167,6 @@ export class PartitionErrors {
     )
   }
 
-  /** Refreshes the metadata, preferring any broker other than the presumed leader. */
   #refreshLeader(state: PartitionState): void {
     const leader = this.#topic()?.partitions[state.partition]?.leader ?? null
     this.#context.metadata.requestRefresh(leader)

@@ -12,10 +12,7 @@ import type { FetchedBatch } from './fetched-batches.ts'
 /** `locating`: the start offset is being looked up. `failed`: nothing is fetched until `seek`. */
 export type PartitionPhase = 'locating' | 'fetching' | 'failed'
 
-/**
- * The consumed and fetched offsets of a partition; only SubscriptionState changes them. `offset <= fetchOffset`, and they are
- * equal while no record is buffered.
- */
+/** The consumed and fetched offsets of a partition; equal while nothing is buffered. Only SubscriptionState changes them. */
 class PartitionPosition {
   /** The start position to look up; null once the offset is known. */
   start: StartPosition | null
@@ -25,7 +22,6 @@ class PartitionPosition {
   leaderEpoch: LeaderEpoch
   /** All records delivered from this offset on belong to `leaderEpoch`. */
   epochStartOffset: Offset
-  /** The next offset to fetch. */
   fetchOffset: Offset
   /** The leader epoch of the record before `fetchOffset`; -1 while unknown. */
   fetchEpoch: LeaderEpoch
@@ -42,12 +38,10 @@ class PartitionPosition {
     this.fetchEpoch = this.leaderEpoch
   }
 
-  /** Whether fetched records are waiting to be delivered. */
   get hasBuffered(): boolean {
     return this.offset !== this.fetchOffset
   }
 
-  /** Sets both the consumed and the fetch position. */
   moveTo({ offset, leaderEpoch }: EpochPosition): void {
     this.start = null
     this.offset = offset
@@ -58,7 +52,6 @@ class PartitionPosition {
   }
 }
 
-/** An in-flight request for one partition. */
 export interface PartitionRequest {
   readonly brokerId: NodeId
   readonly leaderEpoch: LeaderEpoch
@@ -66,7 +59,6 @@ export interface PartitionRequest {
   readonly fromReplica: boolean
 }
 
-/** Consecutive errors of a partition. */
 interface ErrorStreak {
   readonly sinceMs: number
   readonly lastError: VltavaError
@@ -74,16 +66,13 @@ interface ErrorStreak {
   readonly reportedAtMs: number
 }
 
-/** The request and retry state of a partition. Change it only through its methods. */
 class PartitionFetch {
   /** Only the response to this request is accepted; null if none is in flight. */
   inFlight: PartitionRequest | null = null
   readonly retry = new LeaderRetry()
-  /** null after a successful response. */
   errorStreak: ErrorStreak | null = null
   /** When the leader first reported a still unverified OFFSET_OUT_OF_RANGE; otherwise null. */
   outOfRangeSinceMs: number | null = null
-  /** From the latest fetch response; null before the first one. */
   highWatermark: Offset | null = null
 
   begin(request: PartitionRequest): void {
@@ -96,7 +85,6 @@ class PartitionFetch {
     this.inFlight = null
   }
 
-  /** Call after a successful response or a seek. */
   clearErrors(): void {
     this.retry.succeeded()
     this.errorStreak = null
@@ -117,14 +105,12 @@ class PartitionFetch {
     this.errorStreak = { ...streak, reportedAtMs: nowMs }
   }
 
-  /** @returns the time of the first out-of-range error. */
   markOutOfRange(nowMs: number): number {
     this.outOfRangeSinceMs ??= nowMs
     return this.outOfRangeSinceMs
   }
 }
 
-/** The causal dependency that blocks a partition's next record. */
 export interface DependencyWait {
   readonly topic: string
   readonly offset: Offset
@@ -142,7 +128,6 @@ export class PartitionState {
   readonly source: ReadSource
   /** Buffered batches in offset order. Only SubscriptionState changes `batches` and `failure`. */
   readonly batches: FetchedBatch[] = []
-  /** The error that stopped the partition; null unless it has failed. */
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
   isPaused = false
   /** Paused only as backpressure from the handlers of `run`, so causal ordering keeps waiting for its records. */
@@ -161,7 +146,6 @@ export class PartitionState {
     return this.position.start === null ? 'fetching' : 'locating'
   }
 
-  /** The latest error; null after a success. */
   get lastError(): VltavaError | null {
     return this.failure?.error ?? this.fetch.errorStreak?.lastError ?? null
   }
@@ -176,7 +160,6 @@ export interface ReadSourceContext extends ReplicaChoice {
   readonly random: Random
 }
 
-/** How far a replica is behind its leader; null if unknown. */
 interface ReplicaLag {
   readonly lagRecords: number | null
   readonly lagMs: number | null
@@ -189,7 +172,6 @@ const UNKNOWN_LAG: ReplicaLag = { lagRecords: null, lagMs: null }
 class ReadSource {
   readonly #partition: PartitionIndex
   #brokerId: NodeId | null = null
-  /** The randomly chosen replica, if any. */
   #chosenId: NodeId | null = null
   /** The follower that last returned records; null after it failed. */
   #servedById: NodeId | null = null
@@ -239,12 +221,10 @@ class ReadSource {
     this.#brokerId = brokerId
   }
 
-  /** The lag of the broker that is fetched from. */
   get lag(): ReplicaLag {
     return this.#lag
   }
 
-  /** @param replicas from the leader's describe-replicas response. */
   updateLag(replicas: readonly (ReplicaLag & { readonly brokerId: NodeId })[]): void {
     this.#lag = replicas.find(({ brokerId }) => brokerId === this.#brokerId) ?? UNKNOWN_LAG
   }

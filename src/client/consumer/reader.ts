@@ -7,7 +7,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { Mark } from '../common/token.ts'
 import type { Marks } from '../reads/marks.ts'
-import { type CausalRuns, createCausalRuns } from './causal-runs.ts'
+import { CausalRuns } from './causal-runs.ts'
 import { BatchRecords, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
 import type { FetchOptions } from './consumer-options.ts'
 import type { Fetcher } from './fetcher.ts'
@@ -24,7 +24,6 @@ export interface ReaderOptions {
   readonly onDue: () => void
 }
 
-/** The batch that is being delivered. */
 interface Current {
   readonly topic: TopicFetch
   readonly taken: TakenBatch
@@ -36,7 +35,6 @@ interface Current {
 export class Reader {
   readonly #fetcher: Fetcher
   readonly #options: ReaderOptions
-  /** One causal order across all topics; null without the `causal` option. */
   readonly #causal: CausalRuns | null
   /** Its memory counts as buffered until the next batch is taken. */
   #current: Current | null = null
@@ -45,14 +43,14 @@ export class Reader {
     const { context, options, onDue } = readerOptions
     this.#fetcher = fetcher
     this.#options = readerOptions
-    this.#causal = createCausalRuns(context.environment, options, { find: (mark) => this.#find(mark), onDue })
+    const find = this.#find.bind(this)
+    this.#causal = options.causal ? new CausalRuns(context.environment, options, { find, onDue }) : null
   }
 
   get unmetDependencies(): number {
     return this.#causal?.unmetCount ?? 0
   }
 
-  /** Whether buffered records are ready to be delivered. */
   get hasRecords(): boolean {
     return [...this.#fetcher.topics].some(({ subscription }) => subscription.hasDeliverable)
   }
@@ -93,7 +91,6 @@ export class Reader {
     }
   }
 
-  /** @returns null if no batch is available. @throws VltavaError of a failed partition */
   pollBatch(): ConsumerBatch | null {
     for (;;) {
       const current = this.#nextBatch()
@@ -118,7 +115,6 @@ export class Reader {
     if (topic.subscription.putBack(taken) || isDrained) this.#fetcher.wake()
   }
 
-  /** Call when a partition is unassigned. */
   forget(state: PartitionState): void {
     this.#causal?.forget(state)
   }
@@ -128,7 +124,6 @@ export class Reader {
     this.#causal?.close()
   }
 
-  /** Makes the next batch with records the current one. */
   #nextBatch(): Current | null {
     this.putBack()
     const { topics } = this.#fetcher
@@ -218,7 +213,6 @@ export class Reader {
     this.#fetcher.wake()
   }
 
-  /** Implements `CausalOrderOptions.find`. */
   #find({ topic: { topicId }, partition }: Mark): PartitionState | 'expected' | null {
     for (const topic of this.#fetcher.topics) {
       if (topic.topicId !== topicId) continue
@@ -236,7 +230,6 @@ function cursorOver(records: readonly ConsumerRecord[]): Current['records'] {
   return { next: () => records[index++] ?? null }
 }
 
-/** The source of a ReadingIterator's values. */
 export interface Reading<T> {
   /** The next value if it is available without waiting; null otherwise. */
   readonly ready: () => T | null
@@ -249,7 +242,6 @@ export interface Reading<T> {
 /** The async iterator for `for await`. Overlapping calls of `next` are served in order. */
 export class ReadingIterator<T> implements AsyncIterableIterator<T> {
   readonly #reading: Reading<T>
-  /** The latest unsettled call of `next`, if any. */
   #pending: Promise<unknown> | null = null
   #hasEnded = false
 

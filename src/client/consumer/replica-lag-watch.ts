@@ -34,8 +34,8 @@ export class ReplicaLagWatch {
   #poll(): void {
     const { metadata, environment } = this.#context
     const states = [...this.#subscription.partitions()]
-    const pauseMs = Math.max(INTERVAL_MS, states.length * INTERVAL_PER_PARTITION_MS)
-    this.#timer = environment.clock.setTimer(pauseMs, () => this.#poll())
+    const delayMs = Math.max(INTERVAL_MS, states.length * INTERVAL_PER_PARTITION_MS)
+    this.#timer = environment.clock.setTimer(delayMs, () => this.#poll())
     const topic = metadata.view.topic(this.#topic)
     if (topic === null) return
     const byLeader = new Map<BrokerView, PartitionState[]>()

@@ -7,11 +7,9 @@ import type { StartPosition } from '../cluster/start-position.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 import { PartitionState } from './partition-state.ts'
 
-/** A batch that the Reader has taken from the buffer. */
 export interface TakenBatch {
   readonly state: PartitionState
   readonly batch: FetchedBatch
-  /** The position's revision when the batch was taken. */
   readonly revision: number
 }
 
@@ -28,9 +26,7 @@ export class SubscriptionState {
   pausesAdded = false
 
   constructor(positions: ReadonlyMap<PartitionIndex, StartPosition>) {
-    for (const [partition, start] of positions) {
-      this.#partitions.set(partition, new PartitionState(partition, start))
-    }
+    for (const [partition, start] of positions) this.add(partition, start)
   }
 
   add(partition: PartitionIndex, start: StartPosition): PartitionState {
@@ -41,7 +37,6 @@ export class SubscriptionState {
     return state
   }
 
-  /** Removes the partition, dropping its batches and invalidating its in-flight request. */
   remove(state: PartitionState): void {
     this.seek(state, state.position)
     this.#partitions.delete(state.partition)
@@ -71,12 +66,10 @@ export class SubscriptionState {
     return false
   }
 
-  /** Whether `take` would return a batch. */
   get hasDeliverable(): boolean {
     return this.#ready.some(isDeliverable)
   }
 
-  /** Sets the start offset from the leader's offset lookup. */
   located(state: PartitionState, offset: Offset): void {
     assert(
       state.phase === 'locating' && state.batches.length === 0,
@@ -93,7 +86,6 @@ export class SubscriptionState {
     position.start = start
   }
 
-  /** Buffers batches that were fetched at the partition's fetch offset. */
   received(state: PartitionState, batches: readonly FetchedBatch[]): void {
     if (batches.length === 0) return
     const { position } = state
@@ -152,7 +144,6 @@ export class SubscriptionState {
     return wasDecompressed
   }
 
-  /** @returns whether memory was freed. */
   #release(batch: FetchedBatch): boolean {
     if (!batch.frame.release()) return false
     this.#bufferedBytes -= batch.frame.bytes

@@ -1,12 +1,11 @@
 // Implements the `after` option: a partition is fetched only once a replica confirms that it has the token's records.
-import type { VltavaError } from '../../model/errors.ts'
-import { toVltavaError } from '../../model/errors.ts'
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import type { Marks } from '../reads/marks.ts'
 import { isTokenError, NO_RECORDS, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
-import { mismatchedMarks, verifyMarks } from '../reads/token-fit.ts'
-import { isCurrent, type PendingRequest } from './leader-session.ts'
+import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
+import { isCurrent, type PendingRequest } from './fetch-session-handler.ts'
 import type { PartitionState } from './partition-state.ts'
 
 const RESPONSE_GRACE_MS = 5_000
@@ -45,7 +44,6 @@ export class TokenGate {
     return true
   }
 
-  /** Requests confirmation from the broker that the partition will be fetched from. */
   wait(pending: PendingRequest, broker: BrokerView, topic: TopicView): void {
     const { context, marks } = this.#options
     const { partition } = pending.state

@@ -12,8 +12,8 @@ import { type TokenTopic, tokenTopic } from '../common/token.ts'
 import type { Marks } from '../reads/marks.ts'
 import type { FetchOptions } from './consumer-options.ts'
 import { type BrokerPlan, type FetchPlan, planFetches } from './fetch-plan.ts'
+import { isCurrent, type PendingRequest } from './fetch-session-handler.ts'
 import { type FetchedFrame, readFetchedBatches } from './fetched-batches.ts'
-import { isCurrent, type PendingRequest } from './leader-session.ts'
 import { PartitionErrors, retriableIfCorrupt } from './partition-errors.ts'
 import type { PartitionState } from './partition-state.ts'
 import { PausedRecords } from './paused-records.ts'
@@ -37,8 +37,9 @@ export interface TopicResolver {
 export interface TopicFetchOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
+  /** The log positions that a replica must have before it is read. */
   readonly marks: Marks
-  readonly resolver: TopicResolver
+  /** Called when batches or partition errors may be available. */
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void
 }
@@ -47,21 +48,24 @@ export class TopicFetch {
   readonly name: string
   readonly readsAllPartitions: boolean
   readonly subscription: SubscriptionState = new SubscriptionState(new Map())
+  /** The topic's identity in tokens; null until its metadata has arrived. */
+  tokenTopic: TokenTopic | null = null
+  brokersCount = 0
   readonly #options: TopicFetchOptions
+  readonly #resolver: TopicResolver
   readonly #errors: PartitionErrors
   readonly #gate: TokenGate
   readonly #paused = new PausedRecords()
   #lagWatch: ReplicaLagWatch | null = null
   /** The metadata of the latest plan; null if there was none. */
   #view: TopicView | null = null
-  #brokersCount = 0
-  #tokenTopic: TokenTopic | null = null
   #hasFailed = false
 
-  constructor(topicOptions: TopicFetchOptions) {
-    const { context, options, marks, resolver, onProgress } = topicOptions
+  constructor(resolver: TopicResolver, topicOptions: TopicFetchOptions) {
+    const { context, options, marks, onProgress } = topicOptions
     this.name = resolver.name
     this.readsAllPartitions = resolver.readsAllPartitions
+    this.#resolver = resolver
     this.#options = topicOptions
     this.#errors = new PartitionErrors(context, { ...options, topic: this.name }, this.subscription)
     this.#gate = new TokenGate({
@@ -76,21 +80,11 @@ export class TopicFetch {
   }
 
   get topicId(): TopicId | null {
-    return this.#options.resolver.topicId
-  }
-
-  /** The topic's identity in tokens; null until its metadata has arrived. */
-  get tokenTopic(): TokenTopic | null {
-    return this.#tokenTopic
+    return this.#resolver.topicId
   }
 
   get isFetchable(): boolean {
     return this.#view !== null
-  }
-
-  /** How many brokers the topic is fetched from. */
-  get brokersCount(): number {
-    return this.#brokersCount
   }
 
   /** @returns the requests that are due; null while the topic cannot be fetched. */
@@ -107,7 +101,7 @@ export class TopicFetch {
       { view: metadata.view, topic, nowMs, readFrom, rack: settings.rack, random: environment.random },
       (state) => !this.#gate.isOpen(state, topic),
     )
-    this.#brokersCount = plan.brokersCount
+    this.brokersCount = plan.brokersCount
     if (plan.lacksReplica) metadata.requestRefresh()
     let { dueMs } = plan
     for (const state of plan.leaderless) {
@@ -132,7 +126,6 @@ export class TopicFetch {
     return due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBuffered)
   }
 
-  /** Marks a request for the partition as in flight to this broker. */
   begin(state: PartitionState, brokerId: NodeId): PendingRequest {
     const { leader, leaderEpoch } = this.#view!.partitions[state.partition]!
     const request = { brokerId, leaderEpoch, fromReplica: brokerId !== leader }
@@ -195,7 +188,6 @@ export class TopicFetch {
     }
   }
 
-  /** Call when the topic's share of the buffer is too full for a fetch. @returns when to check again. */
   evictPaused(nowMs: number): number {
     return this.#paused.evict(this.subscription, nowMs)
   }
@@ -207,15 +199,14 @@ export class TopicFetch {
 
   #resolve(nowMs: number): TopicView | null {
     if (this.#hasFailed) return null
-    const { context, resolver } = this.#options
-    const { metadata } = context
+    const { metadata } = this.#options.context
     try {
-      const topic = resolver.lookup(nowMs)
+      const topic = this.#resolver.lookup(nowMs)
       if (topic === null) return null
       metadata.refreshIfOld(topic, nowMs)
       if (!this.#gate.isValidFor(topic)) return null
-      this.#tokenTopic ??= tokenTopic(metadata.view.clusterId!, topic)
-      resolver.addPartitions?.(topic, this.subscription)
+      this.tokenTopic ??= tokenTopic(metadata.view.clusterId!, topic)
+      this.#resolver.addPartitions?.(topic, this.subscription)
       return topic
     } catch (thrown) {
       this.#fail(toVltavaError(thrown))
@@ -223,7 +214,6 @@ export class TopicFetch {
     }
   }
 
-  /** Looks up the start offsets of these partitions at their leader. */
   #locate(brokerId: NodeId, states: readonly PartitionState[]): void {
     const { context, onProgress } = this.#options
     const requests = states.map((state) => this.begin(state, brokerId))

@@ -99,7 +99,6 @@ export class Assignment {
     return this.#fetcher.bufferShares().usedBytes + (this.#readAhead?.bytes ?? 0)
   }
 
-  /** Whether buffered records are ready to be taken. */
   get hasRecords(): boolean {
     return this.#reader.hasRecords
   }
@@ -108,7 +107,6 @@ export class Assignment {
     return this.#reader.unmetDependencies
   }
 
-  /** Sorted by topic, then by partition. */
   partitions(): readonly OwnedPartition[] {
     return [...this.#topics.keys()]
       .toSorted()
@@ -175,7 +173,6 @@ export class Assignment {
     this.#context.changes.notify()
   }
 
-  /** Call when a loop or `run` starts. */
   beginReading(isConcurrent: boolean, readAhead: ReadAheadMemory | null): void {
     this.#isConcurrent = isConcurrent
     this.#readAhead = readAhead
@@ -196,7 +193,6 @@ export class Assignment {
     return this.#timeSlice === null || nowMs < this.#timeSlice.endMs
   }
 
-  /** @throws VltavaError of a failed partition */
   takeRecord(): Delivery<ConsumerRecord> | null {
     for (let record = this.#reader.pollRecord(); record !== null; record = this.#reader.pollRecord()) {
       const owned = this.find(record)!
@@ -213,7 +209,6 @@ export class Assignment {
     return null
   }
 
-  /** @throws VltavaError of a failed partition */
   takeBatch(): Delivery<ConsumerBatch> | null {
     const batch = this.#reader.pollBatch()
     if (batch === null) return null
@@ -223,7 +218,6 @@ export class Assignment {
     return owned.begin(batch, ConsumerBatch.startOf(batch), this.#sequence++)
   }
 
-  /** Call when the application receives the delivery. */
   start(delivery: Delivery, nowMs: number): void {
     const { clock, changes } = this.#context
     const { owned, pending } = delivery
@@ -238,7 +232,6 @@ export class Assignment {
     this.#timeSlice = { endMs: nowMs + TIME_SLICE_MS, timer }
   }
 
-  /** Call when the application has finished or abandoned the delivery. */
   settle(delivery: Delivery, isProcessed: boolean): void {
     const { owned, pending } = delivery
     this.#inFlight.delete(delivery)
@@ -247,7 +240,6 @@ export class Assignment {
     this.#onProgress()
   }
 
-  /** Whether any of these partitions has a running or queued delivery. */
   isBusy(partitions: ReadonlySet<OwnedPartition>): boolean {
     for (const { owned } of this.#inFlight) if (partitions.has(owned)) return true
     return [...partitions].some((owned) => owned.hasOpenDeliveries)
@@ -331,7 +323,6 @@ export class Assignment {
     return this.#topics.get(topic)!.fetch.subscription
   }
 
-  /** Moves the reader, and drops the deliveries at and after `keepBelow`. */
   #move(owned: OwnedPartition, target: EpochPosition, keepBelow: Offset): void {
     owned.dropFrom(keepBelow)
     this.#subscription(owned).seek(owned.state, target)

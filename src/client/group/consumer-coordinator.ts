@@ -65,7 +65,6 @@ export class ConsumerCoordinator {
     if (this.#hasClosed) throw this.#fatal ?? closedError('consumer')
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT if a loop or `run` is already reading. */
   beginReading(): void {
     if (this.#isReading) {
       const detail =

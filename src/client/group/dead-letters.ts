@@ -5,14 +5,10 @@ import type { ConsumerRecord, ProducerHeader } from '../common/records.ts'
 import { Producer } from '../producer/producer.ts'
 import { resolveProducerOptions } from '../producer/producer-options.ts'
 import type { GroupContext } from './group-context.ts'
-import { toTopicPartition } from './held-partition.ts'
 
 const HEADER_PREFIX = 'vltava-dead-letter-'
 
-/**
- * Codecs to try until the record fits, the most widely supported first. No single one suffices: gzip's window is only 32 KiB, and
- * not every runtime can write zstd.
- */
+/** Tried in order, most portable first. No single codec suffices: gzip's window is 32 KiB, and zstd may be unavailable. */
 const COMPRESSIONS: readonly CompressionType[] = ['none', 'gzip', 'zstd', 'lz4', 'snappy']
 
 export class DeadLetters {
@@ -25,7 +21,6 @@ export class DeadLetters {
     this.topic = topic
   }
 
-  /** @throws VltavaError if the topic does not exist or the client is not authorized to see it. */
   async checkTopic(): Promise<void> {
     const { client, options, log } = this.#context
     const { topic } = this
@@ -38,11 +33,7 @@ export class DeadLetters {
       if (code !== 'UNKNOWN_TOPIC_OR_PARTITION' && code !== 'TOPIC_AUTHORIZATION_FAILED') return
       if (code === 'TOPIC_AUTHORIZATION_FAILED' || !options.waitForTopics)
         throw new VltavaError(code, `run: retry.deadLetterTopic cannot be used. ${message}`, { cause })
-      log.warn('dead-letter-topic-missing', {
-        group: options.group,
-        topic,
-        error: message,
-      })
+      log.warn('dead-letter-topic-missing', { group: options.group, topic, error: message })
     }
   }
 
@@ -65,7 +56,12 @@ export class DeadLetters {
       if (compression !== 'none' && cpu.codec(compression).compress === null) continue
       try {
         await this.#producer(compression).send(letter)
-        const source = { group: options.group, ...toTopicPartition(record), offset: record.offset }
+        const source = {
+          group: options.group,
+          topic: record.topic,
+          partition: record.partition,
+          offset: record.offset,
+        }
         log.warn('dead-letter-sent', { ...source, ...failure, deadLetterTopic: topic })
         return
       } catch (thrown) {

@@ -10,12 +10,13 @@ import { seekPlaceOf } from '../cluster/start-position.ts'
 import { isNatural, objectGiven, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
+import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { ReadingIterator } from '../consumer/reader.ts'
 import type { Marks } from '../reads/marks.ts'
 import { Assignment } from './assignment.ts'
 import { ConsumerCoordinator } from './consumer-coordinator.ts'
-import { ChangeNotifier, type GroupContext } from './group-context.ts'
+import type { GroupContext } from './group-context.ts'
 import type { GroupConsumerHealth } from './group-health.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
@@ -24,10 +25,11 @@ import {
   describePartition,
   type TopicPartition,
   type TopicPosition,
-  toTopicPartition,
 } from './held-partition.ts'
 import { PollLoop } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
+
+const invalid = (detail: string): VltavaError => new VltavaError('INVALID_ARGUMENT', detail)
 
 /**
  * Reads several topics, alone or as a member of a group. Create one with `client.consumer({ group, topics })`.
@@ -90,10 +92,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.#read(() => this.#assignment.takeRecord())
   }
 
-  /**
-   * Reads batch by batch. A whole batch counts as processed when the loop requests the next. @throws VltavaError as the record
-   * loop does.
-   */
+  /** Reads batch by batch; a batch counts as processed when the loop requests the next. Throws as the record loop does. */
   batches(): AsyncIterableIterator<ConsumerBatch> {
     return this.#read(() => this.#assignment.takeBatch())
   }
@@ -106,10 +105,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    */
   async run(handler: RecordHandler, options: RunOptions = {}): Promise<void> {
     if (typeof handler !== 'function')
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
-        `run: the handler must be a function, got ${showValue(handler)}.`,
-      )
+      throw invalid(`run: the handler must be a function, got ${showValue(handler)}.`)
     const scheduler = new HandlerScheduler(this.#context, this.#assignment, {
       ...resolveRunOptions(options, this.topics),
       handler,
@@ -136,7 +132,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
 
   /** The partitions that the consumer currently owns. */
   assignment(): readonly TopicPartition[] {
-    return this.#assignment.partitions().map(toTopicPartition)
+    return this.#assignment.partitions().map((one) => one.name)
   }
 
   /** The oldest unprocessed offset of each owned partition. @throws VltavaError as `ready` does. */
@@ -144,9 +140,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     await this.#coordinator.awaitPositions()
     return this.#assignment
       .partitions()
-      .flatMap((owned) =>
-        owned.processed === null ? [] : [{ ...toTopicPartition(owned), ...owned.processed }],
-      )
+      .flatMap((owned) => (owned.processed === null ? [] : [{ ...owned.name, ...owned.processed }]))
   }
 
   /**
@@ -180,15 +174,10 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   async commit(...given: readonly never[]): Promise<void> {
     // Kafka's clients take offsets here. Ignoring them would commit other offsets than the caller intended.
     if (given.length > 0)
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
+      throw invalid(
         'commit: takes no offsets; it stores the processed positions. For another position, seek first.',
       )
-    if (this.group === null)
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
-        'commit: only a group stores positions. Give the option "group".',
-      )
+    if (this.group === null) throw invalid('commit: only a group stores positions. Give the option "group".')
     await this.#coordinator.commit(this.#loop?.current ?? null)
   }
 
@@ -210,11 +199,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       const detail = `seek: the consumer does not hold ${describePartition(partition)}. Seek in onAssigned, or look at assignment().`
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
     }
-    this.#assignment.seek(
-      owned,
-      target,
-      'offset' in partition && isNatural(partition.offset) ? partition.offset : null,
-    )
+    const recordOffset = 'offset' in partition && isNatural(partition.offset) ? partition.offset : null
+    this.#assignment.seek(owned, target, recordOffset)
   }
 
   /**
@@ -274,19 +260,12 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   #checkPartitions(given: unknown, call: string): void {
     this.#coordinator.checkUsable()
     if (!Array.isArray(given))
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
-        `${call}: needs a list of { topic, partition }, got ${showValue(given)}.`,
-      )
+      throw invalid(`${call}: needs a list of { topic, partition }, got ${showValue(given)}.`)
     for (const one of given as readonly (Partial<TopicPartition> | null | undefined)[]) {
-      if (
-        this.topics.includes(one?.topic ?? '') &&
-        isNatural(one?.partition) &&
-        one.partition < PARTITIONS_PER_TOPIC_MAX
-      )
-        continue
+      const isPartition = isNatural(one?.partition) && one.partition < PARTITIONS_PER_TOPIC_MAX
+      if (isPartition && this.topics.includes(one.topic ?? '')) continue
       const detail = `${call}: needs { topic, partition } with one of the topics ${showValue(this.topics)}, got ${showValue(one)}.`
-      throw new VltavaError('INVALID_ARGUMENT', detail)
+      throw invalid(detail)
     }
   }
 }

@@ -1,8 +1,7 @@
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import type { Clock } from '../../base/clock.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 
 /** The services that all components of one GroupConsumer share. */
@@ -16,7 +15,6 @@ export interface GroupContext extends Pick<ClientEnvironment, 'clock' | 'log' | 
 
 /** Consecutive failures of a request to the coordinator. */
 export interface RetryState {
-  /** The latest error. */
   readonly error: VltavaError
   readonly sinceMs: number
   readonly failures: number
@@ -24,60 +22,4 @@ export interface RetryState {
 
 export function nextRetryState(before: RetryState | null, error: VltavaError, nowMs: number): RetryState {
   return { error, sinceMs: before?.sinceMs ?? nowMs, failures: (before?.failures ?? 0) + 1 }
-}
-
-/** A condition variable: `notify` wakes all waiters, and each rechecks its own condition. */
-export class ChangeNotifier {
-  readonly #clock: Clock
-  #next: Deferred<void> | null = null
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-  }
-
-  notify(): void {
-    const next = this.#next
-    this.#next = null
-    next?.resolve()
-  }
-
-  /** Resolves at the next `notify`. */
-  next(): Promise<void> {
-    this.#next ??= deferred<void>()
-    return this.#next.promise
-  }
-
-  /** Awaits the promise. @returns null as soon as `isCancelled` holds. */
-  async unless<T>(isCancelled: () => boolean, work: Promise<T>): Promise<T | null> {
-    let isDone = false
-    const done = (): void => {
-      isDone = true
-      this.notify()
-    }
-    work.then(done, done)
-    while (!isCancelled()) {
-      if (isDone) return await work
-      await this.next()
-    }
-    return null
-  }
-
-  /** Waits for the condition, and rethrows its errors. @returns false on timeout. */
-  async until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
-    if (condition()) return true
-    let isLate = false
-    const timer = this.#clock.setTimer(timeoutMs, () => {
-      isLate = true
-      this.notify()
-    })
-    try {
-      for (;;) {
-        await this.next()
-        if (condition()) return true
-        if (isLate) return false
-      }
-    } finally {
-      timer.cancel()
-    }
-  }
 }

@@ -5,7 +5,7 @@ import { type PartitionHealth, partitionHealth } from '../consumer/consumer-heal
 import type { Assignment } from './assignment.ts'
 import type { GroupContext, RetryState } from './group-context.ts'
 import type { Stall } from './group-options.ts'
-import { describePartition, type OwnedPartition, toTopicPartition } from './held-partition.ts'
+import { describePartition, type OwnedPartition } from './held-partition.ts'
 
 export interface HeldPartitionHealth extends PartitionHealth {
   readonly topic: string
@@ -121,7 +121,7 @@ function userStall(
   const [oldest] = assignment.inFlight
   const forMs = Math.floor(nowMs - (oldest?.pending.startedAtMs ?? nowMs))
   if (oldest !== undefined && forMs >= options.problemAfterMs) {
-    const record = { ...toTopicPartition(oldest.owned), offset: oldest.pending.offset }
+    const record = { ...oldest.owned.name, offset: oldest.pending.offset }
     const detail = `The record at offset ${record.offset} of ${describePartition(record)} is not finished after ${forMs} ms.`
     return { reason: 'handler', detail, record }
   }

@@ -10,12 +10,11 @@ import {
   customOption,
   type Given,
   integerOption,
-  type Option,
   type Resolved,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import { CONSUMER_OPTIONS } from '../consumer/consumer-options.ts'
+import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
 import type { TopicPartition, TopicPosition } from './held-partition.ts'
 
 /** The reason a consumer is stalled. */
@@ -32,16 +31,6 @@ export interface Stall {
   readonly detail: string
   /** For `handler`: the unfinished record, or the first record of the batch. */
   readonly record: (TopicPartition & { readonly offset: Offset }) | null
-}
-
-function callbackOption<Arguments extends readonly unknown[]>(): Option<
-  ((...given: Arguments) => unknown) | null
-> {
-  return customOption({
-    fallback: null,
-    allowed: 'a function or null',
-    check: (value) => value === null || typeof value === 'function',
-  })
 }
 
 const isInstanceId = (value: unknown): boolean =>
@@ -70,12 +59,12 @@ const MEMBER_OPTIONS = {
   /** Milliseconds from processing a record to its commit. Kafka's `auto.commit.interval.ms`. 1 to 3,600,000, default 200. */
   autoCommitIntervalMs: integerOption({ min: 1, max: 3_600_000, fallback: 200 }),
   /** Called with the offsets whose commit the coordinator has acknowledged. Must not throw. */
-  onCommitted: callbackOption<[positions: readonly TopicPosition[]]>(),
+  onCommitted: callbackOption<(positions: readonly TopicPosition[]) => unknown>(),
   /**
    * Called when the group starts at the end of non-empty partitions, because it is new or its committed offsets have expired. The
    * client also logs a warning. Must not throw.
    */
-  onStartedAtEnd: callbackOption<[positions: readonly TopicPosition[]]>(),
+  onStartedAtEnd: callbackOption<(positions: readonly TopicPosition[]) => unknown>(),
 } as const
 
 const { partitions: _partitions, ...FETCH_OPTIONS } = CONSUMER_OPTIONS
@@ -90,8 +79,7 @@ const GROUP_OPTIONS = {
   ...MEMBER_OPTIONS,
   ...FETCH_OPTIONS,
   /**
-   * Where to start in a topic for which the group has no committed offsets. Partitions and topics created later are read from
-   * their beginning. Default `'end'`.
+   * Where to start in a topic without committed offsets. Partitions created later start at their beginning. Default `'end'`.
    */
   from: customOption<StartPosition>({
     fallback: 'end',
@@ -106,17 +94,16 @@ const GROUP_OPTIONS = {
    * After that, the next owner reprocesses the unfinished records. 0 to 3,600,000, default 30,000.
    */
   revokeTimeoutMs: integerOption({ min: 0, max: 3_600_000, fallback: 30_000 }),
-  /**
-   * Awaited before the first record of newly assigned partitions; may call `seek`. If it throws or times out, the consumer fails.
-   */
-  onAssigned: callbackOption<[partitions: readonly TopicPartition[]]>(),
+  /** Awaited before the first record of new partitions; may call `seek`. If it throws or times out, the consumer fails. */
+  onAssigned: callbackOption<(partitions: readonly TopicPartition[]) => unknown>(),
   /**
    * Awaited after the last record of revoked partitions and before their final commit, also on `close`. If it throws or times
    * out, that commit is skipped; an error also fails the consumer. `isLost`: another member may already own the partitions.
    */
-  onRevoked: callbackOption<[partitions: readonly TopicPartition[], how: { readonly isLost: boolean }]>(),
+  onRevoked:
+    callbackOption<(partitions: readonly TopicPartition[], how: { readonly isLost: boolean }) => unknown>(),
   /** Called every `problemAfterMs` while `health()` reports a stall. Must not throw. */
-  onStalled: callbackOption<[stall: Stall]>(),
+  onStalled: callbackOption<(stall: Stall) => unknown>(),
 } as const
 
 const CONSUMER = { call: 'consumer', required: ['topics'] } as const

@@ -10,7 +10,6 @@ import {
   describePartition,
   type OwnedPartition,
   type PendingOffset,
-  toTopicPartition,
 } from './held-partition.ts'
 import type { Job } from './read-ahead.ts'
 import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
@@ -44,7 +43,6 @@ export class HandlerInvoker {
       retry.deadLetterTopic === null ? null : new DeadLetters(context, retry.deadLetterTopic)
   }
 
-  /** @throws VltavaError if the dead-letter topic cannot be used. */
   async checkDeadLetterTopic(): Promise<void> {
     await this.#deadLetters?.checkTopic()
   }
@@ -65,7 +63,6 @@ export class HandlerInvoker {
     }
   }
 
-  /** The backoff after this attempt has failed. */
   backoffMs(attempt: number): number {
     const { backoffMs, backoffMaxMs } = this.#retry
     const baseMs = Math.max(backoffMs, Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(attempt - 1, 30)))
@@ -91,7 +88,6 @@ export class HandlerInvoker {
     return new VltavaError(code, detail, { cause, definite, retriable })
   }
 
-  /** Stops sending dead letters. */
   stop(): void {
     this.#isStopped = true
   }
@@ -107,7 +103,7 @@ export class HandlerInvoker {
   ): Promise<Outcome> {
     const { options, log } = this.#context
     const error = describeThrown(cause)
-    const fields = { group: options.group, ...toTopicPartition(owned), offset: pending.offset, attempt }
+    const fields = { group: options.group, ...owned.name, offset: pending.offset, attempt }
     log.warn('handler-failed', { ...fields, reason: error, error: isError(cause) ? cause : error })
     if (pending.status !== 'open') return 'unfinished'
     if (attempt < this.#retry.attempts) return 'retry'

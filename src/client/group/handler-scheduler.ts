@@ -1,5 +1,4 @@
 // Implements one call of `run`: starts up to `concurrency` handlers on jobs from the JobQueue, and drains after a failure.
-
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
 import { type Failure, HandlerInvoker, type Outcome } from './handler-invoker.ts'

@@ -68,7 +68,6 @@ export class OwnedPartition implements AssignedPartition {
   failedOffset: Offset = -1
   /** A forward seek that applies once the reader reaches `fromOffset`, because earlier records must not be skipped. */
   deferredSeek: { readonly fromOffset: Offset; readonly target: EpochPosition } | null = null
-  /** Whether `onRevoked` was called for it. */
   isRevoked = false
   /** The coordinator's rejection of the latest commit; null if it succeeded. */
   commitError: VltavaError | null = null
@@ -83,6 +82,10 @@ export class OwnedPartition implements AssignedPartition {
     this.commitTarget = committed
     this.committed = committed
     this.#highestSent = committed?.offset ?? -1
+  }
+
+  get name(): TopicPartition {
+    return { topic: this.topic, partition: this.partition }
   }
 
   get oldestUnfinished(): PendingOffset | null {
@@ -109,12 +112,10 @@ export class OwnedPartition implements AssignedPartition {
     return offset < 0 ? null : { offset, leaderEpoch }
   }
 
-  /** The offset of the next record that the reader will deliver. */
   get readOffset(): Offset {
     return this.state.position.offset
   }
 
-  /** The error that stopped the fetching of this partition, if any. */
   get fetchError(): VltavaError | null {
     return this.state.failure?.error ?? null
   }
@@ -177,15 +178,13 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   /**
-   * Drops the deliveries after the last started one. Earlier ones still run, so that the final commit covers every finished
-   * record and the next owner repeats none.
+   * Drops the deliveries after the last started one. Earlier ones still run, so that the next owner repeats no finished record.
    */
   beginRevoke(): void {
     this.phase = 'revoking'
     this.#dropUnstarted(this.#pending.findLastIndex(({ startedAtMs }) => startedAtMs !== null) + 1)
   }
 
-  /** Makes the processed offset the one to commit. */
   targetProcessed(): void {
     // A released partition has dropped its unfinished deliveries, so `processed` would be too high.
     if (this.phase === 'released') return
@@ -233,10 +232,6 @@ export function deliverySignal({ owned, pending }: Delivery): AbortSignal {
   return pending.abort.signal
 }
 
-export function toTopicPartition({ topic, partition }: TopicPartition): TopicPartition {
-  return { topic, partition }
-}
-
 export function describePartition({ topic, partition }: TopicPartition): string {
   return `partition ${partition} of topic "${topic}"`
 }
@@ -245,7 +240,6 @@ export function assignedKey({ topicId, partition }: Omit<AssignedPartition, 'top
   return partitionKey(topicId, partition)
 }
 
-/** Groups partitions by topic id, as requests list them. */
 export function groupByTopic(
   partitions: Iterable<AssignedPartition>,
 ): readonly { readonly topicId: TopicId; readonly partitions: readonly PartitionIndex[] }[] {

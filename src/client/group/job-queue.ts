@@ -105,7 +105,6 @@ export class JobQueue {
       if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
   }
 
-  /** Stops taking and retrying records. */
   drain(): void {
     this.#isDraining = true
     for (const job of [...this.#backoffs.keys(), ...this.#blocked]) this.#cancel(job)

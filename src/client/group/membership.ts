@@ -1,6 +1,5 @@
 // A consumer's group membership: joins, sends heartbeats and leaves. It never waits for application code, so a slow handler
 // cannot get the member evicted.
-
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { toBase64Url } from '../../base/bytes.ts'
@@ -24,7 +23,6 @@ export interface MembershipListener {
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
   /** The group has removed the member. After this call, `owned` must be empty. */
   onLost(): void
-  /** The longest time that releasing a partition can take. */
   readonly rebalanceTimeoutMs: number
 }
 

@@ -1,6 +1,5 @@
 // Commits a member's processed offsets. Only one commit is in flight at a time, and each attempt carries the latest offsets, so a
 // retry cannot move an offset backwards (TXN-15).
-
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -10,21 +9,13 @@ import { errorOfWire } from '../../protocol/error-schema.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
 import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
-import {
-  describePartition,
-  type OwnedPartition,
-  type TopicPosition,
-  toTopicPartition,
-} from './held-partition.ts'
+import { describePartition, type OwnedPartition, type TopicPosition } from './held-partition.ts'
 import { isFenced, type Membership } from './membership.ts'
 
 /** Timeout of a partition's final commit: longer than a failover, yet short enough for a shutdown. */
 export const FINAL_COMMIT_MS = 10_000
 
-/**
- * Above the default `offsets.commit.timeout.ms`, so that the coordinator's own error arrives. Heartbeats detect a frozen
- * coordinator.
- */
+/** Above the default `offsets.commit.timeout.ms`, so the coordinator's own error arrives. Heartbeats detect a frozen one. */
 const COMMIT_TIMEOUT_MS = 8_000
 
 interface Outcome {
@@ -95,7 +86,6 @@ export class OffsetCommitter {
     this.#timer?.cancel()
   }
 
-  /** @returns the partitions that need a commit. */
   #request(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
     for (const owned of partitions) owned.targetProcessed()
     const uncommitted = partitions.filter(isUncommitted)
@@ -106,7 +96,6 @@ export class OffsetCommitter {
     return uncommitted
   }
 
-  /** Waits for the response to the latest requested commit. */
   async #awaitCommit(uncommitted: readonly OwnedPartition[], timeoutMs: number): Promise<void> {
     if (uncommitted.length === 0) return
     const sequence = this.#requestedSequence
@@ -136,12 +125,9 @@ export class OffsetCommitter {
       } catch (thrown) {
         const error = toVltavaError(thrown)
         this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
-        log.debug('commit-retry', {
-          group: membership.groupId,
-          failures: this.#retryState.failures,
-          code: error.code,
-        })
-        await membership.backOff(this.#retryState.failures)
+        const { failures } = this.#retryState
+        log.debug('commit-retry', { group: membership.groupId, failures, code: error.code })
+        await membership.backOff(failures)
       }
     }
   }
@@ -183,7 +169,7 @@ export class OffsetCommitter {
     for (const { owned, position, error } of outcomes) {
       if (error === null) {
         owned.commitSucceeded(position)
-        committed.push({ ...toTopicPartition(owned), ...position })
+        committed.push({ ...owned.name, ...position })
       } else if (error.retriable && error.code !== 'UNKNOWN_TOPIC_ID') {
         retriable = error
       } else {
@@ -201,12 +187,7 @@ export class OffsetCommitter {
     const { groupId: group } = this.#membership
     const isReassigned = isFenced(error) || error.code === 'STALE_MEMBER_EPOCH'
     if (owned.commitError === null)
-      log.warn('commit-refused', {
-        group,
-        ...toTopicPartition(owned),
-        code: error.code,
-        detail: error.message,
-      })
+      log.warn('commit-refused', { group, ...owned.name, code: error.code, detail: error.message })
     owned.commitError = isReassigned ? notOwnedError(owned) : error
     if (isReassigned) this.#membership.heartbeatNow()
   }

@@ -3,13 +3,11 @@
 // Unfinished records get half of `maxBufferedBytes`. Jobs delayed by a retry may stay for hours, so they are counted separately,
 // and active jobs get half of what remains. Once delayed jobs exceed a quarter of the buffer, the partitions with the most
 // delayed bytes are throttled and their newest record is evicted. So retries never block other partitions.
-
 import type { ConsumerRecord } from '../common/records.ts'
 import { copyBytes } from '../consumer/fetched-batches.ts'
 import type { Assignment } from './assignment.ts'
 import type { Delivery, OwnedPartition } from './held-partition.ts'
 
-/** Approximate memory overhead of a record's objects. */
 const RECORD_OVERHEAD_BYTES = 512
 
 /** A record that `run` has taken and not finished. */
@@ -34,7 +32,6 @@ export interface ReadAheadOptions {
   readonly mayEvict: boolean
 }
 
-/** The delayed jobs of one partition. */
 interface Delayed {
   count: number
   bytes: number

@@ -5,12 +5,7 @@ import { type EpochPosition, toVltavaError, VltavaError } from '../../model/erro
 import type { PartitionKey } from '../../model/ids.ts'
 import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
-import {
-  type AssignedPartition,
-  assignedKey,
-  type OwnedPartition,
-  toTopicPartition,
-} from './held-partition.ts'
+import { type AssignedPartition, assignedKey, type OwnedPartition } from './held-partition.ts'
 import { isFenced, type Membership } from './membership.ts'
 import { FINAL_COMMIT_MS, type OffsetCommitter } from './offset-committer.ts'
 import type { StartOffsets } from './start-offsets.ts'
@@ -35,7 +30,6 @@ export class Rebalancer {
   readonly #options: RebalancerOptions
   /** Replaced, never mutated, on each change; null before the first assignment and after the membership is lost. */
   #target: ReadonlyMap<PartitionKey, AssignedPartition> | null = null
-  /** Lost partitions that have not been passed to `onRevoked` yet. */
   readonly #lost = new Set<OwnedPartition>()
   #running: Promise<void> | null = null
   #retryState: RetryState | null = null
@@ -48,12 +42,10 @@ export class Rebalancer {
     this.#context = context
   }
 
-  /** Whether the owned partitions equal the target assignment. */
   get isSettled(): boolean {
     return this.#target !== null && this.#running === null
   }
 
-  /** Whether `onAssigned` or `onRevoked` is running. */
   get isInCallback(): boolean {
     return this.#runningCallbacks > 0
   }
@@ -160,8 +152,9 @@ export class Rebalancer {
       const start = membership !== null || topicWatcher.isNew(one) ? 'beginning' : options.from
       return assignment.add(one, offset ?? start, offset)
     })
+    const names = added.map((one) => one.name)
     log.info('partitions-assigned', { group: options.group, count: added.length })
-    if (!(await this.#runCallback('onAssigned', () => options.onAssigned?.(added.map(toTopicPartition))))) {
+    if (!(await this.#runCallback('onAssigned', () => options.onAssigned?.(names)))) {
       const detail = `onAssigned did not return within ${options.revokeTimeoutMs} ms. Shorten it, or raise revokeTimeoutMs.`
       fail(new VltavaError('HANDLER_FAILED', detail))
     }
@@ -189,14 +182,9 @@ export class Rebalancer {
 
   #notifyRevoked(partitions: readonly OwnedPartition[], isLost: boolean): Promise<boolean> {
     const { options, log } = this.#context
-    log.info('partitions-revoked', {
-      group: options.group,
-      count: partitions.length,
-      isLost,
-    })
-    return this.#runCallback('onRevoked', () =>
-      options.onRevoked?.(partitions.map(toTopicPartition), { isLost }),
-    )
+    const names = partitions.map((one) => one.name)
+    log.info('partitions-revoked', { group: options.group, count: partitions.length, isLost })
+    return this.#runCallback('onRevoked', () => options.onRevoked?.(names, { isLost }))
   }
 
   /** @returns whether the callback returned in time. An error that it throws is fatal. */

@@ -32,14 +32,9 @@ export type RetryOptions = Given<typeof RETRY_OPTIONS>
 export type ResolvedRetryOptions = Resolved<typeof RETRY_OPTIONS>
 
 const RUN_OPTIONS = {
-  /**
-   * Maximum concurrent handlers. Records with the same key run in order; above 1, records without a key are unordered. 1 to
-   * 10,000, default 1.
-   */
+  /** Maximum concurrent handlers. Records with the same key run in order; keyless ones may not. 1 to 10,000, default 1. */
   concurrency: integerOption({ min: 1, max: 10_000, fallback: 1 }),
-  /**
-   * How many records a partition may run ahead of its oldest unfinished one; a crash repeats them. 1 to 10,000, default 1,000.
-   */
+  /** Records that a partition may run ahead of its oldest unfinished one; a crash repeats them. 1 to 10,000, default 1,000. */
   maxAheadRecords: integerOption({ min: 1, max: 10_000, fallback: 1_000 }),
   /** What to do when the handler throws. Default: no retries. */
   retry: customOption<RetryOptions>({

@@ -17,7 +17,6 @@ const STARTS_AT_END =
   'The group is new or its committed offsets have expired, so it skips the records before this offset. ' +
   "To read them, reset the group; to avoid this, set from: 'beginning'."
 
-/** A partition's start offset according to `from`. */
 interface Start extends AssignedPartition {
   readonly offset: Offset
   /** How many offsets are skipped if the start is the log end; otherwise 0. */
@@ -28,9 +27,7 @@ export class StartOffsets {
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
-  /**
-   * Starts at the end of non-empty partitions that were sent but not logged yet. They may be committed even without a response.
-   */
+  /** Skips to the log end that were sent as commits but not logged yet. They may be committed even without a response. */
   readonly #unreported = new Map<PartitionKey, Start>()
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
@@ -65,14 +62,7 @@ export class StartOffsets {
       // The coordinator ignores the initial commit if the topic replaces one that the group has consumed.
       const isCommitted = (committed.get(assignedKey(start))?.offset ?? 0) > 0
       if (!this.#unreported.delete(assignedKey(start)) || !isCommitted) continue
-      log.warn('group-starts-at-end', {
-        group,
-        topic,
-        partition,
-        offset,
-        skipped,
-        detail: STARTS_AT_END,
-      })
+      log.warn('group-starts-at-end', { group, topic, partition, offset, skipped, detail: STARTS_AT_END })
       positions.push({ topic, partition, offset, leaderEpoch: -1 })
     }
     // In a microtask, so that an error in the callback is uncaught.

@@ -5,16 +5,15 @@ import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../clu
 import type { GroupContext } from './group-context.ts'
 import type { AssignedPartition } from './held-partition.ts'
 
+type FirstSeen = { readonly topicId: TopicId; readonly partitionsCount: number } | null
+
 export class TopicWatcher {
   readonly #context: GroupContext
   readonly #onChanged: () => void
   readonly #present = new Map<string, TopicView>()
   readonly #missing = new Map<string, VltavaError>()
   /** Each topic as the consumer first saw it; null if it was missing. */
-  readonly #firstSeen = new Map<
-    string,
-    { readonly topicId: TopicId; readonly partitionsCount: number } | null
-  >()
+  readonly #firstSeen = new Map<string, FirstSeen>()
   #stopListening: (() => void) | null = null
 
   /** @param onChanged called when a topic appears, disappears or gains partitions. */
@@ -28,12 +27,10 @@ export class TopicWatcher {
     return this.#present.size + this.#missing.size === this.#context.options.topics.length
   }
 
-  /** The error of a missing topic; null while none is missing. */
   get missing(): VltavaError | null {
     return this.#missing.size === 0 ? null : [...this.#missing.values()][0]!
   }
 
-  /** The partitions of all topics that exist. */
   partitions(): readonly AssignedPartition[] {
     return [...this.#present.values()].flatMap(({ name, topicId, partitions }) =>
       partitions.map(({ partition }) => ({ topic: name, topicId, partition })),
@@ -46,10 +43,7 @@ export class TopicWatcher {
     return first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
   }
 
-  /**
-   * Rechecks topics that the coordinator reports as missing. Brokers do not announce deletions, and an idle member would not
-   * notice.
-   */
+  /** Rechecks topics that the coordinator reports missing: brokers announce no deletions, so an idle member would miss them. */
   recheck(topics: readonly string[]): void {
     if (topics.some((topic) => this.#present.has(topic))) this.#context.client.metadata.requestRefresh()
   }

@@ -7,8 +7,7 @@ import { formatToken, type Mark, parseToken } from '../common/token.ts'
 const NAMED_PARTITIONS_MAX = 10
 
 /**
- * Keeps one mark per partition and leader epoch until a read confirms them, because a write in a later epoch does not prove that
- * an earlier write survived the election in between.
+ * Keeps a mark per leader epoch until a read confirms it: a later write does not prove that an earlier one survived an election.
  */
 export class Marks {
   /** In least-recently-used order. Each list is sorted by leader epoch. */

@@ -21,11 +21,9 @@ export interface ReplicaChoice {
   readonly view: ClusterView
   readonly topic: TopicView
   readonly readFrom: ReadFrom
-  /** The rack of the client. */
   readonly rack: string | null
 }
 
-/** Whether `readFrom` prefers this broker to the leader. */
 function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: ReplicaChoice): boolean {
   const { view, topic, readFrom, rack } = choice
   if (brokerId === topic.partitions[partition]?.leader) return false

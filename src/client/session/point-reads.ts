@@ -15,9 +15,7 @@ export interface ReadResult {
   readonly records: readonly ConsumerRecord[]
   /** Pass it as `from` to read the next page. */
   readonly nextOffset: Offset
-  /**
-   * Pass it as `after` so that a later read returns nothing older than this one. Includes `after`, up to the token size limit.
-   */
+  /** Pass it as `after` so that a later read returns nothing older. Includes this read's `after`, as far as it fits. */
   readonly token: string
   /** The replica's high watermark. More records are available while `nextOffset` is below it. */
   readonly highWatermark: Offset

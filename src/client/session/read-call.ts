@@ -8,7 +8,7 @@ import { noSuchPartition } from '../cluster/start-position.ts'
 import { partitionForKey } from '../producer/partitioner.ts'
 import type { Marks } from '../reads/marks.ts'
 import { isTokenError, type ReplicaResponse, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
-import { mismatchedMarks, verifyMarks } from '../reads/token-fit.ts'
+import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
 import type { ReadMetadata } from './read-metadata.ts'
 import { type ResolvedReadOptions, toWireStart } from './read-options.ts'
 
@@ -180,8 +180,8 @@ export class ReadCall {
 
   #backOff(): Promise<void> {
     const { context, readMetadata } = this.#call
-    const pauseMs = retryPauseMs(++this.#failures, context.settings, context.environment.random)
-    return readMetadata.sleep(Math.min(pauseMs, this.#deadlineMs - this.#nowMs()))
+    const delayMs = retryPauseMs(++this.#failures, context.settings, context.environment.random)
+    return readMetadata.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
   }
 
   /** Treats the last part of the timeout as expired: a request started then would time out and hide the real error. */

@@ -11,7 +11,6 @@ import {
 import { closedError } from '../common/options.ts'
 import { lacksReplica, preferredReplicas, type ReadFrom } from '../reads/replica-choice.ts'
 
-/** Maximum number of topics whose metadata is kept after their last read. */
 const KEPT_TOPICS_MAX = 500
 
 /** How long a failed or lagging replica is avoided, and how often to check whether a replica is back in sync. */
@@ -70,7 +69,7 @@ export class ReadMetadata {
   }
 
   /** Resolves after this time, on a metadata update, or when the client closes. */
-  sleep(pauseMs: number): Promise<void> {
+  sleep(delayMs: number): Promise<void> {
     if (this.#isClosed) return Promise.resolve()
     return new Promise((resolve) => {
       const resume = (): void => {
@@ -79,7 +78,7 @@ export class ReadMetadata {
         this.#sleepers.delete(resume)
         resolve()
       }
-      const timer = this.#context.environment.clock.setTimer(pauseMs, resume)
+      const timer = this.#context.environment.clock.setTimer(delayMs, resume)
       const stopListening = this.#context.metadata.onUpdate(resume)
       this.#sleepers.add(resume)
     })

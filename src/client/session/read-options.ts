@@ -40,16 +40,11 @@ const READ_OPTIONS = {
   }),
   /** Maximum number of records. 1 to 100,000, default 1,000. */
   limit: integerOption({ min: 1, max: READ_RECORDS_MAX, fallback: 1_000 }),
-  /**
-   * Maximum bytes of batches, after decompression; a larger first batch is returned alone. 1,024 to 8,388,608, default 1,048,576.
-   */
+  /** Maximum decompressed bytes; a larger first batch is returned alone. 1,024 to 8,388,608, default 1,048,576. */
   maxBytes: integerOption({ min: 1024, max: BATCH_ABSOLUTE_MAX_BYTES, fallback: 1024 * 1024 }),
   /** A consistency token: the replica responds only once it has the token's records for this partition. Default: none. */
   after: tokenOption(),
-  /**
-   * The replica to read from. If it lags, the read falls back to the leader, or fails if you gave a broker id. Default
-   * `'leader'`.
-   */
+  /** The replica to read. If it lags, the leader is read instead; with a broker id the read fails. Default `'leader'`. */
   readFrom: readFromOption(),
   /**
    * Milliseconds to wait for the chosen replica to catch up. 0 to 300,000. Default: 500 for `'any'` and `'nearest'`, 5,000 for a

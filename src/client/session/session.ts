@@ -29,7 +29,6 @@ const TOKEN_OPTIONS = {
 
 export type SessionOptions = Given<typeof SESSION_OPTIONS>
 
-/** The client methods that a session delegates to. */
 export interface SessionCalls {
   producer(): Producer
   read(options: ReadOptions, marks: Marks): Promise<ReadResult>

@@ -75,7 +75,7 @@ describe('GroupConsumer: one fetcher for all topics', () => {
 
   it(
     'the handlers of a topic hang while its partitions keep getting records -> another topic is read in full',
-    staged({ partitions: 8 }, async (stage, sim) => {
+    staged({ partitions: 8 }, async (stage) => {
       const consumer = stage.member({ topics, maxBufferedBytes: 64 * KIB, revokeTimeoutMs: 0 })
       const { done } = work(consumer, ({ topic }) => topic === 'orders' && never(), {
         concurrency: 16,

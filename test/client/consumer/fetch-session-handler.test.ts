@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { SessionIds } from '../../../src/client/cluster/client-context.ts'
-import { FetchSessionHandler } from '../../../src/client/consumer/leader-session.ts'
+import { FetchSessionHandler } from '../../../src/client/consumer/fetch-session-handler.ts'
 import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
 import type { Connection } from '../../../src/net/connection.ts'
@@ -37,7 +37,7 @@ function watching() {
 const partitionsOf = (request: ReturnType<FetchSessionHandler['nextRequest']>): readonly number[] =>
   request.stated.map(({ statement }) => statement.body.partition)
 
-describe('LeaderSession', () => {
+describe('FetchSessionHandler', () => {
   it('the request for a partition: offsets, epochs and bounds', () => {
     const { session } = sessionOf()
     ask(session, new PartitionState(0, { offset: 7, leaderEpoch: 3 }))

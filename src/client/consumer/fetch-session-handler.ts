@@ -11,10 +11,9 @@ import {
   type SessionAnswer,
   type SessionRequest,
 } from '../../protocol/fetch-session-reader.ts'
-import { fitFetchLimits } from './fetch-plan.ts'
+import { type FetchLimits, fitFetchLimits } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
 
-/** A partition together with its in-flight request. */
 export interface PendingRequest {
   readonly state: PartitionState
   readonly request: PartitionRequest
@@ -48,7 +47,6 @@ export class FetchSessionHandler {
   isIdle = false
   /** True before the first response and after a large one: the next response may then use its full share of the link. */
   expectsBacklog = true
-  /** The size of the largest partition in the last non-empty response. */
   #largestPartitionBytes = 0
 
   constructor({ brokerId, connection, id }: FetchSessionHandlerOptions) {
@@ -62,7 +60,6 @@ export class FetchSessionHandler {
     })
   }
 
-  /** Whether the broker has confirmed the session. */
   get isOpen(): boolean {
     return this.#reader.isOpen
   }
@@ -72,13 +69,11 @@ export class FetchSessionHandler {
     return this.#reader.isOpen && this.#reader.isWatching
   }
 
-  /** Whether the broker leads none of the requested partitions. */
   get isFollowerOnly(): boolean {
     for (const { request } of this.#pending.values()) if (!request.fromReplica) return false
     return this.#pending.size > 0
   }
 
-  /** The partitions that are waiting for a response. */
   get pending(): Iterable<PendingRequest> {
     return this.#pending.values()
   }
@@ -90,10 +85,7 @@ export class FetchSessionHandler {
   }
 
   /** Lowers the fetch limits to what the link can transfer in a short time. */
-  fitToLink(
-    limits: { readonly maxBytes: number; readonly maxPartitionBytes: number },
-    minBytes: number,
-  ): { readonly maxBytes: number; readonly maxPartitionBytes: number } {
+  fitToLink(limits: FetchLimits, minBytes: number): FetchLimits {
     const { link } = this.connection
     if (link === null) return limits
     // A response that cannot reach `minBytes` would wait for `maxWaitMs` each time.
@@ -103,7 +95,6 @@ export class FetchSessionHandler {
     })
   }
 
-  /** Adds a partition to the next fetch, at its current fetch offset. */
   add({ state, request }: PendingRequest, topicId: TopicId, maxPartitionBytes: number): void {
     const { partition, position } = state
     const key = partitionKey(topicId, partition)
@@ -161,7 +152,6 @@ export class FetchSessionHandler {
     return matched
   }
 
-  /** Records a response's sizes, which `fitToLink` uses for the next fetch. */
   recordSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
     this.expectsBacklog = payloadBytes >= LARGE_TRANSFER_BYTES / 2
     if (payloadBytes === 0) return
@@ -189,10 +179,9 @@ export class FetchSessionHandler {
     return lost
   }
 
-  /** Releases the session on the broker. */
   end(): void {
     if (this.#id === null || !this.isOpen || !this.connection.isOpen) return
-    // Epoch 0 replaces the session with an empty one; the response is ignored.
+    // Epoch 0 replaces the broker's session with an empty one; the response is ignored.
     this.connection.notify(fetch, {
       maxWaitMs: 0,
       minBytes: 0,

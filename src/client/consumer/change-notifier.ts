@@ -1,0 +1,57 @@
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import type { Clock } from '../../base/clock.ts'
+
+/** A condition variable: `notify` wakes all waiters, and each rechecks its own condition. */
+export class ChangeNotifier {
+  readonly #clock: Clock
+  #next: Deferred<void> | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  notify(): void {
+    const next = this.#next
+    this.#next = null
+    next?.resolve()
+  }
+
+  next(): Promise<void> {
+    this.#next ??= deferred<void>()
+    return this.#next.promise
+  }
+
+  /** Awaits the promise. @returns null as soon as `isCancelled` holds. */
+  async unless<T>(isCancelled: () => boolean, work: Promise<T>): Promise<T | null> {
+    let isDone = false
+    const done = (): void => {
+      isDone = true
+      this.notify()
+    }
+    work.then(done, done)
+    while (!isCancelled()) {
+      if (isDone) return await work
+      await this.next()
+    }
+    return null
+  }
+
+  /** Waits for the condition, and rethrows its errors. @returns false on timeout. */
+  async until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    if (condition()) return true
+    let isLate = false
+    const timer = this.#clock.setTimer(timeoutMs, () => {
+      isLate = true
+      this.notify()
+    })
+    try {
+      for (;;) {
+        await this.next()
+        if (condition()) return true
+        if (isLate) return false
+      }
+    } finally {
+      timer.cancel()
+    }
+  }
+}
