@@ -1,15 +1,16 @@
 // Fsyncs the active segment of one log. At most one fdatasync runs at a time; requests that come meanwhile share the next one,
 // which is group commit. An fsync covers what was written before it started, and nothing written while it ran (STO-31).
+
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LocalLog } from '../segment/local-log.ts'
 import type { LogObserver } from './log-settings.ts'
 
 interface FlusherOptions {
-  /** All that they hold is flushed. */
-  readonly segments: SegmentList
+  /** Must be fully flushed when the Flusher is created. */
+  readonly segments: LocalLog
   readonly failure: StorageFailure
   readonly clock: Clock
   readonly observer: LogObserver
@@ -136,8 +137,7 @@ export class Flusher {
     try {
       while (this.#mayFlush()) {
         let coveredOffset = this.#flushedOffset
-        // The callback runs when the fsync starts, which may be after a wait for its turn.
-        await segments.active.writable.handle.syncInTurn(() => {
+        await segments.sync(() => {
           this.#isWanted = false
           coveredOffset = this.#writtenOffset
         })

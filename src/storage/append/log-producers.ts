@@ -1,13 +1,14 @@
 // Keeps the producer state of one log in step with its batches, and saves snapshots of it. A snapshot spares the next start the
 // reading of the log, and outlasts the batches that retention deletes. No append waits for one: a start compares the snapshot
 // with the leader epochs of the log, and reads the batches behind it (partition-log/producer-replay.ts).
+
 import type { Clock } from '../../base/clock.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import { NO_PRODUCERS, ProducerState } from '../../log/producer-state.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { AtomicFile } from '../files/atomic-file.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LogSegments } from '../segment/log-segment.ts'
 import { decodeProducers, encodeProducers, type ProducerSnapshot } from './producer-snapshot.ts'
 
 /** Bytes of batches between two snapshots of a busy log. A start after a crash reads that much in about 40 ms. */
@@ -18,7 +19,7 @@ const SNAPSHOT_INTERVAL_MS = 300_000
 const SNAPSHOT_MIN_BYTES = 256 * 1024
 
 interface LogProducersOptions {
-  readonly segments: SegmentList
+  readonly segments: LogSegments
   readonly epochs: EpochView
   readonly clock: Clock
   readonly budget: ProducerBudget

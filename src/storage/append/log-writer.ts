@@ -1,19 +1,17 @@
 // This room has the way of an append: queue, write (here), roll and fsync.
 // Writes the appends of one log to its active segment: one writev at a time for everything that waits, while an fsync of earlier
 // writes may still run. Reads see a batch only after its write has returned.
+
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import { baseOffsetOf, batchSizeOf, maxTimestampOf, nextOffsetOf } from '../../record/batch-format.ts'
 import type { RecordRoom } from '../files/disk-room.ts'
-import { writeFully } from '../files/file-io.ts'
 import { fileErrorCodeOf, isOutOfSpace } from '../files/file-system.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import type { HotTail } from '../segment/hot-tail.ts'
-import type { OpenSegment } from '../segment/open-segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LocalLog } from '../segment/local-log.ts'
 import { type Append, AppendQueue, type Round } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
 import type { LeaderEpochsFile } from './leader-epochs-file.ts'
@@ -22,7 +20,7 @@ import type { LogObserver, LogSettings } from './log-settings.ts'
 import { SegmentRoller } from './segment-roller.ts'
 
 interface LogWriterOptions {
-  readonly segments: SegmentList
+  readonly segments: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly producers: LogProducers
   readonly tail: HotTail
@@ -147,7 +145,7 @@ export class LogWriter {
 
   /** Rolls the active segment unless it is empty. To be called inside `run`. */
   async roll(): Promise<void> {
-    if (this.#options.segments.active.writable.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
+    if (this.#options.segments.activeView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
   }
 
   /** Rolls the active segment when it is older than `segment.ms`. To be called inside `run`. */
@@ -194,7 +192,7 @@ export class LogWriter {
       for (const { newEpochs } of round.appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
       if (!epochs.isSaved) await epochs.save()
       if (this.#roller.mustRollBefore(round, this.#settings)) await this.#roller.roll(round.baseOffset)
-      await this.#write(segments.active.writable, round)
+      await segments.write(round.appends.map((append) => append.bytes))
     } catch (error) {
       room.writeFailed(error)
       // A bug, not a failed disk: nothing may go on with this state.
@@ -207,44 +205,16 @@ export class LogWriter {
     else this.#complete(round)
   }
 
-  /** Holds the file open: a file that could not be opened has no new bytes, and a failed write can be rolled back. */
-  #write(open: OpenSegment, round: Round): Promise<void> {
-    const position = open.sizeBytes
-    return open.handle.hold(async () => {
-      try {
-        const parts = round.appends.map((append) => append.bytes)
-        await writeFully(open.handle, parts, position)
-      } catch (error) {
-        await this.#rollBack(open, position)
-        throw error
-      }
-    })
-  }
-
-  /**
-   * Durably removes the bytes that a failed write may have left. After a crash they could look like a batch, but the producer was
-   * told that nothing was appended.
-   */
-  async #rollBack(open: OpenSegment, position: number): Promise<void> {
-    try {
-      await open.truncate(position)
-    } catch (error) {
-      this.#options.failure.trip(error)
-    }
-  }
-
   /** Makes a written round readable and requests its fsync. */
   #complete(round: Round): void {
     const { segments, producers, tail, flusher, observer } = this.#options
-    const segment = segments.active
-    if (segment.writable.sizeBytes === 0) this.#roller.began()
+    if (segments.activeView.sizeBytes === 0) this.#roller.began()
     for (const append of round.appends) {
-      noteAppend(segment.writable, append.bytes)
+      segments.publish(append.bytes, append.endOffset)
       producers.written(append.bytes, append.endOffset)
       tail.add(append)
     }
     this.#queue.done(round)
-    segment.endOffset = round.endOffset
     this.#endOffset = round.endOffset
     flusher.written(round.endOffset)
     this.#flushIfDue()
@@ -282,21 +252,6 @@ export class LogWriter {
       this.#queue.done(round)
       round.written.reject(error)
     }
-  }
-}
-
-/** Indexes the batches that were just written at the end of a segment. */
-function noteAppend(open: OpenSegment, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; ) {
-    const sizeBytes = batchSizeOf(bytes, at)
-    open.noteBatch({
-      baseOffset: baseOffsetOf(bytes, at),
-      nextOffset: nextOffsetOf(bytes, at),
-      position: open.sizeBytes,
-      sizeBytes,
-      maxTimestampMs: maxTimestampOf(bytes, at),
-    })
-    at += sizeBytes
   }
 }
 

@@ -1,20 +1,18 @@
 // Rolls the active segment: decides when it is full or old enough, seals it and begins the next one (Kafka: LocalLog.roll).
+
 import type { Clock } from '../../base/clock.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
-import { readRange, removeIfPresent } from '../files/file-io.ts'
-import type { StorageFailure } from '../files/storage-failure.ts'
+import { readRange } from '../files/file-io.ts'
+import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
-import { Segment } from '../segment/segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
 import type { Round } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
 import type { LogSettings } from './log-settings.ts'
 
 interface SegmentRollerOptions {
-  readonly segments: SegmentList
+  readonly segments: LocalLog
   readonly flusher: Flusher
-  readonly failure: StorageFailure
   readonly clock: Clock
 }
 
@@ -38,14 +36,14 @@ export class SegmentRoller {
 
   /** Whether the round needs a new segment. An empty segment takes any round. */
   mustRollBefore(round: Round, { segmentBytes, segmentMs }: LogSettings): boolean {
-    const { active } = this.#options.segments
-    const { sizeBytes } = active.writable
+    const { segments } = this.#options
+    const { sizeBytes, baseOffset } = segments.activeView
     if (sizeBytes === 0) return false
     return (
       sizeBytes + round.sizeBytes > segmentBytes ||
       this.isOlderThan(segmentMs) ||
-      active.isIndexFull ||
-      round.endOffset - active.baseOffset > RELATIVE_OFFSET_MAX
+      segments.isIndexFull ||
+      round.endOffset - baseOffset > RELATIVE_OFFSET_MAX
     )
   }
 
@@ -60,7 +58,7 @@ export class SegmentRoller {
    */
   async learnAge(): Promise<void> {
     const { segments, clock } = this.#options
-    const { handle, sizeBytes } = segments.active.writable
+    const { handle, sizeBytes } = segments.activeView
     if (this.#firstAppendMs !== null || sizeBytes < HEADER_BYTES) return
     const header = await readRange(handle, { position: 0, endPosition: HEADER_BYTES })
     const timestampMs = maxTimestampOf(header, 0)
@@ -68,39 +66,15 @@ export class SegmentRoller {
     this.#firstAppendMs = clock.monotonicMs() - ageMs
   }
 
-  /**
-   * Begins a new segment. The old segment is durable before the new one exists. Recovery relies on that: a problem in a segment
-   * with a successor is damage, not a torn tail.
-   * @param baseOffset the log end offset.
-   */
+  /** Flushes the active segment, then starts a new one at the log end offset. */
   async roll(baseOffset: Offset): Promise<void> {
     const { segments, flusher } = this.#options
     await flusher.flush()
     await flusher.hold()
     try {
-      const sealed = segments.active
-      const next = new Segment(segments.context, { baseOffset, endOffset: baseOffset })
-      await this.#create(next)
-      await sealed.writable.sealIndexes(baseOffset).catch((error: unknown) => {
-        segments.context.log.warn('index-not-written', { path: sealed.files.offsetIndex, error })
-      })
-      sealed.seal(baseOffset)
-      segments.push(next)
+      await segments.roll(baseOffset)
     } finally {
       flusher.release()
-    }
-  }
-
-  async #create(segment: Segment): Promise<void> {
-    const { segments, failure } = this.#options
-    try {
-      await segment.activate({ emptied: true })
-    } catch (error) {
-      // An empty segment left at this offset would contradict the log after a truncation below it.
-      await removeIfPresent(segments.context.fileSystem, segment.files.log).catch((leftover: unknown) =>
-        failure.trip(leftover),
-      )
-      throw error
     }
   }
 }

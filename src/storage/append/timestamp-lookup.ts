@@ -8,9 +8,7 @@ import { expandStored } from '../../record/batch-validation.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import { readRange } from '../files/file-io.ts'
 import { type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
-import type { OpenSegment } from '../segment/open-segment.ts'
-import type { Segment } from '../segment/segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
 
 export interface TimestampAndOffset {
   readonly offset: Offset
@@ -35,9 +33,9 @@ type KeptSearch = TimestampSearch & { readonly startOffset: Offset }
  * @throws VltavaError CORRUPT_MESSAGE
  */
 export async function findTimestamp(
-  segments: SegmentList,
+  segments: LogSegments,
   search: KeptSearch,
-  noteDamage: (segment: Segment) => Promise<unknown>,
+  noteDamage: (segment: LogSegment) => Promise<unknown>,
 ): Promise<TimestampAndOffset | null> {
   for (const segment of [...segments.all]) {
     if (segment.baseOffset >= search.endOffset) return null
@@ -53,7 +51,7 @@ export async function findTimestamp(
 }
 
 async function findInSegment(
-  open: OpenSegment,
+  open: SegmentView,
   search: KeptSearch,
   cpu: Cpu,
 ): Promise<TimestampAndOffset | null> {
@@ -75,7 +73,7 @@ async function findInSegment(
 
 /** The first batch from a position on that may hold such a record. */
 async function findBatch(
-  open: OpenSegment,
+  open: SegmentView,
   search: KeptSearch & { readonly position: number; readonly offset: Offset },
 ): Promise<ScannedBatch | 'index-wrong' | null> {
   let found: ScannedBatch | null = null
@@ -96,7 +94,7 @@ async function findBatch(
   if (end.position === search.position && search.position > 0) return 'index-wrong'
   throw new VltavaError(
     'CORRUPT_MESSAGE',
-    `${open.files.log} holds no batch of offset ${end.offset} at position ${end.position}: ${damage}.`,
+    `${open.path} holds no batch of offset ${end.offset} at position ${end.position}: ${damage}.`,
   )
 }
 

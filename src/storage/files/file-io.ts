@@ -1,5 +1,12 @@
 // Helpers over the file system port: loops over short reads and writes, and the directory syncs that make new names durable.
-import { directoryOf, type FileHandle, type FileSystem, fileErrorCodeOf, isNotFound } from './file-system.ts'
+import {
+  directoryOf,
+  type FileHandle,
+  type FileSystem,
+  fileErrorCodeOf,
+  isNotFound,
+  type ReadableFile,
+} from './file-system.ts'
 
 /** A file took no bytes and gave no reason; writing on would loop for ever. */
 class NothingWrittenError extends Error {
@@ -11,7 +18,7 @@ class NothingWrittenError extends Error {
  * Reads until the target is full or the file ends.
  * @returns the number of bytes read; fewer than the target holds only at the end of the file.
  */
-export async function readFully(handle: FileHandle, target: Uint8Array, position: number): Promise<number> {
+export async function readFully(handle: ReadableFile, target: Uint8Array, position: number): Promise<number> {
   let filled = await handle.read(target, position)
   while (filled < target.length) {
     const read = await handle.read(target.subarray(filled), position + filled)
@@ -23,7 +30,7 @@ export async function readFully(handle: FileHandle, target: Uint8Array, position
 
 /** Reads a range of bytes into a new buffer, which is shorter when the file ends before. */
 export async function readRange(
-  handle: FileHandle,
+  handle: ReadableFile,
   range: { readonly position: number; readonly endPosition: number },
 ): Promise<Uint8Array> {
   const bytes = new Uint8Array(range.endPosition - range.position)

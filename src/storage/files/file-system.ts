@@ -37,6 +37,8 @@ export interface FileHandle {
   close(): Promise<void>
 }
 
+export type ReadableFile = Pick<FileHandle, 'read'>
+
 /** `read` and `read-write` need the file to exist (else ENOENT); `create` makes it when absent and keeps what is there. */
 export type OpenMode = 'read' | 'read-write' | 'create'
 

@@ -1,5 +1,6 @@
 // Loads a log from its directory (Kafka: LogLoader): finishes what a crash interrupted, recovers the active segment and makes the
 // small files fit the segments.
+
 import type { Log } from '../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -8,13 +9,11 @@ import { decodeEpochs, encodeEpochs, LeaderEpochsFile } from '../append/leader-e
 import { LogProducers } from '../append/log-producers.ts'
 import { PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
 import { AtomicFile } from '../files/atomic-file.ts'
-import { removeIfPresent } from '../files/file-io.ts'
 import { joinPath } from '../files/file-system.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import { Segment } from '../segment/segment.ts'
+import { LocalLog } from '../segment/local-log.ts'
 import { findLogFiles } from '../segment/segment-files.ts'
-import { SegmentList } from '../segment/segment-list.ts'
-import { type RecoveredSegment, recoverSegment } from '../segment/segment-recovery.ts'
+import { type RecoveredSegment } from '../segment/segment-recovery.ts'
 import { recoverSwaps } from '../segment/segment-swap.ts'
 import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../upkeep/compaction-state.ts'
 import { DamageFile, type StoredDamage } from '../upkeep/damaged-ranges.ts'
@@ -81,18 +80,16 @@ class LogLoader {
   }
 
   async #recover(
-    segments: SegmentList,
+    segments: LocalLog,
     marks: CompactionState,
     names: readonly string[],
   ): Promise<PartitionLog> {
-    const active = segments.active
-    await active.activate({ emptied: false })
+    await segments.open()
     try {
       const storedEpochs = await this.#readEpochs()
       const known = await this.#damageFile.read()
       let { tailDropped } = known
-      const recovered = await recoverSegment({
-        open: active.writable,
+      const recovered = await segments.recover({
         recoveryPoint: this.#options.recoveryPoint,
         epochs: storedEpochs === null ? null : new EpochHistory(storedEpochs),
         cpu: this.#environment.cpu,
@@ -104,10 +101,13 @@ class LogLoader {
           await this.#damageFile.write({ ...known, tailDropped })
         },
       })
-      active.endOffset = recovered.endOffset
       this.#report(recovered)
       const startOffset = Math.max(segments.first.baseOffset, this.#options.logStart.offset)
-      if (startOffset > recovered.endOffset) await this.#beginAnew(segments, startOffset)
+      if (startOffset > recovered.endOffset) {
+        // The remaining records are all deleted ones; those above the log start were never flushed.
+        this.#log.warn('log-lost-above-start', { startOffset, logEndOffset: recovered.endOffset })
+        await segments.restartAt(startOffset)
+      }
       const epochs = await this.#settleEpochs(segments, storedEpochs, startOffset)
       await marks.settle(recovered.endOffset)
       const damage = await this.#settleDamage(segments, {
@@ -116,7 +116,7 @@ class LogLoader {
         startOffset,
         known: { ...known, tailDropped },
       })
-      if (recovered.isEndLost) await rollDamaged(segments)
+      if (recovered.isEndLost) await segments.rollCorrupt()
       const { droppedTail } = recovered
       const { hasProducers = true } = this.#options
       const producers = new LogProducers({
@@ -130,7 +130,7 @@ class LogLoader {
       const loaded = { segments, epochs, producers, marks, startOffset, damage, droppedTail }
       return new PartitionLog(this.#environment, this.#options, loaded)
     } catch (error) {
-      await segments.active.close()
+      await segments.close()
       throw error
     }
   }
@@ -142,7 +142,7 @@ class LogLoader {
 
   /** Finds the damage in the active segment, and checks again the segments that were damaged before. */
   async #settleDamage(
-    segments: SegmentList,
+    segments: LocalLog,
     opened: {
       readonly epochs: LeaderEpochsFile
       readonly recovered: RecoveredSegment
@@ -194,44 +194,29 @@ class LogLoader {
       : CompactionState.none(file)
   }
 
-  #findSegments(names: readonly string[]): SegmentList {
-    const { fileSystem, cache, cpu } = this.#environment
+  #findSegments(names: readonly string[]): LocalLog {
+    const { fileSystem, cache, cpu, failure, removals } = this.#environment
     const { path, recoveryPoint, logStart, settings } = this.#options
     const { baseOffsets, leftovers } = findLogFiles(names, { path, startOffset: logStart.offset })
     if (baseOffsets.length === 0 && recoveryPoint > 0) {
       const reason = `there is no segment, but all below offset ${recoveryPoint} had been flushed`
       throw new CorruptLogError(path, { position: 0, offset: 0 }, reason)
     }
-    this.#removeLater(leftovers)
     const { indexIntervalBytes } = settings
-    const context = { fileSystem, cache, cpu, directory: path, log: this.#log, indexIntervalBytes }
-    // Without segments the log is new, or a crash interrupted its restart at another offset.
-    const found = baseOffsets.length === 0 ? [logStart.offset] : baseOffsets
-    const segments = found.map((baseOffset, i) => {
-      return new Segment(context, { baseOffset, endOffset: found[i + 1] ?? baseOffset })
-    })
-    return new SegmentList(context, segments)
-  }
-
-  /** All records that the log still holds are deleted ones. The records above the log start were not flushed and are lost. */
-  async #beginAnew(segments: SegmentList, startOffset: Offset): Promise<void> {
-    const old = segments.all.map(({ files }) => Object.values(files) as string[])
-    this.#log.warn('log-lost-above-start', { startOffset, logEndOffset: segments.active.endOffset })
-    const next = new Segment(segments.context, { baseOffset: startOffset, endOffset: startOffset })
-    // Durable before the old segments go: a log without a segment would count as lost.
-    await next.activate({ emptied: true })
-    await segments.active.close()
-    segments.replaceAll(next)
-    this.#removeLater(old.flat())
-  }
-
-  #removeLater(paths: readonly string[]): void {
-    const { fileSystem, removals } = this.#environment
-    if (paths.length === 0) return
-    const run = async (): Promise<void> => {
-      for (const path of paths) await removeIfPresent(fileSystem, path)
+    const context = {
+      fileSystem,
+      cache,
+      cpu,
+      failure,
+      removals,
+      directory: path,
+      log: this.#log,
+      indexIntervalBytes,
     }
-    removals.add({ path: this.#options.path, run }, 0)
+    // Without segments the log is new, or a crash interrupted its restart at another offset.
+    const segments = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)
+    segments.removeFilesLater(leftovers, 0)
+    return segments
   }
 
   /** @returns null when the file is absent or damaged: the batches have the epochs too. */
@@ -268,7 +253,7 @@ class LogLoader {
 
   /** Makes the epochs fit the segments: rebuilds them when their file is lost, and drops epochs outside the log. */
   async #settleEpochs(
-    segments: SegmentList,
+    segments: LocalLog,
     stored: EpochEntry[] | null,
     startOffset: Offset,
   ): Promise<LeaderEpochsFile> {
@@ -284,7 +269,7 @@ class LogLoader {
   }
 
   /** Rebuilds the epochs from the headers of all batches. */
-  async #epochsOfBatches(segments: SegmentList): Promise<EpochEntry[]> {
+  async #epochsOfBatches(segments: LocalLog): Promise<EpochEntry[]> {
     const entries: EpochEntry[] = []
     for (const segment of segments.all) {
       if (segment.endOffset === segment.baseOffset) continue
@@ -300,25 +285,12 @@ class LogLoader {
             return undefined
           },
         })
-        if (damage !== null) throw new CorruptLogError(open.files.log, end, damage)
+        if (damage !== null) throw new CorruptLogError(open.path, end, damage)
       })
     }
     if (entries.length > 0) this.#log.info('leader-epochs-rebuilt', { epochs: entries.length })
     return entries
   }
-}
-
-/**
- * The end of the active segment is damaged. The segment stays as it is until it is repaired. A new one begins at the last offset
- * that the log is known to have reached, so no offset is given out twice.
- */
-async function rollDamaged(segments: SegmentList): Promise<void> {
-  const damaged = segments.active
-  const { endOffset } = damaged
-  const next = new Segment(segments.context, { baseOffset: endOffset, endOffset })
-  await next.activate({ emptied: true })
-  damaged.seal(endOffset)
-  segments.push(next)
 }
 
 function sameEntries(a: readonly EpochEntry[], b: readonly EpochEntry[]): boolean {

@@ -1,13 +1,14 @@
 // Reads one log: from the hot tail where it has the batches, else from the segment files. Reads of files go around damaged
 // ranges, and start again when a truncation, deletion or compaction changed the files meanwhile.
+
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
 import { storageError } from '../files/storage-failure.ts'
 import type { HotTail, ReadRange } from '../segment/hot-tail.ts'
+import type { LogSegments } from '../segment/log-segment.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
 import { readFromSegment } from '../segment/segment-reader.ts'
 import type { LogHealth } from '../upkeep/log-health.ts'
 import type { LogTrim } from '../upkeep/log-trim.ts'
@@ -18,7 +19,7 @@ const READ_ATTEMPTS_MAX = 3
 interface LogReaderOptions {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
-  readonly segments: SegmentList
+  readonly segments: LogSegments
   readonly tail: HotTail
   readonly writer: LogWriter
   readonly trim: LogTrim

@@ -6,27 +6,25 @@
 //   3. The segment of the new log end is cut.
 //   4. The leader epochs are cut; recovery drops epochs beyond the log end.
 //   5. An empty log loses the mark that it was compacted.
+
 import { assert } from '../../base/assert.ts'
-import { deferred } from '../../base/async/deferred.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import type { LogWriter } from '../append/log-writer.ts'
-import { isPassing } from '../files/file-system.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
 import type { HotTail } from '../segment/hot-tail.ts'
+import type { LocalLog } from '../segment/local-log.ts'
+import type { SegmentView } from '../segment/log-segment.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
-import type { OpenSegment } from '../segment/open-segment.ts'
-import { noteBatches, Segment } from '../segment/segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
 import type { LogHealth } from '../upkeep/log-health.ts'
 import type { LogTrim } from '../upkeep/log-trim.ts'
 
 interface LogTruncationOptions {
-  readonly segments: SegmentList
+  readonly segments: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly marks: CompactionState
   readonly tail: HotTail
@@ -110,24 +108,13 @@ export class LogTruncation {
 
   /** @param offset the one asked for; `cut` is the start of the batch that contains it. */
   async #cutAt(cut: OffsetPosition, offset: Offset): Promise<void> {
-    const { segments, producers, health, flusher, failure } = this.#options
+    const { segments, producers, health, flusher } = this.#options
     const kept = segments.floor(offset)!
     await this.#lowerRecoveryPoint(cut.offset)
-    const filesAreCut = health.cut(cut.offset)
+    health.truncateTo(cut.offset)
     this.#lowerEnd(cut.offset)
     producers.truncated(cut.offset)
-    try {
-      // The names become durable in this order. The next segment that is activated syncs the directory, before anything in it
-      // changes. It finds a free descriptor: that of the removed active segment.
-      while (segments.active !== kept) await segments.pop().remove()
-      await cutSegment(kept, cut)
-    } catch (error) {
-      // Memory and files may differ now.
-      failure.trip(error)
-      throw error
-    } finally {
-      filesAreCut()
-    }
+    await segments.truncateTo(kept, cut)
     flusher.reset(cut.offset)
   }
 
@@ -135,29 +122,20 @@ export class LogTruncation {
   async #empty(endOffset: Offset, keepsStart = false): Promise<void> {
     const { segments, epochs, producers, marks, tail, writer, flusher, trim, health, failure } = this.#options
     await this.#lowerRecoveryPoint(0)
-    const filesAreCut = health.cut(0)
+    health.truncateTo(0)
     this.#lowerEnd(endOffset)
     tail.truncate(0)
     flusher.lower(0)
-    const old = [...segments.all]
-    const inPlace = deferred<void>()
-    // Reads find the new segment at once, and wait for its file.
-    const segment = new Segment(segments.context, { baseOffset: endOffset, endOffset })
-    segment.holdUntil(inPlace.promise)
-    segments.replaceAll(segment)
-    try {
+    await segments.truncateFully(endOffset, async () => {
       await producers.emptied(endOffset)
       if (!keepsStart) await trim.restartAt(endOffset)
-      while (old.length > 0) await old.pop()!.remove()
-      await segment.activate({ emptied: true })
+    })
+    try {
       await epochs.truncateFromEnd(0)
     } catch (error) {
+      // The epochs no longer match the segments.
       failure.trip(error)
-      await Promise.allSettled(old.map((one) => one.close()))
       throw error
-    } finally {
-      inPlace.resolve()
-      filesAreCut()
     }
     flusher.reset(endOffset)
     writer.epochsChanged()
@@ -206,25 +184,9 @@ export class LogTruncation {
   }
 }
 
-async function cutSegment(segment: Segment, cut: OffsetPosition): Promise<void> {
-  const open = segment.isActive ? segment.writable : await segment.activate({ emptied: false })
-  try {
-    if (open.offsetIndex.count === 0) await open.loadIndexes(cut.offset)
-  } catch (error) {
-    // Without the indexes the walk below is longer.
-    if (!isPassing(error)) throw error
-  }
-  const lastIndexed = open.cutIndexes(cut.offset)
-  // Other records will get these offsets, and the old time index would be wrong about them.
-  await open.removeIndexFiles()
-  await open.truncate(cut.position)
-  await noteBatches(open, { ...lastIndexed, leaderEpoch: -1 })
-  segment.endOffset = cut.offset
-}
-
 /** @param resume where the segment goes on after damage below the offset. */
 async function findBatchStart(
-  open: OpenSegment,
+  open: SegmentView,
   offset: Offset,
   resume: OffsetPosition | null,
 ): Promise<OffsetPosition> {
@@ -245,5 +207,5 @@ async function findBatchStart(
     ;({ end, damage } = await walk(resume ?? { position: 0, offset: open.baseOffset }))
   }
   if (damage === null) return end
-  throw new CorruptLogError(open.files.log, end, damage)
+  throw new CorruptLogError(open.path, end, damage)
 }

@@ -6,6 +6,7 @@
 //   reads         LogReader: from the hot tail or the segments
 //   deletions     LogTrim at the start of the log, LogTruncation at its end
 //   upkeep        LogCompaction, RetainedSegments, LogHealth, LogRepair
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -16,20 +17,20 @@ import type { PlacedBatch } from '../../log/producer-table.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Append, Appended, LeaderAppended } from '../append/append-queue.ts'
 import { checkContinues, stampBatches } from '../append/batch-checks.ts'
-import type { DelayedRemovals } from '../append/delayed-removals.ts'
 import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import type { LogObserver, LogSettings } from '../append/log-settings.ts'
 import { LogWriter } from '../append/log-writer.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
+import type { DelayedRemovals } from '../files/delayed-removals.ts'
 import { ALL_ROOM, type RecordRoom } from '../files/disk-room.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import { HotTail, type ReadRange, type TailBudget } from '../segment/hot-tail.ts'
+import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { PooledFileSystem } from '../segment/pooled-files.ts'
 import type { SegmentCache } from '../segment/segment-cache.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
 import type { DroppedTail } from '../segment/segment-recovery.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
 import { LogCompaction } from '../upkeep/log-compaction.ts'
@@ -69,7 +70,7 @@ export interface PartitionLogOptions {
 
 /** The state that the loader found in the directory of the log. */
 interface LoadedLog {
-  readonly segments: SegmentList
+  readonly segments: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly producers: LogProducers
   readonly marks: CompactionState
@@ -88,7 +89,7 @@ export class PartitionLog {
   readonly retained: RetainedSegments
   readonly health: LogHealth
   readonly repair: LogRepair
-  readonly #segments: SegmentList
+  readonly #segments: LocalLog
   readonly #epochs: LeaderEpochsFile
   readonly #failure: StorageFailure
   readonly #observer: LogObserver
@@ -102,7 +103,7 @@ export class PartitionLog {
 
   /** Only `openLog` calls it. The literals below keep a log small: spreads would give each object a hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
-    const { failure, clock, budget, removals } = environment
+    const { failure, clock, budget } = environment
     const { topicId, partition, settings, lowerRecoveryPoint, observer = {}, room = ALL_ROOM } = options
     const { segments, epochs, producers, marks, startOffset, droppedTail } = loaded
     const tail = new HotTail(budget)
@@ -120,7 +121,7 @@ export class PartitionLog {
       observer,
     })
     const checkpoint = options.logStart
-    const trim = new LogTrim({ segments, epochs, producers, writer, removals, checkpoint, startOffset })
+    const trim = new LogTrim({ segments, epochs, producers, writer, checkpoint, startOffset })
     const health = new LogHealth({ segments, epochs, trim, observer, found: loaded.damage })
     this.topicId = topicId
     this.partition = partition
@@ -165,6 +166,11 @@ export class PartitionLog {
   /** The first offset that can be read. While a deletion is made durable, it lies beyond the log start offset. */
   get readableFrom(): Offset {
     return this.#trim.readableFrom
+  }
+
+  /** The first offset in the local segments, never below `logStartOffset`. */
+  get localLogStartOffset(): Offset {
+    return Math.max(this.logStartOffset, this.#segments.first.baseOffset)
   }
 
   get segmentCount(): number {
@@ -334,7 +340,7 @@ export class PartitionLog {
   writeIndexes(): Promise<void> {
     return this.#writer.run(async () => {
       // A checkpoint may ask while the log closes; no segment is open for writing then.
-      if (!this.#isClosed) await this.#segments.active.writable.writeIndexes()
+      if (!this.#isClosed) await this.#segments.writeIndexes()
     })
   }
 
@@ -351,16 +357,14 @@ export class PartitionLog {
       try {
         if (options.flush) {
           await this.#flusher.flush()
-          await this.#segments.active.writable.writeIndexes()
+          await this.#segments.writeIndexes()
         }
       } finally {
         await this.#flusher.hold()
         this.#unsubscribe()
         await this.producers.close({ save: options.flush })
         await this.health.close()
-        // All of them first: a read that goes on to the next segment must not open it again.
-        await Promise.all(this.#segments.all.map((segment) => segment.retire()))
-        for (const segment of this.#segments.all) await segment.close()
+        await this.#segments.close()
       }
     })
   }

@@ -1,11 +1,11 @@
 // Rebuilds the producer state of a log that was just opened: from its snapshot and the batches behind it (STO-35).
+
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { nextOffsetOf } from '../../record/batch-format.ts'
 import { forEachBatch } from '../../record/batch-reader.ts'
 import { SNAPSHOT_INTERVAL_BYTES } from '../append/log-producers.ts'
-import type { OpenSegment } from '../segment/open-segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LogSegments, SegmentView } from '../segment/log-segment.ts'
 import type { PartitionLog } from './partition-log.ts'
 
 const READ_BYTES = 1024 * 1024
@@ -17,7 +17,7 @@ const READ_BYTES = 1024 * 1024
 const WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 
 /** Goes around damage; its repair brings the missing batches. @throws errors of the file system. */
-export async function replayProducers(log: PartitionLog, segments: SegmentList): Promise<void> {
+export async function replayProducers(log: PartitionLog, segments: LogSegments): Promise<void> {
   const { producers, logStartOffset, logEndOffset: endOffset } = log
   let offset =
     (await producers.load(logStartOffset)) ?? Math.max(logStartOffset, await recentOffset(segments))
@@ -55,7 +55,7 @@ async function soundBatchesAt(log: PartitionLog, offset: Offset): Promise<readon
   }
 }
 
-async function recentOffset(segments: SegmentList): Promise<Offset> {
+async function recentOffset(segments: LogSegments): Promise<Offset> {
   let leftBytes = WITHOUT_SNAPSHOT_MAX_BYTES
   for (const segment of segments.all.toReversed()) {
     const found = await segment.use(async (open) => {
@@ -68,7 +68,7 @@ async function recentOffset(segments: SegmentList): Promise<Offset> {
 }
 
 /** The offset of the last index entry at or before a position. */
-function offsetBefore({ offsetIndex }: OpenSegment, position: number): Offset {
+function offsetBefore({ offsetIndex }: SegmentView, position: number): Offset {
   let entry = offsetIndex.last
   while (entry.position > position) entry = offsetIndex.floor(entry.offset - 1)
   return entry.offset

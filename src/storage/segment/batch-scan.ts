@@ -19,7 +19,7 @@ import {
   nextOffsetOf,
 } from '../../record/batch-format.ts'
 import { readFully } from '../files/file-io.ts'
-import type { FileHandle } from '../files/file-system.ts'
+import type { ReadableFile } from '../files/file-system.ts'
 
 /** Where the next batch must begin, and what it must continue. */
 export interface ScanPoint {
@@ -43,7 +43,7 @@ export interface ScannedBatch {
 }
 
 interface ScanOptions {
-  readonly handle: FileHandle
+  readonly handle: ReadableFile
   readonly start: ScanPoint
   /** Where the file, or the part to scan, ends. */
   readonly endPosition: number

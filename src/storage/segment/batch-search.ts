@@ -11,7 +11,7 @@ import {
   MAGIC_POSITION,
 } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
-import type { FileHandle } from '../files/file-system.ts'
+import type { ReadableFile } from '../files/file-system.ts'
 import {
   problemOf,
   readScanned,
@@ -27,7 +27,7 @@ const CHUNK_BYTES = 1024 * 1024
 const CHECKSUM_TRIES_MAX = 16
 
 export interface BatchSearch {
-  readonly handle: FileHandle
+  readonly handle: ReadableFile
   readonly sizeBytes: number
   /** The base offset of the segment. */
   readonly segmentOffset: Offset
@@ -128,7 +128,7 @@ async function* headersBehind(search: BatchSearch): AsyncGenerator<ScannedBatch>
   }
 }
 
-async function readHeader(handle: FileHandle, position: number): Promise<Uint8Array | null> {
+async function readHeader(handle: ReadableFile, position: number): Promise<Uint8Array | null> {
   const header = await readRange(handle, { position, endPosition: position + HEADER_BYTES })
   return header.length === HEADER_BYTES ? header : null
 }

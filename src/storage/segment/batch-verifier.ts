@@ -1,5 +1,6 @@
 // Verifies every byte of a segment or of a part of it: framing, magic, offsets, leader epochs and checksums. After damage it goes
 // on with the next sound batch, so that one flipped bit costs one batch and not the rest of the segment.
+
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import {
@@ -12,7 +13,7 @@ import {
 import { readRange } from '../files/file-io.ts'
 import { problemOf, type ScannedBatch, type ScanPoint, type Soundness, scanBatches } from './batch-scan.ts'
 import { findFramedBatch, findLaterBatch } from './batch-search.ts'
-import type { OpenSegment } from './open-segment.ts'
+import type { SegmentView } from './log-segment.ts'
 
 /** A part of a log file that does not hold its batches. */
 export interface Damage {
@@ -27,7 +28,7 @@ export interface Damage {
 }
 
 interface Verification extends Soundness {
-  readonly open: OpenSegment
+  readonly open: SegmentView
   readonly start: ScanPoint
   /** Exclusive: where the segment, or the part to verify, ends. */
   readonly endOffset: Offset

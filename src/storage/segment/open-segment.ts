@@ -1,11 +1,14 @@
 // A segment whose log file is open, with its size and its two indexes in memory. The indexes follow what is written; their files
 // lag behind until `writeIndexes`.
+
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
+import { baseOffsetOf, batchSizeOf, maxTimestampOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { readSmallFile, writeFully } from '../files/file-io.ts'
 import type { FileSystem } from '../files/file-system.ts'
+import type { SegmentView } from './log-segment.ts'
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
 import type { PooledFile } from './pooled-file.ts'
 import { removeIndexFiles, type SegmentFiles } from './segment-files.ts'
@@ -30,7 +33,7 @@ interface IndexedBatch {
   readonly maxTimestampMs: number
 }
 
-export class OpenSegment {
+export class OpenSegment implements SegmentView {
   readonly files: SegmentFiles
   readonly baseOffset: Offset
   readonly handle: PooledFile
@@ -60,7 +63,10 @@ export class OpenSegment {
     this.#timeIndex = new TimeIndex(options.baseOffset)
   }
 
-  /** Bytes of whole batches that were written. */
+  get path(): string {
+    return this.files.log
+  }
+
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -94,6 +100,21 @@ export class OpenSegment {
     }
     this.#maxTimestampMs = Math.max(this.#maxTimestampMs, batch.maxTimestampMs)
     this.#sizeBytes = Math.max(this.#sizeBytes, batch.position + batch.sizeBytes)
+  }
+
+  /** Indexes batches that were just written at the end of the file. */
+  indexAppended(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length; ) {
+      const sizeBytes = batchSizeOf(bytes, at)
+      this.noteBatch({
+        baseOffset: baseOffsetOf(bytes, at),
+        nextOffset: nextOffsetOf(bytes, at),
+        position: this.#sizeBytes,
+        sizeBytes,
+        maxTimestampMs: maxTimestampOf(bytes, at),
+      })
+      at += sizeBytes
+    }
   }
 
   /**

@@ -1,15 +1,15 @@
 // Reads batches from a segment file, through the offset index. Every returned batch is verified (framing, magic, offset, leader
 // epoch and checksum), so no wrong index, misplaced block or flipped bit reaches consumers and followers. Of the batches between
 // the index entry and the first returned one only the headers are read.
+
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully } from '../files/file-io.ts'
 import { problemOf, readScanned, type ScannedBatch, type Soundness } from './batch-scan.ts'
 import type { ReadRange } from './hot-tail.ts'
+import type { LogSegment, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
-import type { OpenSegment } from './open-segment.ts'
-import type { Segment } from './segment.ts'
 
 /** Costs hardly more than reading one header, and covers the distance between two index entries. */
 export const READ_MIN_BYTES = 16 * 1024
@@ -28,7 +28,7 @@ interface SegmentReading {
  * Reads the batches of a range.
  * @throws VltavaError CORRUPT_MESSAGE when the file does not hold the first batch.
  */
-export function readFromSegment(segment: Segment, reading: SegmentReading): Promise<Uint8Array[]> {
+export function readFromSegment(segment: LogSegment, reading: SegmentReading): Promise<Uint8Array[]> {
   const { range, resume } = reading
   return segment.use(async (open) => {
     const indexed = startOf(open.offsetIndex.floor(range.offset), resume)
@@ -53,7 +53,7 @@ function startOf(indexed: OffsetPosition, resume: OffsetPosition | null): StartP
 
 /** One read. It holds a buffer of the file and the position where the next batch must begin. */
 class SegmentRead {
-  readonly #open: OpenSegment
+  readonly #open: SegmentView
   readonly #start: StartPoint
   readonly #reading: SegmentReading
   /** Where the next batch must begin in the file. */
@@ -64,7 +64,7 @@ class SegmentRead {
   /** Where `#bytes` begin in the file. */
   #bytesPosition = 0
 
-  constructor(open: OpenSegment, start: StartPoint, reading: SegmentReading) {
+  constructor(open: SegmentView, start: StartPoint, reading: SegmentReading) {
     this.#open = open
     this.#start = start
     this.#reading = reading
@@ -154,7 +154,7 @@ class SegmentRead {
   #corrupt(reason: string): VltavaError {
     return new VltavaError(
       'CORRUPT_MESSAGE',
-      `${this.#open.files.log} holds no batch of offset ${this.#offset} at position ${this.#position}: ${reason}.`,
+      `${this.#open.path} holds no batch of offset ${this.#offset} at position ${this.#position}: ${reason}.`,
     )
   }
 }

@@ -16,7 +16,7 @@ import { RELATIVE_OFFSET_MAX } from './offset-index.ts'
 import type { OpenSegment } from './open-segment.ts'
 import { findRecordsBehindDamage, wasNeverWritten } from './torn-tail.ts'
 
-interface RecoveryOptions {
+export interface RecoveryOptions {
   readonly open: OpenSegment
   /** Exclusive: everything below was certainly flushed. */
   readonly recoveryPoint: Offset

@@ -1,6 +1,7 @@
 // This room holds the segments of a log: their files, indexes, recovery and reads.
 // One segment of a log: a log file with its two indexes (Kafka: LogSegment). This file says which segments are open, OpenSegment
 // what an open one can do.
+
 import { assert } from '../../base/assert.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -9,6 +10,7 @@ import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { removeIfPresent } from '../files/file-io.ts'
 import { type ScanPoint, scanBatches } from './batch-scan.ts'
+import type { LogSegment, SegmentView } from './log-segment.ts'
 import { OpenSegment } from './open-segment.ts'
 import { type FileOwner, SegmentRetiredError } from './pooled-file.ts'
 import type { PooledFileSystem } from './pooled-files.ts'
@@ -33,7 +35,7 @@ export interface SegmentContext {
  *   a long log has a bounded number of open files and indexes
  * - retired: it has left the log. Reads under way go on, new ones fail
  */
-export class Segment implements Cached, FileOwner {
+export class Segment implements LogSegment, Cached, FileOwner {
   readonly baseOffset: Offset
   readonly files: SegmentFiles
   /** Exclusive: the log end offset while active, then the base offset of the next segment. */
@@ -105,6 +107,10 @@ export class Segment implements Cached, FileOwner {
   /** Whether the segment is open for writing. */
   get isActive(): boolean {
     return this.#isActive
+  }
+
+  get activeView(): SegmentView | null {
+    return this.#isActive ? this.#open : null
   }
 
   /** The open files; only the active segment has this. */

@@ -8,7 +8,7 @@
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
-import type { FileHandle } from '../files/file-system.ts'
+import type { ReadableFile } from '../files/file-system.ts'
 import { readScanned, type ScannedBatch, type ScanPoint } from './batch-scan.ts'
 import { type BatchSearch, findBehindChecksum, findFramedBatch, findLaterBatch } from './batch-search.ts'
 
@@ -37,7 +37,7 @@ export async function findRecordsBehindDamage(search: BatchSearch): Promise<Scan
  * a flush covers everything before. False means unknown.
  */
 export async function wasNeverWritten(
-  handle: FileHandle,
+  handle: ReadableFile,
   { position, sizeBytes }: { readonly position: number; readonly sizeBytes: number },
 ): Promise<boolean> {
   const endPosition = Math.min(sizeBytes, position + SECTOR_BYTES - (position % SECTOR_BYTES))
@@ -64,7 +64,7 @@ const OFFSET_BYTES = 8
  * which are zero in a sound header does not count.
  */
 async function hasLostSector(
-  handle: FileHandle,
+  handle: ReadableFile,
   range: { readonly damage: ScanPoint; readonly endPosition: number; readonly isFramed: boolean },
 ): Promise<boolean> {
   const { damage, isFramed } = range

@@ -1,4 +1,5 @@
 // Reads whole batches of sealed segments in small pieces, so that compaction never blocks the event loop or the disk for long.
+
 import type { KeyMap } from '../../log/key-map.ts'
 import { hasCompactableKey, keyPlaceOf } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -14,14 +15,14 @@ import {
   type Soundness,
   scanBatches,
 } from '../segment/batch-scan.ts'
-import type { Segment } from '../segment/segment.ts'
+import type { LogSegment } from '../segment/log-segment.ts'
 
 export interface SegmentWalk {
   readonly soundness: Soundness
   /** Called with the bytes of each piece after it. */
   readonly pause: (bytes: number) => Promise<void>
   /** Throws when the segment has left the log. */
-  readonly check: (segment: Segment) => void
+  readonly check: (segment: LogSegment) => void
 }
 
 /** The records of a visited batch. */
@@ -45,7 +46,7 @@ const FIRST_PIECE_BYTES = 16 * 1024
  * @throws CorruptLogError
  */
 export async function walkSegment(
-  segment: Segment,
+  segment: LogSegment,
   options: {
     readonly walk: SegmentWalk
     readonly visit: (batch: Uint8Array, at: ScannedBatch, records: WalkedRecords) => boolean
@@ -99,7 +100,7 @@ export async function walkSegment(
 export async function mapKeys(
   keys: KeyMap,
   options: {
-    readonly segments: readonly { readonly segment: Segment; readonly endOffset: Offset }[]
+    readonly segments: readonly { readonly segment: LogSegment; readonly endOffset: Offset }[]
     readonly cleanedBelow: Offset
     readonly walk: SegmentWalk
   },

@@ -5,6 +5,7 @@
 // the latest record of each key, and maybe older ones. Only sealed segments below the high watermark are compacted. Appends go on
 // meanwhile: a new segment takes its place in a task of the writer, which overlaps with no append and no truncation, and only if
 // the old segments are still there.
+
 import {
   type CompactionPlan,
   groupSegments,
@@ -20,17 +21,17 @@ import type { LogWriter } from '../append/log-writer.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
 import type { HotTail } from '../segment/hot-tail.ts'
+import type { LocalLog } from '../segment/local-log.ts'
+import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
-import type { Segment } from '../segment/segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
 import type { CompactionState } from './compaction-state.ts'
 import { mapKeys, type SegmentWalk } from './compaction-walk.ts'
 import type { LogHealth } from './log-health.ts'
 import { SegmentRewrite } from './segment-rewrite.ts'
 
 interface LogCompactionOptions {
-  readonly segments: SegmentList
+  readonly segments: LocalLog
   readonly epochs: { readonly view: EpochView }
   readonly marks: CompactionState
   readonly tail: HotTail
@@ -65,7 +66,7 @@ export interface CompactionOutcome {
 }
 
 interface SealedSegment extends PlanSegment {
-  readonly segment: Segment
+  readonly segment: LogSegment
 }
 
 /** Ends a run whose segments were truncated, deleted, repaired or closed meanwhile, or turned out to be damaged. */
@@ -76,7 +77,7 @@ class AbandonedError extends Error {
 export class LogCompaction {
   readonly #options: LogCompactionOptions
   /** Facts of sealed segments, which never change. */
-  readonly #known = new WeakMap<Segment, SealedSegment>()
+  readonly #known = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
   /** `health.changes` when the run began: a repair moves batches to other positions. */
   #damageSeen = 0
@@ -203,37 +204,42 @@ export class LogCompaction {
     const { segments, producers, failure } = this.#options
     const old = group.map(({ segment }) => segment)
     const bytesBefore = group.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    const rewrite = new SegmentRewrite({ segments, producers: producers.state, failure, old, survival, walk })
+    const { context } = segments
+    const rewrite = new SegmentRewrite({ context, producers: producers.state, old, survival, walk })
+    let isSwapped = false
     try {
       const { removedCount } = survival
-      await rewrite.write()
-      // A single segment that lost no record stays. Its size does not tell: fewer records may compress to as many bytes.
-      if (old.length === 1 && survival.removedCount === removedCount && rewrite.bytesWritten === bytesBefore)
-        return { bytesBefore, bytesAfter: bytesBefore }
-      await this.#inTurn(run, async () => {
+      const cleaned = await rewrite.write()
+      const sizes = { bytesBefore, bytesAfter: cleaned.sizeBytes }
+      // Keep a single segment that lost no record. The size alone cannot tell: fewer records may compress to as many bytes.
+      if (old.length === 1 && survival.removedCount === removedCount && cleaned.sizeBytes === bytesBefore)
+        return sizes
+      const deleteOldFiles = await this.#inTurn(run, async () => {
         this.#checkThere(old, run)
-        await rewrite.swap()
+        const deleteFiles = await segments.replace(old, cleaned)
+        isSwapped = true
         // The hot tail still has the removed records.
         this.#options.tail.dropBelow(old.at(-1)!.endOffset)
+        return deleteFiles
       })
-      await rewrite.removeReplaced()
+      await deleteOldFiles()
+      return sizes
     } finally {
-      await rewrite.end()
+      await rewrite.close(!isSwapped && !failure.isTripped)
     }
-    return { bytesBefore, bytesAfter: rewrite.bytesWritten }
   }
 
   /** Changes the files between two writes of the log. @throws AbandonedError when the log is closed. */
-  async #inTurn(run: CompactionRun, change: () => Promise<void>): Promise<void> {
-    await this.#options.writer.run(async () => {
+  async #inTurn<T>(run: CompactionRun, change: () => Promise<T>): Promise<T> {
+    return await this.#options.writer.run(async () => {
       if (run.isStopped() || !this.#options.segments.active.isActive)
         throw new AbandonedError('the log is closed')
       this.#options.failure.check()
-      await change()
+      return await change()
     })
   }
 
-  #checkThere(old: readonly Segment[], run: CompactionRun): void {
+  #checkThere(old: readonly LogSegment[], run: CompactionRun): void {
     const isSame = this.#options.health.changes === this.#damageSeen
     if (run.isStopped() || !isSame || !old.every((segment) => this.#isThere(segment))) {
       throw new AbandonedError('its segments are gone')
@@ -241,7 +247,7 @@ export class LogCompaction {
   }
 
   /** Whether the segment is a sealed one of a log that is open. */
-  #isThere(segment: Segment): boolean {
+  #isThere(segment: LogSegment): boolean {
     const { all, active } = this.#options.segments
     return active.isActive && segment !== active && all.includes(segment)
   }
@@ -255,7 +261,7 @@ export class LogCompaction {
   }
 
   /** @returns null when the segment has left the log. */
-  async #look(segment: Segment): Promise<SealedSegment | null> {
+  async #look(segment: LogSegment): Promise<SealedSegment | null> {
     try {
       const { baseOffset, endOffset } = segment
       const looked = { ...(await this.#measure(segment)), baseOffset, endOffset, segment }
@@ -267,7 +273,7 @@ export class LogCompaction {
     }
   }
 
-  #measure(segment: Segment): Promise<Omit<SealedSegment, 'baseOffset' | 'endOffset' | 'segment'>> {
+  #measure(segment: LogSegment): Promise<Omit<SealedSegment, 'baseOffset' | 'endOffset' | 'segment'>> {
     return segment.use(async (open) => {
       let firstTimestampMs = -1
       await scanBatches({

@@ -1,14 +1,14 @@
 // Knows the damaged ranges of one log, finds new ones and tells when they are repaired. Damage never closes a log: reads of a
 // damaged range fail with CORRUPT_MESSAGE, all other reads go on, and no offset is given out again.
+
 import type { EpochView } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogObserver } from '../append/log-settings.ts'
 import { problemOf, type ScanPoint, type Soundness, scanBatches } from '../segment/batch-scan.ts'
 import { type Damage, verifyBatches } from '../segment/batch-verifier.ts'
+import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
-import type { Segment } from '../segment/segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
 import { type DamagedRange, DamagedRanges, type DamageFile } from './damaged-ranges.ts'
 import type { LogTrim } from './log-trim.ts'
 
@@ -23,7 +23,7 @@ export interface FoundDamage {
 }
 
 interface LogHealthOptions {
-  readonly segments: SegmentList
+  readonly segments: LogSegments
   readonly epochs: { readonly view: EpochView }
   /** Damage below the log start does not matter any more. */
   readonly trim: LogTrim
@@ -35,9 +35,7 @@ export class LogHealth {
   readonly #options: LogHealthOptions
   readonly #ranges: DamagedRanges
   /** Checks under way: a second call for the same segment shares the first one. */
-  readonly #checks = new Map<Segment, Promise<boolean>>()
-  /** Truncations under way. */
-  #cuts = 0
+  readonly #checks = new Map<LogSegment, Promise<boolean>>()
   #changes = 0
   #endLost: boolean
   #tailDropped: boolean
@@ -75,7 +73,7 @@ export class LogHealth {
   }
 
   /** Whether a segment has damage. */
-  isDamagedIn({ baseOffset }: Segment): boolean {
+  isDamagedIn({ baseOffset }: LogSegment): boolean {
     return this.#ranges.all.some((range) => range.segmentBase === baseOffset)
   }
 
@@ -110,7 +108,7 @@ export class LogHealth {
   }
 
   /** Where the segment goes on after its last damage at or below an offset; null without such damage. */
-  resumeBefore(segment: Segment, offset: Offset): ScanPoint | null {
+  resumeBefore(segment: LogSegment, offset: Offset): ScanPoint | null {
     return this.#ranges.resumeBefore(segment.baseOffset, offset)
   }
 
@@ -133,7 +131,7 @@ export class LogHealth {
    * Verifies a whole segment and updates its damaged ranges. Of the active segment it verifies what is written now.
    * @returns whether the segment has damage.
    */
-  check(segment: Segment): Promise<boolean> {
+  check(segment: LogSegment): Promise<boolean> {
     let check = this.#checks.get(segment)
     if (check === undefined) {
       check = this.#check(segment).finally(() => this.#checks.delete(segment))
@@ -142,19 +140,9 @@ export class LogHealth {
     return check
   }
 
-  /**
-   * A truncation begins: the log ends here from now on, but its files do not yet.
-   * @returns to be called when the files end there too. Checks that overlap with the truncation count for nothing.
-   */
-  cut(endOffset: Offset): () => void {
-    const { segments } = this.#options
-    segments.beginGeneration()
-    this.#cuts++
+  /** Drops the ranges at or beyond the new log end offset. */
+  truncateTo(endOffset: Offset): void {
     if (this.#ranges.cut(endOffset)) this.#changed()
-    return () => {
-      segments.beginGeneration()
-      this.#cuts--
-    }
   }
 
   /** The log start has moved here. Damage stays known in the segment of the log start, where reads have to go around it. */
@@ -195,12 +183,12 @@ export class LogHealth {
     return this.#saving
   }
 
-  async #check(segment: Segment): Promise<boolean> {
+  async #check(segment: LogSegment): Promise<boolean> {
     const { segments } = this.#options
     const { generation } = segments
     const found = await unlessRetired(findDamage(segment, this.soundness))
     if (found === null) return false
-    if (generation !== segments.generation || this.#cuts > 0 || this.#isClosed) return false
+    if (generation !== segments.generation || segments.isTruncating || this.#isClosed) return false
     // The segment may have left the log before the check began, or not be part of it yet.
     if (!segments.all.includes(segment)) return false
     const before = this.#ranges.all
@@ -257,7 +245,10 @@ export class LogHealth {
 }
 
 /** Verifies a whole segment: up to its end offset, because the file may lack batches at its end. */
-export async function findDamage(segment: Segment, soundness: Soundness): Promise<readonly DamagedRange[]> {
+export async function findDamage(
+  segment: LogSegment,
+  soundness: Soundness,
+): Promise<readonly DamagedRange[]> {
   const { damages } = await segment.use((open) =>
     verifyBatches({
       ...soundness,
@@ -286,7 +277,7 @@ async function unlessRetired<T>(look: Promise<T>): Promise<T | null> {
 const STEP_BYTES = 256 * 1024
 
 async function verifyStep(
-  segment: Segment,
+  segment: LogSegment,
   start: ScanPoint,
   soundness: Soundness,
 ): Promise<{ readonly end: ScanPoint; readonly isSound: boolean; readonly isLast: boolean }> {
@@ -309,9 +300,9 @@ async function verifyStep(
   })
 }
 
-export function rangeOf(segment: Segment, damage: Damage): DamagedRange {
+export function rangeOf(segment: LogSegment, damage: Damage): DamagedRange {
   const endOffset = segment.isActive ? damage.endOffset : Math.min(damage.endOffset, segment.endOffset)
-  return { ...damage, endOffset, segmentBase: segment.baseOffset, path: segment.files.log }
+  return { ...damage, endOffset, segmentBase: segment.baseOffset, path: segment.path }
 }
 
 function damagedError({ path, position, offset, endOffset, reason }: DamagedRange): VltavaError {

@@ -1,8 +1,8 @@
 // Replaces damaged batches by sound ones from another replica. Batches as long as the damage, as after every flipped bit, are
 // written over it: a crash half way leaves damage, which it was before. Otherwise the segment is sealed and copied with the sound
 // batches to a new file, which replaces the old one by a rename.
+
 import { AssertionError } from '../../base/assert.ts'
-import { deferred } from '../../base/async/deferred.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -11,11 +11,10 @@ import { emptyBatchWithin, isEmptyBatch } from '../../record/empty-batch.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { readFully, removeIfPresent, writeFully } from '../files/file-io.ts'
-import type { FileHandle } from '../files/file-system.ts'
+import type { FileHandle, ReadableFile } from '../files/file-system.ts'
 import { problemOf, readScanned, type ScannedBatch } from '../segment/batch-scan.ts'
-import type { Segment } from '../segment/segment.ts'
-import { removeIndexFiles } from '../segment/segment-files.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LocalLog } from '../segment/local-log.ts'
+import type { LogSegment } from '../segment/log-segment.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { DamagedRange } from './damaged-ranges.ts'
 import type { LogHealth } from './log-health.ts'
@@ -25,7 +24,7 @@ const COPY_BYTES = 1024 * 1024
 const IN_PLACE_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
 interface LogRepairOptions {
-  readonly segments: SegmentList
+  readonly segments: LocalLog
   readonly marks: CompactionState
   readonly producers: LogProducers
   readonly writer: LogWriter
@@ -150,9 +149,9 @@ export class LogRepair {
   }
 
   /** Copies the segment with the sound batches to a new file, which replaces the old one. */
-  async #writeAnew(segment: Segment, plan: RepairPlan): Promise<void> {
+  async #writeAnew(segment: LogSegment, plan: RepairPlan): Promise<void> {
     const { range } = plan
-    const { fileSystem, directory } = this.#options.segments.context
+    const { fileSystem } = this.#options.segments.context
     if (plan.beginOffset > range.offset) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',
@@ -163,7 +162,7 @@ export class LogRepair {
     await this.#options.writer.run(async () => {
       if (segment.isActive && this.#options.health.isDamaged(range)) await this.#options.writer.roll()
     })
-    const path = `${segment.files.log}.repair`
+    const path = `${segment.path}.repair`
     const handle = await fileSystem.open(path, 'create')
     try {
       await handle.truncate(0)
@@ -178,28 +177,14 @@ export class LogRepair {
       await handle.close()
     }
     await this.#options.writer.run(async () => {
-      if (!this.#options.health.isDamaged(range) || segment.isActive) {
-        await removeIfPresent(fileSystem, path)
-        return
-      }
-      // Reads wait: positions of the old file are wrong in the new one.
-      const inPlace = deferred<void>()
-      segment.holdUntil(inPlace.promise)
-      try {
-        await segment.close()
-        // The indexes hold old positions, so they go first.
-        await removeIndexFiles(fileSystem, segment.files)
-        await fileSystem.rename(path, segment.files.log)
-        await fileSystem.syncDirectory(directory)
-      } finally {
-        inPlace.resolve()
-      }
+      if (!this.#options.health.isDamaged(range) || segment.isActive) await removeIfPresent(fileSystem, path)
+      else await this.#options.segments.replaceFile(segment, path)
     })
   }
 
   /** Writes the batches before the damage, those of the other replica, and the bytes after the damage. */
   async #copyRepaired(
-    files: { readonly damaged: FileHandle; readonly sizeBytes: number; readonly handle: FileHandle },
+    files: { readonly damaged: ReadableFile; readonly sizeBytes: number; readonly handle: FileHandle },
     plan: RepairPlan,
   ): Promise<void> {
     const { range } = plan
@@ -285,7 +270,7 @@ function nothingThere(offset: Offset, problem: string): VltavaError {
 
 /** Copies a range of bytes. @returns where the copy ends in the target. */
 async function copy(
-  source: FileHandle,
+  source: ReadableFile,
   range: { readonly position: number; readonly endPosition: number },
   target: { readonly handle: FileHandle; readonly position: number },
 ): Promise<number> {

@@ -8,15 +8,12 @@
 //   3. Only then the observer learns of it. The files go after `file.delete.delay.ms`; the next start removes leftovers.
 //
 // From step 1 on a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
+
 import type { Offset } from '../../model/ids.ts'
-import type { DelayedRemovals } from '../append/delayed-removals.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import type { LogWriter } from '../append/log-writer.ts'
-import { removeIfPresent } from '../files/file-io.ts'
-import type { Segment } from '../segment/segment.ts'
-import { DELETED_SUFFIX, removeIndexFiles } from '../segment/segment-files.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LocalLog } from '../segment/local-log.ts'
 
 /** The entry of one log in the file of log start offsets of its data directory. */
 export interface LogStartCheckpoint {
@@ -30,11 +27,10 @@ export interface LogStartCheckpoint {
 export const NO_LOG_START: LogStartCheckpoint = { offset: 0, save: () => Promise.resolve() }
 
 interface LogTrimOptions {
-  readonly segments: SegmentList
+  readonly segments: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly producers: LogProducers
   readonly writer: LogWriter
-  readonly removals: DelayedRemovals
   readonly checkpoint: LogStartCheckpoint
   /** The log start when the log was opened. */
   readonly startOffset: Offset
@@ -103,55 +99,11 @@ export class LogTrim {
     if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)
   }
 
-  async #removeBelow(startOffset: Offset): Promise<void> {
-    const { segments, removals, writer } = this.#options
-    const { fileSystem, directory } = segments.context
-    const removed: Segment[] = []
-    try {
-      while (segments.first !== segments.active && segments.first.endOffset <= startOffset) {
-        removed.push(await this.#setDeleted(segments.shift()))
-      }
-    } finally {
-      if (removed.length > 0) {
-        await fileSystem.syncDirectory(directory)
-        this.#startOffset = Math.max(this.#startOffset, segments.first.baseOffset)
-        for (const segment of removed) this.#removeIndexes(segment)
-        removals.add(
-          { path: directory, run: () => this.#removeLogs(removed) },
-          writer.settings.fileDeleteDelayMs,
-        )
-      }
-    }
-  }
-
-  /** Renames the log file of a segment that has left the list; puts the segment back when that fails. */
-  async #setDeleted(segment: Segment): Promise<Segment> {
-    const { segments } = this.#options
-    try {
-      await segment.retire()
-      await segments.context.fileSystem.rename(segment.files.log, segment.files.log + DELETED_SUFFIX)
-      return segment
-    } catch (error) {
-      segment.reinstate()
-      segments.unshift(segment)
-      throw error
-    }
-  }
-
-  /** Without their log the indexes are useless. Reads under way have them in memory and the log file open. */
-  #removeIndexes(segment: Segment): void {
-    const { segments, removals } = this.#options
-    const { fileSystem } = segments.context
-    const run = async (): Promise<void> => {
-      await segment.close()
-      await removeIndexFiles(fileSystem, segment.files)
-    }
-    removals.add({ path: segment.path, run }, 0)
-  }
-
-  async #removeLogs(removed: readonly Segment[]): Promise<void> {
-    const { fileSystem } = this.#options.segments.context
-    for (const { files } of removed) await removeIfPresent(fileSystem, files.log + DELETED_SUFFIX)
+  #removeBelow(startOffset: Offset): Promise<void> {
+    const { segments, writer } = this.#options
+    return segments.deleteBelow(startOffset, writer.settings.fileDeleteDelayMs, () => {
+      this.#startOffset = this.readableFrom
+    })
   }
 
   /** Stale epochs are harmless, and opening the log drops them. */

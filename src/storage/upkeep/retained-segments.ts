@@ -1,10 +1,10 @@
 // Sizes and times of the segments of one log, for retention. A sealed segment never changes, so each one is measured at
 // most once, and only as far as retention may reach: a long log is not opened as a whole.
+
 import type { Clock } from '../../base/clock.ts'
 import type { RetainedSegment } from '../../log/retention-plan.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { Segment } from '../segment/segment.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
+import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 
 /** The size and times of a segment. They hold while it has this end offset. */
 interface Facts {
@@ -15,11 +15,11 @@ interface Facts {
 }
 
 export class RetainedSegments {
-  readonly #segments: SegmentList
+  readonly #segments: LogSegments
   readonly #clock: Clock
-  readonly #facts = new WeakMap<Segment, Facts>()
+  readonly #facts = new WeakMap<LogSegment, Facts>()
 
-  constructor(segments: SegmentList, clock: Clock) {
+  constructor(segments: LogSegments, clock: Clock) {
     this.#segments = segments
     this.#clock = clock
   }
@@ -70,13 +70,13 @@ export class RetainedSegments {
   }
 
   async #look(
-    segment: Segment,
+    segment: LogSegment,
     wanted: { readonly size: boolean; readonly time: boolean },
   ): Promise<RetainedSegment> {
     const { baseOffset } = segment
     const facts = this.#factsOf(segment)
-    if (segment.isActive) {
-      const { sizeBytes, maxTimestampMs } = segment.writable
+    if (segment.activeView !== null) {
+      const { sizeBytes, maxTimestampMs } = segment.activeView
       const { endOffset } = segment
       return { baseOffset, endOffset, sizeBytes, maxTimestampMs, knownSinceMs: facts.knownSinceMs }
     }
@@ -97,7 +97,7 @@ export class RetainedSegments {
   }
 
   /** New records make the facts of a segment new, so it does not inherit the age of its older records. */
-  #factsOf(segment: Segment): Facts {
+  #factsOf(segment: LogSegment): Facts {
     const { endOffset } = segment
     let facts = this.#facts.get(segment)
     if (facts === undefined || facts.endOffset !== endOffset) {

@@ -1,11 +1,8 @@
-// Copies the surviving records of neighbouring segments into a new segment, which then replaces them.
-import { deferred } from '../../base/async/deferred.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { ProducerState } from '../../log/producer-state.ts'
 import type { RecordSurvival } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { withoutRecords } from '../../record/batch-compaction.ts'
-import { baseOffsetOf, batchSizeOf, maxTimestampOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
 import {
   EMPTY_BATCH_OFFSETS_MAX,
@@ -14,56 +11,44 @@ import {
   isEmptyBatch,
 } from '../../record/empty-batch.ts'
 import { removeIfPresent, writeFully } from '../files/file-io.ts'
-import type { StorageFailure } from '../files/storage-failure.ts'
+import type { LogSegment } from '../segment/log-segment.ts'
 import { OpenSegment } from '../segment/open-segment.ts'
 import type { PooledFile } from '../segment/pooled-file.ts'
-import { Segment } from '../segment/segment.ts'
+import type { SegmentContext } from '../segment/segment.ts'
 import { type SegmentFiles, segmentFiles } from '../segment/segment-files.ts'
-import type { SegmentList } from '../segment/segment-list.ts'
-import { cleanedPath, commitSwap, finishSwap, type SwapRange } from '../segment/segment-swap.ts'
+import { cleanedPath } from '../segment/segment-swap.ts'
 import { type SegmentWalk, walkSegment } from './compaction-walk.ts'
 
 /** The offset index holds positions in 32 bits. */
 const REWRITTEN_MAX_BYTES = 2 ** 32 - 1
 
 interface SegmentRewriteOptions {
-  readonly segments: SegmentList
+  readonly context: SegmentContext
   readonly producers: Pick<ProducerState, 'remembers'>
-  readonly failure: StorageFailure
   /** Neighbouring sealed segments. */
-  readonly old: readonly Segment[]
+  readonly old: readonly LogSegment[]
   readonly survival: RecordSurvival
   readonly walk: SegmentWalk
 }
 
 export class SegmentRewrite {
   readonly #options: SegmentRewriteOptions
-  readonly #range: SwapRange
   readonly #files: SegmentFiles
   #handle: PooledFile | null = null
-  #target: OpenSegment | null = null
-  #isCommitted = false
-  #deleted: readonly string[] = []
 
   constructor(options: SegmentRewriteOptions) {
-    const { old, segments } = options
     this.#options = options
-    this.#range = { baseOffset: old[0]!.baseOffset, endOffset: old.at(-1)!.endOffset }
-    this.#files = segmentFiles(segments.context.directory, this.#range.baseOffset)
-  }
-
-  get bytesWritten(): number {
-    return this.#target?.sizeBytes ?? 0
+    this.#files = segmentFiles(options.context.directory, options.old[0]!.baseOffset)
   }
 
   /** Writes the new segment and syncs it, beside the old ones. */
-  async write(): Promise<void> {
-    const { segments, old } = this.#options
-    const { fileSystem, indexIntervalBytes, cpu } = segments.context
+  async write(): Promise<OpenSegment> {
+    const { context, old } = this.#options
+    const { fileSystem, indexIntervalBytes, cpu } = context
     const handle = await fileSystem.open(cleanedPath(this.#files), 'create')
     this.#handle = handle
     await handle.truncate(0)
-    const { baseOffset } = this.#range
+    const { baseOffset } = old[0]!
     const target = new OpenSegment({
       fileSystem,
       files: this.#files,
@@ -72,66 +57,23 @@ export class SegmentRewrite {
       sizeBytes: 0,
       indexIntervalBytes,
     })
-    this.#target = target
     const batches = new CompactedBatches(cpu)
     for (const segment of old) await this.#copy(segment, target, batches)
     batches.finish()
     await append(target, batches.take())
     await handle.sync()
+    return target
   }
 
-  /** Replaces the old segments by the new one. To be called in a task of the writer. */
-  async swap(): Promise<void> {
-    const { segments, failure, old } = this.#options
-    const { fileSystem, directory, log } = segments.context
-    const range = this.#range
-    await commitSwap(fileSystem, { directory, range })
-    this.#isCommitted = true
-    const inPlace = deferred<void>()
-    const segment = new Segment(segments.context, range)
-    segment.holdUntil(inPlace.promise)
-    segments.replace(old, segment)
-    const retired = old.map((one) => one.retire())
-    try {
-      // A read that is opening an old segment must not find the new file, nor write an index for it.
-      await Promise.all(retired)
-      const replaced = old.slice(1).map(({ baseOffset }) => baseOffset)
-      this.#deleted = await finishSwap(fileSystem, { directory, range, replaced })
-      await this.#target!.sealIndexes(range.endOffset).catch((error: unknown) => {
-        log.warn('index-not-written', { path: this.#files.offsetIndex, error })
-      })
-      inPlace.resolve()
-    } catch (error) {
-      // Memory and files may differ now.
-      failure.trip(error)
-      inPlace.resolve()
-      throw error
-    }
-  }
-
-  /** Removes the old files, which takes long when they are large or still being read. The next start would remove them too. */
-  async removeReplaced(): Promise<void> {
-    const { segments, old } = this.#options
-    const { fileSystem, log } = segments.context
-    try {
-      for (const path of this.#deleted) await removeIfPresent(fileSystem, path)
-      for (const segment of old) await segment.close()
-    } catch (error) {
-      log.warn('replaced-segments-left', { error })
-    }
-  }
-
-  /** To be called last, after success and failure. */
-  async end(): Promise<void> {
+  /** Call last, after success and failure. @param discard whether to delete the `.cleaned` file. */
+  async close(discard: boolean): Promise<void> {
     await this.#handle?.close()
-    if (this.#isCommitted || this.#options.failure.isTripped) return
-    const { fileSystem } = this.#options.segments.context
-    await removeIfPresent(fileSystem, cleanedPath(this.#files))
+    if (discard) await removeIfPresent(this.#options.context.fileSystem, cleanedPath(this.#files))
   }
 
-  async #copy(segment: Segment, target: OpenSegment, batches: CompactedBatches): Promise<void> {
-    const { walk, survival, segments, producers } = this.#options
-    const { cpu } = segments.context
+  async #copy(segment: LogSegment, target: OpenSegment, batches: CompactedBatches): Promise<void> {
+    const { walk, survival, context, producers } = this.#options
+    const { cpu } = context
     await walkSegment(segment, {
       walk,
       visit(batch, scanned, { isReadable, expanded }) {
@@ -154,7 +96,7 @@ export class SegmentRewrite {
 
 async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promise<void> {
   if (parts.length === 0) return
-  let position = target.sizeBytes
+  const position = target.sizeBytes
   // Records that are compressed anew may take more room than their producer needed.
   if (parts.reduce((end, { length }) => end + length, position) > REWRITTEN_MAX_BYTES) {
     throw new VltavaError(
@@ -163,16 +105,7 @@ async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promis
     )
   }
   await writeFully(target.handle, parts, position)
-  for (const batch of parts) {
-    target.noteBatch({
-      baseOffset: baseOffsetOf(batch, 0),
-      nextOffset: nextOffsetOf(batch, 0),
-      position,
-      sizeBytes: batchSizeOf(batch, 0),
-      maxTimestampMs: maxTimestampOf(batch, 0),
-    })
-    position += batch.length
-  }
+  for (const batch of parts) target.indexAppended(batch)
 }
 
 /**

@@ -1,0 +1,365 @@
+// Owns the segments of one log (Kafka: LocalLog). It is the only code that creates, rolls, truncates, deletes or replaces them, and
+// it knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the LogWriter's queue.
+import { assert } from '../../base/assert.ts'
+import { deferred } from '../../base/async/deferred.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { DelayedRemovals } from '../files/delayed-removals.ts'
+import { removeIfPresent, writeFully } from '../files/file-io.ts'
+import { isPassing } from '../files/file-system.ts'
+import type { StorageFailure } from '../files/storage-failure.ts'
+import type { LogSegment, LogSegments, SegmentView } from './log-segment.ts'
+import type { OffsetPosition } from './offset-index.ts'
+import type { OpenSegment } from './open-segment.ts'
+import { noteBatches, Segment, type SegmentContext } from './segment.ts'
+import { DELETED_SUFFIX, removeIndexFiles } from './segment-files.ts'
+import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
+import { commitSwap, finishSwap } from './segment-swap.ts'
+
+interface LocalLogContext extends SegmentContext {
+  /** Tripped when an error leaves memory and files inconsistent. */
+  readonly failure: StorageFailure
+  readonly removals: DelayedRemovals
+}
+
+export class LocalLog implements LogSegments {
+  readonly context: LocalLogContext
+  readonly #segments: Segment[]
+  #generation = 0
+  #isTruncating = false
+
+  /** Opens no file: call `open`, then `recover`. */
+  constructor(context: LocalLogContext, baseOffsets: readonly Offset[]) {
+    assert(baseOffsets.length > 0, 'a log has at least one segment')
+    this.context = context
+    this.#segments = baseOffsets.map(
+      (baseOffset, i) => new Segment(context, { baseOffset, endOffset: baseOffsets[i + 1] ?? baseOffset }),
+    )
+  }
+
+  get generation(): number {
+    return this.#generation
+  }
+
+  get isTruncating(): boolean {
+    return this.#isTruncating
+  }
+
+  get all(): readonly LogSegment[] {
+    return this.#segments
+  }
+
+  get first(): LogSegment {
+    return this.#segments[0]!
+  }
+
+  get active(): LogSegment {
+    return this.#active
+  }
+
+  /** As `active.activeView`, but asserts that the log is open. */
+  get activeView(): SegmentView {
+    return this.#active.writable
+  }
+
+  get isIndexFull(): boolean {
+    return this.#active.isIndexFull
+  }
+
+  get #active(): Segment {
+    return this.#segments.at(-1)!
+  }
+
+  floor(offset: Offset): LogSegment | undefined {
+    let low = 0
+    let high = this.#segments.length
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#segments[middle]!.baseOffset <= offset) low = middle + 1
+      else high = middle
+    }
+    return this.#segments[low - 1]
+  }
+
+  next(segment: LogSegment): LogSegment | undefined {
+    return this.all[this.all.indexOf(segment) + 1]
+  }
+
+  /** Opens the last segment for writing. */
+  open(): Promise<unknown> {
+    return this.#active.activate({ emptied: false })
+  }
+
+  /** Recovers the active segment, which determines the log end offset. */
+  async recover(options: Omit<RecoveryOptions, 'open'>): Promise<RecoveredSegment> {
+    const recovered = await recoverSegment({ ...options, open: this.#active.writable })
+    this.#active.endOffset = recovered.endOffset
+    return recovered
+  }
+
+  /** Recovery only: replaces all segments by an empty one. The old files are deleted in the background. */
+  async restartAt(offset: Offset): Promise<void> {
+    const old = this.#segments.flatMap(({ files }) => Object.values(files) as string[])
+    const next = this.#emptySegment(offset)
+    // Create the new segment first: a log without any segment would count as lost.
+    await next.activate({ emptied: true })
+    await this.#active.close()
+    this.#segments.splice(0, this.#segments.length, next)
+    this.removeFilesLater(old, 0)
+  }
+
+  /**
+   * Recovery only: rolls an active segment whose end is corrupt, and leaves its files as they are for the repair. The new segment
+   * starts at the last offset that the log is known to have reached, so no offset is assigned twice.
+   */
+  async rollCorrupt(): Promise<void> {
+    const next = this.#emptySegment(this.#active.endOffset)
+    await next.activate({ emptied: true })
+    this.#push(next)
+  }
+
+  /**
+   * Writes batches at the end of the active segment; `publish` then makes them readable. A failed write is rolled back durably:
+   * its bytes could look like a batch after a crash, although the producer got a definite error.
+   */
+  write(parts: readonly Uint8Array[]): Promise<void> {
+    const open = this.#active.writable
+    const position = open.sizeBytes
+    // Hold the descriptor, so that the rollback cannot fail for lack of one.
+    return open.handle.hold(async () => {
+      try {
+        await writeFully(open.handle, parts, position)
+      } catch (error) {
+        await open.truncate(position).catch((failed: unknown) => this.context.failure.trip(failed))
+        throw error
+      }
+    })
+  }
+
+  /** Indexes written batches, which end at `endOffset`, and makes them readable. */
+  publish(batches: Uint8Array, endOffset: Offset): void {
+    const active = this.#active
+    active.writable.indexAppended(batches)
+    active.endOffset = endOffset
+  }
+
+  /** Fsyncs the active segment. `onStart` runs when the fsync starts, which the FlushLimiter may delay. */
+  sync(onStart: () => void): Promise<void> {
+    return this.#active.writable.handle.syncInTurn(onStart)
+  }
+
+  writeIndexes(): Promise<void> {
+    return this.#active.writable.writeIndexes()
+  }
+
+  /**
+   * Seals the active segment and starts a new one. The caller must flush first: recovery treats invalid bytes in a segment that
+   * has a successor as corruption, not as a torn tail.
+   */
+  async roll(baseOffset: Offset): Promise<void> {
+    const { fileSystem, failure } = this.context
+    const next = this.#emptySegment(baseOffset)
+    try {
+      await next.activate({ emptied: true })
+    } catch (error) {
+      // An empty segment left at this offset would contradict the log after a truncation below it.
+      await removeIfPresent(fileSystem, next.path).catch((leftover: unknown) => failure.trip(leftover))
+      throw error
+    }
+    await this.#sealIndexes(this.#active.writable, baseOffset)
+    this.#push(next)
+  }
+
+  /** Truncates the log, durably, at the batch boundary `end` in the segment `last`. */
+  async truncateTo(last: LogSegment, end: OffsetPosition): Promise<void> {
+    this.#setTruncating(true)
+    try {
+      // Newest first, so that the remaining segments are always a prefix of the log. Activating `last` syncs the directory before
+      // its file changes, and can reuse the descriptor of the removed active segment.
+      while (this.#active !== last) {
+        assert(this.#segments.length > 1, 'the last segment of a log stays')
+        await this.#segments.pop()!.remove()
+      }
+      await truncateSegment(this.#active, end)
+    } catch (error) {
+      this.context.failure.trip(error)
+      throw error
+    } finally {
+      this.#setTruncating(false)
+    }
+  }
+
+  /**
+   * Replaces all segments, durably, by an empty one at `offset`.
+   * @param beforeDelete runs once reads no longer find the old segments, and before their files are deleted.
+   */
+  async truncateFully(offset: Offset, beforeDelete: () => Promise<void>): Promise<void> {
+    this.#setTruncating(true)
+    // Reads find the new segment at once, and wait for its file.
+    const segment = this.#emptySegment(offset)
+    const ready = deferred<void>()
+    segment.holdUntil(ready.promise)
+    const old = this.#segments.splice(0, this.#segments.length, segment)
+    try {
+      await beforeDelete()
+      while (old.length > 0) await old.pop()!.remove()
+      await segment.activate({ emptied: true })
+    } catch (error) {
+      this.context.failure.trip(error)
+      await Promise.allSettled(old.map((one) => one.close()))
+      throw error
+    } finally {
+      ready.resolve()
+      this.#setTruncating(false)
+    }
+  }
+
+  /**
+   * Deletes the sealed segments that end at or below `offset`, oldest first. It only renames files, so it works on a full disk.
+   * @param delayMs `file.delete.delay.ms`.
+   * @param onDurable called once a deletion is durable, even if an error prevented further ones.
+   */
+  async deleteBelow(offset: Offset, delayMs: number, onDurable: () => void): Promise<void> {
+    const { fileSystem, directory, removals } = this.context
+    const deleted: Segment[] = []
+    try {
+      while (this.#segments.length > 1 && this.first.endOffset <= offset)
+        deleted.push(await this.#deleteFirst())
+    } finally {
+      if (deleted.length > 0) {
+        await fileSystem.syncDirectory(directory)
+        onDurable()
+        // The index files can go at once: reads in flight have the indexes in memory.
+        for (const segment of deleted) {
+          const run = async (): Promise<void> => {
+            await segment.close()
+            await removeIndexFiles(fileSystem, segment.files)
+          }
+          removals.add({ path: segment.path, run }, 0)
+        }
+        const paths = deleted.map(({ path }) => path + DELETED_SUFFIX)
+        this.removeFilesLater(paths, delayMs)
+      }
+    }
+  }
+
+  /**
+   * Replaces adjacent sealed segments by the fsynced `.cleaned` segment of a compaction (see segment-swap.ts).
+   * @returns a function that deletes the old files. That can be slow, so call it outside the writer's queue.
+   */
+  async replace(replaced: readonly LogSegment[], cleaned: OpenSegment): Promise<() => Promise<void>> {
+    const { fileSystem, directory, failure, log } = this.context
+    const at = this.all.indexOf(replaced[0]!)
+    assert(at >= 0 && replaced.every((one, i) => this.all[at + i] === one), 'replaced segments are gone')
+    const range = { baseOffset: cleaned.baseOffset, endOffset: replaced.at(-1)!.endOffset }
+    await commitSwap(fileSystem, { directory, range })
+    const segment = new Segment(this.context, range)
+    const ready = deferred<void>()
+    segment.holdUntil(ready.promise)
+    this.#generation++
+    const old = this.#segments.splice(at, replaced.length, segment)
+    try {
+      // A read that is opening an old segment must not find the new file, nor write an index for it.
+      await Promise.all(old.map((one) => one.retire()))
+      const others = old.slice(1).map(({ baseOffset }) => baseOffset)
+      const deleted = await finishSwap(fileSystem, { directory, range, replaced: others })
+      await this.#sealIndexes(cleaned, range.endOffset)
+      return async () => {
+        try {
+          for (const path of deleted) await removeIfPresent(fileSystem, path)
+          for (const one of old) await one.close()
+        } catch (error) {
+          log.warn('replaced-segments-left', { error })
+        }
+      }
+    } catch (error) {
+      failure.trip(error)
+      throw error
+    } finally {
+      ready.resolve()
+    }
+  }
+
+  /** Replaces the log file of a sealed segment by the repaired, fsynced copy at `path`. */
+  async replaceFile(segment: LogSegment, path: string): Promise<void> {
+    assert(segment instanceof Segment, 'only a local segment has a file')
+    const { fileSystem, directory } = this.context
+    // Block reads, and remove the indexes first: batches have other positions in the new file.
+    const ready = deferred<void>()
+    segment.holdUntil(ready.promise)
+    try {
+      await segment.close()
+      await removeIndexFiles(fileSystem, segment.files)
+      await fileSystem.rename(path, segment.path)
+      await fileSystem.syncDirectory(directory)
+    } finally {
+      ready.resolve()
+    }
+  }
+
+  /** Deletes files that are no longer part of the log, in the background. */
+  removeFilesLater(paths: readonly string[], delayMs: number): void {
+    const { fileSystem, directory, removals } = this.context
+    const run = async (): Promise<void> => {
+      for (const path of paths) await removeIfPresent(fileSystem, path)
+    }
+    if (paths.length > 0) removals.add({ path: directory, run }, delayMs)
+  }
+
+  async close(): Promise<void> {
+    // Retire all segments first: a read that continues in the next segment must not reopen it.
+    await Promise.all(this.#segments.map((segment) => segment.retire()))
+    for (const segment of this.#segments) await segment.close()
+  }
+
+  #emptySegment(baseOffset: Offset): Segment {
+    return new Segment(this.context, { baseOffset, endOffset: baseOffset })
+  }
+
+  #push(next: Segment): void {
+    this.#active.seal(next.baseOffset)
+    this.#segments.push(next)
+  }
+
+  /** A failure is only logged: the indexes are rebuilt when the segment is next opened. */
+  #sealIndexes(open: OpenSegment, endOffset: Offset): Promise<void> {
+    return open.sealIndexes(endOffset).catch((error: unknown) => {
+      this.context.log.warn('index-not-written', { path: open.files.offsetIndex, error })
+    })
+  }
+
+  #setTruncating(isTruncating: boolean): void {
+    this.#generation++
+    this.#isTruncating = isTruncating
+  }
+
+  /** Renames the first segment to `.deleted`. It stays in the log if that fails. */
+  async #deleteFirst(): Promise<Segment> {
+    this.#generation++
+    const segment = this.#segments.shift()!
+    try {
+      await segment.retire()
+      await this.context.fileSystem.rename(segment.path, segment.path + DELETED_SUFFIX)
+      return segment
+    } catch (error) {
+      segment.reinstate()
+      this.#segments.unshift(segment)
+      throw error
+    }
+  }
+}
+
+async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<void> {
+  const open = segment.isActive ? segment.writable : await segment.activate({ emptied: false })
+  try {
+    if (open.offsetIndex.count === 0) await open.loadIndexes(end.offset)
+  } catch (error) {
+    // Without the indexes the scan below only takes longer.
+    if (!isPassing(error)) throw error
+  }
+  const lastIndexed = open.cutIndexes(end.offset)
+  // Other records will get these offsets, and the old time index would be wrong about them.
+  await open.removeIndexFiles()
+  await open.truncate(end.position)
+  await noteBatches(open, { ...lastIndexed, leaderEpoch: -1 })
+  segment.endOffset = end.offset
+}

@@ -1,0 +1,58 @@
+// Read-only access to the segments of a log. Only LocalLog changes segments; all other code uses these interfaces. They assume no
+// local file, so a segment in object storage could implement them with ranged reads.
+import type { Cpu } from '../../base/cpu.ts'
+import type { Log } from '../../base/log.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { ReadableFile } from '../files/file-system.ts'
+import type { OffsetIndex } from './offset-index.ts'
+import type { TimeIndex } from './time-index.ts'
+
+/** The bytes and indexes of an open segment. */
+export interface SegmentView {
+  readonly baseOffset: Offset
+  readonly path: string
+  readonly handle: ReadableFile
+  /** Covers whole, written batches only. */
+  readonly sizeBytes: number
+  /** -1 if the segment has no records. */
+  readonly maxTimestampMs: number
+  readonly offsetIndex: Pick<OffsetIndex, 'floor' | 'last'>
+  readonly timeIndex: Pick<TimeIndex, 'searchStart'>
+  /** Discards an offset index that contradicts the batches. Reads then scan from the start of the segment. */
+  dropOffsetIndex(): Promise<void>
+}
+
+export interface LogSegment {
+  readonly baseOffset: Offset
+  /** Exclusive: the log end offset while the segment is active, then the base offset of the next segment. */
+  readonly endOffset: Offset
+  /** Identifies the segment in errors and log events. */
+  readonly path: string
+  /** Whether the segment is open for writing. */
+  readonly isActive: boolean
+  /** Synchronous access to the active segment, which is always open; null for a sealed one. */
+  readonly activeView: SegmentView | null
+  /**
+   * Opens the segment if necessary and keeps it open until `work` settles.
+   * @throws SegmentRetiredError if the segment was removed from the log and is already closed.
+   */
+  use<T>(work: (view: SegmentView) => Promise<T>): Promise<T>
+}
+
+/** The segments of one log in offset order, without gaps (Kafka: LogSegments). Never empty. */
+export interface LogSegments {
+  readonly context: { readonly cpu: Cpu; readonly log: Log }
+  readonly all: readonly LogSegment[]
+  readonly first: LogSegment
+  readonly active: LogSegment
+  /**
+   * Increases when records are removed or moved to another file. A read that overlaps such a change may have seen inconsistent
+   * files, so it must retry or discard its result.
+   */
+  readonly generation: number
+  /** True while a truncation has lowered the log end offset but not yet truncated the files. */
+  readonly isTruncating: boolean
+  /** The last segment whose base offset is at or below `offset`. */
+  floor(offset: Offset): LogSegment | undefined
+  next(segment: LogSegment): LogSegment | undefined
+}
