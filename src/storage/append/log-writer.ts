@@ -13,16 +13,16 @@ import type { StorageFailure } from '../files/storage-failure.ts'
 import type { HotTail } from '../segment/hot-tail.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import { type Append, AppendQueue, type Round } from './append-queue.ts'
+import type { DerivedStateManager } from './derived-state.ts'
 import type { Flusher } from './flusher.ts'
 import type { LeaderEpochsFile } from './leader-epochs-file.ts'
-import type { LogProducers } from './log-producers.ts'
 import type { LogObserver, LogSettings } from './log-settings.ts'
 import { SegmentRoller } from './segment-roller.ts'
 
 interface LogWriterOptions {
   readonly segments: LocalLog
   readonly epochs: LeaderEpochsFile
-  readonly producers: LogProducers
+  readonly derived: DerivedStateManager
   readonly tail: HotTail
   readonly flusher: Flusher
   readonly failure: StorageFailure
@@ -30,6 +30,8 @@ interface LogWriterOptions {
   readonly clock: Clock
   readonly room: RecordRoom
   readonly observer: LogObserver
+  /** Called when all queued appends have been rejected. */
+  readonly onQueueFailed: () => void
 }
 
 export class LogWriter {
@@ -207,11 +209,11 @@ export class LogWriter {
 
   /** Makes a written round readable and requests its fsync. */
   #complete(round: Round): void {
-    const { segments, producers, tail, flusher, observer } = this.#options
+    const { segments, derived, tail, flusher, observer } = this.#options
     if (segments.activeView.sizeBytes === 0) this.#roller.began()
     for (const append of round.appends) {
       segments.publish(append.bytes, append.endOffset)
-      producers.written(append.bytes, append.endOffset)
+      derived.apply(append.bytes, append.endOffset)
       tail.add(append)
     }
     this.#queue.done(round)
@@ -242,8 +244,8 @@ export class LogWriter {
   /** Other records get the offsets of a failed round, so every append queued after it fails too. */
   #refuseQueued(error: VltavaError): void {
     const rounds = this.#queue.takeRounds()
-    const { epochs, producers } = this.#options
-    producers.state.dropQueued()
+    const { epochs, onQueueFailed } = this.#options
+    onQueueFailed()
     this.#assignedEndOffset = this.#endOffset
     // An epoch is noted before its first record, which may never come: records of another leader may continue the log here.
     epochs.forgetBeyond(this.#endOffset)

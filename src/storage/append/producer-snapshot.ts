@@ -1,20 +1,16 @@
 // The content of the file `producer-state`: the idempotent producers of a log as of one offset.
+
 import type { EvictedRange } from '../../log/evicted-producers.ts'
 import type { SavedProducers } from '../../log/producer-state.ts'
 import { type PlacedBatch, ProducerTable } from '../../log/producer-table.ts'
-import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import { isCount, isObject } from '../files/atomic-file.ts'
+import { decodeSnapshotId, type SnapshotId } from './derived-state.ts'
 
 export const PRODUCER_STATE_FILE = 'producer-state'
 export const PRODUCER_STATE_VERSION = 1
 
-export interface ProducerSnapshot extends SavedProducers {
-  /** Exclusive: the snapshot knows the batches below it. */
-  readonly endOffset: Offset
-  /** The leader epoch of the record before `endOffset`, which shows whether the log still has that record; -1 without one. */
-  readonly leaderEpoch: LeaderEpoch
-}
+type ProducerSnapshot = SnapshotId & SavedProducers
 
 /** Monotonic times mean nothing to the next process, so the file says how long each producer was idle. */
 export function encodeProducers(
@@ -45,10 +41,10 @@ export function encodeProducers(
  * @returns null when the data is no snapshot.
  */
 export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): ProducerSnapshot | null {
-  if (!isObject(data)) return null
-  const { endOffset, leaderEpoch, producers, maxTimestamps = [], evicted = [] } = data
-  if (!isCount(endOffset) || !(leaderEpoch === -1 || isCount(leaderEpoch)) || !Array.isArray(producers))
-    return null
+  const id = decodeSnapshotId(data)
+  if (id === null || !isObject(data)) return null
+  const { producers, maxTimestamps = [], evicted = [] } = data
+  if (!Array.isArray(producers)) return null
   if (!Array.isArray(maxTimestamps) || !maxTimestamps.every(isCount) || !isRows(evicted)) return null
   const wholeNowMs = Math.floor(nowMs)
   const entries = new ProducerTable()
@@ -63,7 +59,7 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
       maxTimestampMs: maxTimestamps[i] ?? wallMs,
     })
   }
-  return { endOffset, leaderEpoch, entries, evicted: evicted.map((row) => evictedRange(row, wholeNowMs)) }
+  return { ...id, entries, evicted: evicted.map((row) => evictedRange(row, wholeNowMs)) }
 }
 
 type Row = readonly [number, number, number, number]

@@ -19,7 +19,7 @@ import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../upkeep/
 import { DamageFile, type StoredDamage } from '../upkeep/damaged-ranges.ts'
 import { type FoundDamage, findDamage, rangeOf } from '../upkeep/log-health.ts'
 import { type LogEnvironment, PartitionLog, type PartitionLogOptions } from './partition-log.ts'
-import { replayProducers } from './producer-replay.ts'
+import { replayState } from './state-replay.ts'
 
 export interface OpenLogOptions extends PartitionLogOptions {
   /** The directory of the log, which exists. Unknown files in it stay untouched. */
@@ -71,7 +71,7 @@ class LogLoader {
     const segments = this.#findSegments(names)
     const log = await this.#recover(segments, marks, names)
     try {
-      await replayProducers(log, segments)
+      await replayState(log.producers.manager, log, segments)
       return log
     } catch (error) {
       await log.close({ flush: false })
@@ -119,11 +119,10 @@ class LogLoader {
       if (recovered.isEndLost) await segments.rollCorrupt()
       const { droppedTail } = recovered
       const { hasProducers = true } = this.#options
-      const producers = new LogProducers({
+      const producers = new LogProducers(this.#environment.producerBudget, {
         segments,
         epochs: epochs.view,
         clock: this.#environment.clock,
-        budget: this.#environment.producerBudget,
         file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
         hasFile: names.includes(PRODUCER_STATE_FILE),
       })

@@ -9,9 +9,9 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { DerivedStateManager } from '../append/derived-state.ts'
 import type { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
-import type { LogProducers } from '../append/log-producers.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
@@ -28,7 +28,7 @@ interface LogTruncationOptions {
   readonly epochs: LeaderEpochsFile
   readonly marks: CompactionState
   readonly tail: HotTail
-  readonly producers: LogProducers
+  readonly derived: DerivedStateManager
   readonly writer: LogWriter
   readonly flusher: Flusher
   readonly trim: LogTrim
@@ -108,26 +108,26 @@ export class LogTruncation {
 
   /** @param offset the one asked for; `cut` is the start of the batch that contains it. */
   async #cutAt(cut: OffsetPosition, offset: Offset): Promise<void> {
-    const { segments, producers, health, flusher } = this.#options
+    const { segments, derived, health, flusher } = this.#options
     const kept = segments.floor(offset)!
     await this.#lowerRecoveryPoint(cut.offset)
     health.truncateTo(cut.offset)
     this.#lowerEnd(cut.offset)
-    producers.truncated(cut.offset)
+    derived.truncateTo(cut.offset)
     await segments.truncateTo(kept, cut)
     flusher.reset(cut.offset)
   }
 
   /** Replaces all segments by an empty one. */
   async #empty(endOffset: Offset, keepsStart = false): Promise<void> {
-    const { segments, epochs, producers, marks, tail, writer, flusher, trim, health, failure } = this.#options
+    const { segments, epochs, derived, marks, tail, writer, flusher, trim, health, failure } = this.#options
     await this.#lowerRecoveryPoint(0)
     health.truncateTo(0)
     this.#lowerEnd(endOffset)
     tail.truncate(0)
     flusher.lower(0)
     await segments.truncateFully(endOffset, async () => {
-      await producers.emptied(endOffset)
+      await derived.truncateFully(endOffset)
       if (!keepsStart) await trim.restartAt(endOffset)
     })
     try {

@@ -106,12 +106,13 @@ export class PartitionLog {
     const { failure, clock, budget } = environment
     const { topicId, partition, settings, lowerRecoveryPoint, observer = {}, room = ALL_ROOM } = options
     const { segments, epochs, producers, marks, startOffset, droppedTail } = loaded
+    const derived = producers.manager
     const tail = new HotTail(budget)
     const flusher = new Flusher({ segments, failure, clock, observer })
     const writer = new LogWriter({
       segments,
       epochs,
-      producers,
+      derived,
       tail,
       flusher,
       failure,
@@ -119,18 +120,28 @@ export class PartitionLog {
       clock,
       room,
       observer,
+      onQueueFailed: () => producers.state.dropQueued(),
     })
     const checkpoint = options.logStart
-    const trim = new LogTrim({ segments, epochs, producers, writer, checkpoint, startOffset })
+    const trim = new LogTrim({ segments, epochs, derived, writer, checkpoint, startOffset })
     const health = new LogHealth({ segments, epochs, trim, observer, found: loaded.damage })
     this.topicId = topicId
     this.partition = partition
     this.droppedTail = droppedTail
     this.producers = producers
-    this.compaction = new LogCompaction({ segments, epochs, producers, marks, tail, writer, health, failure })
+    this.compaction = new LogCompaction({
+      segments,
+      epochs,
+      derived: producers,
+      marks,
+      tail,
+      writer,
+      health,
+      failure,
+    })
     this.retained = new RetainedSegments(segments, clock)
     this.health = health
-    this.repair = new LogRepair({ segments, producers, marks, writer, health })
+    this.repair = new LogRepair({ segments, derived, marks, writer, health })
     this.#segments = segments
     this.#epochs = epochs
     this.#failure = failure
@@ -142,7 +153,7 @@ export class PartitionLog {
     this.#truncation = new LogTruncation({
       segments,
       epochs,
-      producers,
+      derived,
       marks,
       tail,
       writer,

@@ -16,7 +16,7 @@ import type { EpochView } from '../../log/epoch-history.ts'
 import { KeyMap } from '../../log/key-map.ts'
 import { RecordSurvival, tombstonesGoBelow } from '../../log/record-survival.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { LogProducers } from '../append/log-producers.ts'
+import type { DerivedState } from '../append/derived-state.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
@@ -35,7 +35,7 @@ interface LogCompactionOptions {
   readonly epochs: { readonly view: EpochView }
   readonly marks: CompactionState
   readonly tail: HotTail
-  readonly producers: LogProducers
+  readonly derived: Pick<DerivedState, 'dependsOn'>
   readonly writer: LogWriter
   readonly health: LogHealth
   readonly failure: StorageFailure
@@ -201,11 +201,11 @@ export class LogCompaction {
     survival: RecordSurvival,
     { walk, run }: { readonly walk: SegmentWalk; readonly run: CompactionRun },
   ): Promise<{ readonly bytesBefore: number; readonly bytesAfter: number }> {
-    const { segments, producers, failure } = this.#options
+    const { segments, derived, failure } = this.#options
     const old = group.map(({ segment }) => segment)
     const bytesBefore = group.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     const { context } = segments
-    const rewrite = new SegmentRewrite({ context, producers: producers.state, old, survival, walk })
+    const rewrite = new SegmentRewrite({ context, derived, old, survival, walk })
     let isSwapped = false
     try {
       const { removedCount } = survival

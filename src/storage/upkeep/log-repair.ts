@@ -8,7 +8,7 @@ import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { emptyBatchWithin, isEmptyBatch } from '../../record/empty-batch.ts'
-import type { LogProducers } from '../append/log-producers.ts'
+import type { DerivedStateManager } from '../append/derived-state.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { readFully, removeIfPresent, writeFully } from '../files/file-io.ts'
 import type { FileHandle, ReadableFile } from '../files/file-system.ts'
@@ -26,7 +26,7 @@ const IN_PLACE_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 interface LogRepairOptions {
   readonly segments: LocalLog
   readonly marks: CompactionState
-  readonly producers: LogProducers
+  readonly derived: DerivedStateManager
   readonly writer: LogWriter
   readonly health: LogHealth
 }
@@ -202,11 +202,11 @@ export class LogRepair {
 
   /** @throws VltavaError CORRUPT_MESSAGE */
   async #ask({ range, source }: RepairPlan, offset: Offset): Promise<SoundBatches> {
-    const { marks, producers, writer, health } = this.#options
+    const { marks, derived, writer, health } = this.#options
     // Other replicas have nothing below the log start, but answer with the whole batch that contains it.
     const got = await source(Math.max(offset, Math.min(health.startOffset, range.endOffset - 1)))
     const batches = this.#soundBatches(range, { bytes: got.bytes, offset })
-    if (health.isDamaged(range)) await producers.repaired(batches.parts)
+    if (health.isDamaged(range)) await derived.applyRepaired(batches.parts)
     // Durable before the batches with removed records are written.
     const compactedBelow = Math.min(got.compactedBelow, batches.endOffset)
     if (compactedBelow > marks.compactedBelow) {

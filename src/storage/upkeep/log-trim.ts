@@ -10,8 +10,8 @@
 // From step 1 on a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
 
 import type { Offset } from '../../model/ids.ts'
+import type { DerivedStateManager } from '../append/derived-state.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
-import type { LogProducers } from '../append/log-producers.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 
@@ -29,7 +29,7 @@ export const NO_LOG_START: LogStartCheckpoint = { offset: 0, save: () => Promise
 interface LogTrimOptions {
   readonly segments: LocalLog
   readonly epochs: LeaderEpochsFile
-  readonly producers: LogProducers
+  readonly derived: DerivedStateManager
   readonly writer: LogWriter
   readonly checkpoint: LogStartCheckpoint
   /** The log start when the log was opened. */
@@ -60,10 +60,10 @@ export class LogTrim {
    * @throws errors of the file system. Segments deleted before the error stay deleted, and `startOffset` says so.
    */
   async trimTo(offset: Offset): Promise<void> {
-    const { segments, producers, writer, checkpoint } = this.#options
+    const { segments, derived, writer, checkpoint } = this.#options
     const startOffset = Math.min(offset, writer.endOffset)
     if (startOffset <= this.#startOffset) return
-    await producers.beforeTrim(startOffset)
+    await derived.beforeTrim(startOffset)
     const before = this.#startOffset
     try {
       await this.#removeBelow(startOffset)

@@ -1,5 +1,4 @@
 import type { Cpu } from '../../base/cpu.ts'
-import type { ProducerState } from '../../log/producer-state.ts'
 import type { RecordSurvival } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { withoutRecords } from '../../record/batch-compaction.ts'
@@ -10,6 +9,7 @@ import {
   emptyBatch,
   isEmptyBatch,
 } from '../../record/empty-batch.ts'
+import type { DerivedState } from '../append/derived-state.ts'
 import { removeIfPresent, writeFully } from '../files/file-io.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import { OpenSegment } from '../segment/open-segment.ts'
@@ -24,7 +24,7 @@ const REWRITTEN_MAX_BYTES = 2 ** 32 - 1
 
 interface SegmentRewriteOptions {
   readonly context: SegmentContext
-  readonly producers: Pick<ProducerState, 'remembers'>
+  readonly derived: Pick<DerivedState, 'dependsOn'>
   /** Neighbouring sealed segments. */
   readonly old: readonly LogSegment[]
   readonly survival: RecordSurvival
@@ -72,7 +72,7 @@ export class SegmentRewrite {
   }
 
   async #copy(segment: LogSegment, target: OpenSegment, batches: CompactedBatches): Promise<void> {
-    const { walk, survival, context, producers } = this.#options
+    const { walk, survival, context, derived } = this.#options
     const { cpu } = context
     await walkSegment(segment, {
       walk,
@@ -85,7 +85,7 @@ export class SegmentRewrite {
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)
         // A replica that copies this log must recognise a retry of the batch too.
-        else if (producers.remembers(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
+        else if (derived.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
         else batches.drop(scanned)
         return true
       },

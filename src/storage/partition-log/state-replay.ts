@@ -4,7 +4,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { nextOffsetOf } from '../../record/batch-format.ts'
 import { forEachBatch } from '../../record/batch-reader.ts'
-import { SNAPSHOT_INTERVAL_BYTES } from '../append/log-producers.ts'
+import type { DerivedStateManager } from '../append/derived-state.ts'
+import { SNAPSHOT_INTERVAL_BYTES } from '../append/derived-state.ts'
 import type { LogSegments, SegmentView } from '../segment/log-segment.ts'
 import type { PartitionLog } from './partition-log.ts'
 
@@ -17,10 +18,13 @@ const READ_BYTES = 1024 * 1024
 const WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 
 /** Goes around damage; its repair brings the missing batches. @throws errors of the file system. */
-export async function replayProducers(log: PartitionLog, segments: LogSegments): Promise<void> {
-  const { producers, logStartOffset, logEndOffset: endOffset } = log
-  let offset =
-    (await producers.load(logStartOffset)) ?? Math.max(logStartOffset, await recentOffset(segments))
+export async function replayState(
+  derived: DerivedStateManager,
+  log: PartitionLog,
+  segments: LogSegments,
+): Promise<void> {
+  const { logStartOffset, logEndOffset: endOffset } = log
+  let offset = (await derived.load(logStartOffset)) ?? Math.max(logStartOffset, await recentOffset(segments))
   while (offset < endOffset) {
     const parts = await soundBatchesAt(log, offset)
     if (parts.length === 0) {
@@ -33,7 +37,7 @@ export async function replayProducers(log: PartitionLog, segments: LogSegments):
       forEachBatch(bytes, (position) => {
         offset = nextOffsetOf(bytes, position)
       })
-      producers.written(bytes, offset)
+      derived.apply(bytes, offset)
     }
   }
 }

@@ -1,0 +1,215 @@
+// State that every replica derives from the batches of its log, such as idempotent producers. One rule applies: the state equals
+// its snapshot plus the batches after it (state-replay.ts). Appends never wait for a snapshot, so a crash can leave one that is
+// ahead of the log, or predates a truncation; startup uses it only as far as the leader epochs confirm it.
+//
+// Leader epochs are not derived state. They are written ahead of their batches, because both batches and snapshots are validated
+// against them (leader-epochs-file.ts).
+import type { Clock } from '../../base/clock.ts'
+import type { EpochView } from '../../log/epoch-history.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
+import type { LogSegments } from '../segment/log-segment.ts'
+
+/** Bytes of batches between two snapshots of a busy log. Replaying that much takes about 40 ms. */
+export const SNAPSHOT_INTERVAL_BYTES = 32 * 1024 * 1024
+/** The time between two snapshots of a slow log. */
+const SNAPSHOT_INTERVAL_MS = 300_000
+/** Replaying fewer bytes costs less than the two fsyncs of a snapshot. */
+const SNAPSHOT_MIN_BYTES = 256 * 1024
+
+/** Identifies the prefix of the log that a snapshot covers. */
+export interface SnapshotId {
+  /** Exclusive. */
+  readonly endOffset: Offset
+  /** The leader epoch of the record before `endOffset`; -1 if there is none. */
+  readonly leaderEpoch: LeaderEpoch
+}
+
+export interface DerivedState {
+  readonly isEmpty: boolean
+  /** Applies whole batches, in offset order except after a repair. */
+  apply(batches: Uint8Array): void
+  /** Undoes the batches at or beyond `endOffset`. No replay follows: older batches may have been deleted by retention. */
+  truncateTo(endOffset: Offset): void
+  /** Whether a replay needs the header of this batch. Compaction then keeps the header. */
+  dependsOn(batch: Uint8Array): boolean
+  /** Copies the state now. @returns a function that encodes the copy as a JSON object that includes `id`. */
+  snapshot(id: SnapshotId): () => unknown
+  /** Replaces the state by an encoded snapshot. @returns false, with nothing changed, if the data is malformed. */
+  restore(data: unknown): boolean
+  clear(): void
+}
+
+export interface DerivedStateOptions {
+  readonly segments: LogSegments
+  readonly epochs: EpochView
+  readonly clock: Clock
+  /** The snapshot file; null for a log that needs neither snapshots nor replay (the metadata log). */
+  readonly file: AtomicFile | null
+  readonly hasFile: boolean
+}
+
+/** Keeps a DerivedState and its snapshot file consistent with the log. The log reports every change here. */
+export class DerivedStateManager {
+  readonly #state: DerivedState
+  readonly #options: DerivedStateOptions
+  /** Exclusive: batches below it have been applied. Equals the log end offset once the log is open. */
+  #endOffset: Offset = 0
+  /** The end offset of the snapshot in the file; 0 if there is none. */
+  #savedOffset: Offset = 0
+  #savedAtMs: number
+  #unsavedBytes = 0
+  /** Replaying from the snapshot file would not reproduce the current state. */
+  #isStale = false
+  #hasFile: boolean
+  #isClosed = false
+  /** Serializes changes of the file. Never rejects. */
+  #saving: Promise<unknown> = Promise.resolve()
+
+  constructor(state: DerivedState, options: DerivedStateOptions) {
+    this.#state = state
+    this.#options = options
+    this.#hasFile = options.hasFile
+    this.#savedAtMs = options.clock.monotonicMs()
+  }
+
+  /**
+   * Restores the snapshot, as far as the log confirms it.
+   * @returns the offset at which the replay must start; null if there is no snapshot file.
+   */
+  async load(startOffset: Offset): Promise<Offset | null> {
+    const { file, segments } = this.#options
+    this.#endOffset = startOffset
+    if (file === null) return segments.active.endOffset
+    if (!this.#hasFile) return null
+    const content = await file.read()
+    const data = content.status === 'ok' ? content.data : null
+    const id = decodeSnapshotId(data)
+    const confirmedOffset = id === null ? null : this.#confirmedOffset(id, startOffset)
+    if (id === null || confirmedOffset === null || !this.#state.restore(data)) {
+      const isDiverged = id !== null && confirmedOffset === null
+      const reason = isDiverged ? 'the log no longer has its last record' : 'it cannot be read'
+      segments.context.log.info('producer-state-rebuilt', { path: file.path, reason })
+      this.#isStale = true
+      return startOffset
+    }
+    this.#state.truncateTo(confirmedOffset)
+    this.#savedOffset = id.endOffset
+    this.#isStale = confirmedOffset < id.endOffset
+    this.#endOffset = confirmedOffset
+    return confirmedOffset
+  }
+
+  /** Applies the next written or replayed batches, which end at `endOffset`. */
+  apply(batches: Uint8Array, endOffset: Offset): void {
+    this.#state.apply(batches)
+    this.#endOffset = endOffset
+    this.#unsavedBytes += batches.length
+    if (this.#unsavedBytes >= SNAPSHOT_INTERVAL_BYTES) this.#save()
+  }
+
+  /** Applies repaired batches, which the replay at startup skipped if they were corrupt then. */
+  async applyRepaired(batches: readonly Uint8Array[]): Promise<void> {
+    for (const batch of batches) this.#state.apply(batch)
+    if (!batches.some((batch) => this.#state.dependsOn(batch))) return
+    this.#save()
+    await this.#saving
+  }
+
+  truncateTo(endOffset: Offset): void {
+    this.#state.truncateTo(endOffset)
+    this.#endOffset = endOffset
+    if (this.#savedOffset > endOffset) this.#save()
+  }
+
+  /** Await this before the log is emptied: without the old leader epochs, startup could not reject the old snapshot. */
+  async truncateFully(endOffset: Offset): Promise<void> {
+    this.#state.clear()
+    this.#endOffset = endOffset
+    await this.#remove()
+  }
+
+  /** Await this before the log start offset advances, because deleted batches cannot be replayed. Works on a full disk. */
+  async beforeTrim(startOffset: Offset): Promise<void> {
+    const isNeeded = this.#savedOffset < startOffset && (this.#hasFile || !this.#state.isEmpty)
+    if (isNeeded || this.#isStale) this.#save()
+    await this.#saving
+    if (this.#isStale) await this.#remove()
+  }
+
+  /** Call after changing the state in a way that a replay would not reproduce. */
+  markStale(): void {
+    this.#isStale = true
+  }
+
+  /** Saves a snapshot if one is due. */
+  async checkpoint(): Promise<void> {
+    const ageMs = this.#options.clock.monotonicMs() - this.#savedAtMs
+    if (this.#isStale || (this.#isWorthSaving && ageMs >= SNAPSHOT_INTERVAL_MS)) this.#save()
+    await this.#saving
+  }
+
+  /** Resolves after the last change of the file. */
+  async close({ save }: { readonly save: boolean }): Promise<void> {
+    if (save && (this.#isStale || this.#isWorthSaving)) this.#save()
+    this.#isClosed = true
+    await this.#saving
+  }
+
+  /** Whether a replay would read many bytes, or open sealed segments. */
+  get #isWorthSaving(): boolean {
+    if (this.#unsavedBytes >= SNAPSHOT_MIN_BYTES) return true
+    const { first, active } = this.#options.segments
+    return first !== active && this.#savedOffset < active.baseOffset
+  }
+
+  /**
+   * The offset up to which the log matches the snapshot, or null. Two logs that have a record of the same leader epoch at the same
+   * offset are identical up to that offset.
+   */
+  #confirmedOffset({ endOffset, leaderEpoch }: SnapshotId, startOffset: Offset): Offset | null {
+    const { epochs, segments } = this.#options
+    if (endOffset <= startOffset) return endOffset === startOffset ? startOffset : null
+    const epochEnd = epochs.endOffsetFor(leaderEpoch, segments.active.endOffset)
+    if (epochEnd === null) return null
+    const confirmedOffset = Math.min(endOffset, epochEnd.endOffset)
+    return epochs.epochAt(confirmedOffset - 1) === leaderEpoch ? confirmedOffset : null
+  }
+
+  /** Saves a snapshot in the background. A failure only marks the file stale; the next checkpoint retries. */
+  #save(): void {
+    const { file, epochs, clock, segments } = this.#options
+    this.#unsavedBytes = 0
+    if (file === null || this.#isClosed) return
+    const endOffset = this.#endOffset
+    // Encode late: all logs may save at once, and the encoded form takes several times the memory.
+    const encode = this.#state.snapshot({ endOffset, leaderEpoch: epochs.epochAt(endOffset - 1) })
+    this.#savedAtMs = clock.monotonicMs()
+    this.#savedOffset = endOffset
+    this.#isStale = false
+    this.#hasFile = true
+    this.#saving = this.#saving
+      .then(() => file.write(encode()))
+      .catch((error: unknown) => {
+        this.#isStale = true
+        segments.context.log.warn('producer-state-not-saved', { path: file.path, error })
+      })
+  }
+
+  async #remove(): Promise<void> {
+    const { file } = this.#options
+    if (file === null || !this.#hasFile) return
+    this.#savedOffset = 0
+    const removed = this.#saving.then(() => file.remove())
+    this.#saving = removed.catch(() => {})
+    await removed
+  }
+}
+
+export function decodeSnapshotId(data: unknown): SnapshotId | null {
+  if (!isObject(data)) return null
+  const { endOffset, leaderEpoch } = data
+  return isCount(endOffset) && (leaderEpoch === -1 || isCount(leaderEpoch))
+    ? { endOffset, leaderEpoch }
+    : null
+}
