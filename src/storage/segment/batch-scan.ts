@@ -51,6 +51,8 @@ interface ScanOptions {
   readonly chunkBytes?: number
   /** Whether `visit` needs the records too. Without them a scan of large batches reads little more than their headers. */
   readonly wholeBatches: boolean
+  /** Whether each batch must continue the offsets and leader epochs of the previous one. Default true. */
+  readonly checksContinuity?: boolean
   /** Returns undefined to go on, 'stop' to end the scan before this batch, or why the batch is damaged. */
   readonly visit: (batch: ScannedBatch) => 'stop' | { readonly damage: string } | undefined
 }
@@ -67,7 +69,7 @@ const WHOLE_CHUNK_BYTES = 1024 * 1024
 const HEADER_CHUNK_BYTES = 64 * 1024
 
 export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
-  const { handle, endPosition, wholeBatches, visit } = options
+  const { handle, endPosition, wholeBatches, checksContinuity = true, visit } = options
   const chunkBytes = options.chunkBytes ?? (wholeBatches ? WHOLE_CHUNK_BYTES : HEADER_CHUNK_BYTES)
   let bytes = new Uint8Array(Math.min(chunkBytes, Math.max(0, endPosition - options.start.position)))
   let bytesPosition = options.start.position
@@ -93,7 +95,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
     if (!(await fill(HEADER_BYTES))) return { end, damage: 'the file ends within a batch header' }
     const batch = readScanned({ bytes, at: end.position - bytesPosition, position: end.position })
     if (typeof batch === 'string') return { end, damage: batch }
-    const problem = continuityProblem(batch, end)
+    const problem = checksContinuity ? continuityProblem(batch, end) : null
     if (problem !== null) return { end, damage: problem }
     if (batch.position + batch.sizeBytes > endPosition) return { end, damage: 'the file ends within a batch' }
     if (wholeBatches && !(await fill(batch.sizeBytes))) return { end, damage: 'the file got shorter' }
@@ -164,9 +166,15 @@ export function problemOf(
   batch: Pick<ScannedBatch, 'bytes' | 'at' | 'sizeBytes' | 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
   { cpu, epochs }: Soundness,
 ): string | null {
-  const covered = batch.bytes.subarray(batch.at + ATTRIBUTES_POSITION, batch.at + batch.sizeBytes)
-  if (cpu.crc32c(covered) !== crcOf(batch.bytes, batch.at)) return 'its checksum is wrong'
+  if (!hasValidCrc(batch, cpu)) return 'its checksum is wrong'
   return epochs === null ? null : epochProblemOf(batch, epochs)
+}
+
+export function hasValidCrc(
+  { bytes, at, sizeBytes }: Pick<ScannedBatch, 'bytes' | 'at' | 'sizeBytes'>,
+  cpu: Cpu,
+): boolean {
+  return cpu.crc32c(bytes.subarray(at + ATTRIBUTES_POSITION, at + sizeBytes)) === crcOf(bytes, at)
 }
 
 /**

@@ -108,9 +108,20 @@ export async function findBehindChecksum(search: BatchSearch): Promise<ScannedBa
   return null
 }
 
-/** Everything after the damage that looks like the header of a batch that fits into the file. */
-async function* headersBehind(search: BatchSearch): AsyncGenerator<ScannedBatch> {
-  const { handle, sizeBytes, damage, segmentOffset } = search
+/** The headers after the corruption that could continue this segment. */
+function headersBehind(search: BatchSearch): AsyncGenerator<ScannedBatch> {
+  const { damage, segmentOffset } = search
+  return findHeaders(
+    search,
+    (batch) => batch.leaderEpoch >= damage.leaderEpoch && isWithinReach(batch, segmentOffset),
+  )
+}
+
+/** Searches byte by byte after the corruption for plausible headers of batches that fit into the file. */
+export async function* findHeaders(
+  { handle, sizeBytes, damage }: Pick<BatchSearch, 'handle' | 'sizeBytes' | 'damage'>,
+  accepts: (batch: ScannedBatch) => boolean = () => true,
+): AsyncGenerator<ScannedBatch> {
   const chunk = new Uint8Array(Math.min(CHUNK_BYTES, sizeBytes - damage.position))
   let chunkPosition = damage.position + 1
   while (sizeBytes - chunkPosition >= HEADER_BYTES) {
@@ -119,9 +130,7 @@ async function* headersBehind(search: BatchSearch): AsyncGenerator<ScannedBatch>
       if (chunk[at + MAGIC_POSITION] !== MAGIC) continue
       const batch = readScanned({ bytes: chunk, at, position: chunkPosition + at })
       if (typeof batch === 'string' || batch.baseOffset < damage.offset) continue
-      if (batch.leaderEpoch < damage.leaderEpoch || batch.position + batch.sizeBytes > sizeBytes) continue
-      if (!isWithinReach(batch, segmentOffset)) continue
-      yield batch
+      if (batch.position + batch.sizeBytes <= sizeBytes && accepts(batch)) yield batch
     }
     if (filled < chunk.length) return
     chunkPosition += filled - HEADER_BYTES + 1
