@@ -1,34 +1,33 @@
-// Decides whether the wall clock of a broker can be trusted when records are deleted by age. A machine that boots in 2100, or has
-// a wrong clock, must not delete everything (STO-25). The wall clock is compared with three others: a majority of the controllers
-// must show the same time, the monotonic clock reveals every jump, and the latest records show the approximate time of the
-// producers. The last two help when all controllers run on one machine.
+// Decides whether a broker's wall clock can be trusted for time-based retention. A machine that boots in the year 2100 must not
+// delete everything (STO-25). Three checks apply: a majority of the controllers must report the same time, the monotonic clock
+// reveals jumps, and the latest records give the producers' approximate time. The last two help when all controllers run on one
+// machine.
 import type { NodeId } from '../model/ids.ts'
 
-/** How far the clock may be ahead of the latest record on this broker, which may have been off or idle. */
+/** How far the clock may be ahead of the newest record on this broker, which may have been down or idle. */
 export const AHEAD_MAX_MS = 30 * 24 * 60 * 60 * 1000
-/** How much the wall clock may drift from the monotonic clock between two calls. */
+/** The largest drift between wall clock and monotonic clock, between two checks, that does not count as a jump. */
 export const JUMP_MAX_MS = 10 * 60 * 1000
-/** How much the clocks of a broker and a controller may differ. */
+/** The allowed clock skew between a broker and a controller. */
 export const APART_MAX_MS = 60 * 1000
-/** After a jump, a record that is this close to the clock confirms it. */
+/** After a jump, a record timestamp this close to the clock makes the clock trusted again. */
 const CONFIRMED_WITHIN_MS = 60 * 60 * 1000
 
 interface ClockReading {
-  /** Milliseconds since 1970. */
   readonly wallMs: number
   readonly monotonicMs: number
-  /** The latest timestamp of a record on this broker; -1 without one. */
+  /** The largest record timestamp on this broker; -1 if there is none. */
   readonly newestRecordMs: number
 }
 
-/** A voter of the controller quorum, with its clock. */
+/** The result of requesting the time from a voter of the controller quorum. */
 export interface VoterTime {
   readonly nodeId: NodeId
-  /** null without an answer. */
+  /** null if the voter did not respond. */
   readonly answer: {
-    /** Its clock, milliseconds since 1970; null from a release that does not send it. */
+    /** The voter's wall clock; null if its release does not send it. */
     readonly wallMs: number | null
-    /** Monotonic milliseconds of this process. The voter read its clock between them. */
+    /** Local monotonic times of the request and the response. The voter read its clock between them. */
     readonly askedMs: number
     readonly answeredMs: number
   } | null
@@ -43,13 +42,13 @@ export type ClockDoubt =
 export class ClockTrust {
   #before: ClockReading | null = null
   #hasJumped = false
-  /** Voters have shown another time, and no majority has confirmed this clock since. */
+  /** Voters have reported a different time, and no majority has confirmed this clock since. */
   #isContradicted = false
 
   /**
-   * To be called before each round of retention.
-   * @param voters all voters of the quorum; none when there is nothing to compare with.
-   * @returns why the wall clock cannot be trusted; null when it can.
+   * Call before each retention check.
+   * @param voters all voters of the quorum; empty if there is nothing to compare with.
+   * @returns why the wall clock cannot be trusted; null if it can.
    */
   look(now: ClockReading, voters: readonly VoterTime[] = []): ClockDoubt | null {
     const aheadMs = now.wallMs - now.newestRecordMs
@@ -74,7 +73,7 @@ export class ClockTrust {
 
 type Verdict = 'agrees' | 'differs' | 'untold' | 'unproven'
 
-/** Whether a majority of the voters, maybe with this node, shows the time of this clock. */
+/** Whether a majority of the voters, which may include this node, agrees with this clock. */
 export function isConfirmed(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   voters: readonly VoterTime[],
@@ -86,12 +85,12 @@ function doubtOfVoters(now: ClockReading, voters: readonly VoterTime[]): ClockDo
   if (voters.length === 0 || isConfirmed(now, voters)) return null
   const verdicts = voters.map((voter) => verdictOf(now, voter))
   if (verdicts.includes('differs')) return 'controllers show another time'
-  // During an upgrade, which may take weeks, most voters may not send their time yet. Then there is nothing to compare with.
+  // During a rolling upgrade most voters may not send their time yet, which must not block retention.
   const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'untold').length
   return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
 }
 
-/** A slow answer proves little, because it leaves a wide range for the present time of the voter. */
+/** A slow response proves little, because it leaves a wide range for the voter's current time. */
 function verdictOf(now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>, { answer }: VoterTime): Verdict {
   if (answer === null) return 'unproven'
   if (answer.wallMs === null) return 'untold'

@@ -1,13 +1,13 @@
-// Decides which segments of a log can be compacted and whether that is due.
+// Decides which segments of a log can be compacted, and whether a compaction is due.
 import type { Offset } from '../model/ids.ts'
 
 /** A sealed segment. */
 export interface PlanSegment {
   readonly baseOffset: Offset
-  /** Exclusive: the base offset of the next one. */
+  /** Exclusive. */
   readonly endOffset: Offset
   readonly sizeBytes: number
-  /** The largest timestamp of its first batch, and of all batches; -1 without a record. Milliseconds since 1970. */
+  /** The max timestamp of the first non-empty batch; -1 if the segment has no records. */
   readonly firstTimestampMs: number
   readonly maxTimestampMs: number
 }
@@ -15,11 +15,11 @@ export interface PlanSegment {
 interface PlanInput<S extends PlanSegment> {
   /** In offset order, without the active segment. */
   readonly segments: readonly S[]
-  /** Exclusive: records at or beyond it may still be truncated, so they stay untouched. */
+  /** Records at or beyond the high watermark may still be truncated, so they are not compacted. */
   readonly highWatermark: Offset
-  /** Exclusive: earlier compactions came this far. */
+  /** The first dirty offset: earlier compactions have cleaned the log below it. */
   readonly cleanedBelow: Offset
-  /** null while the clock cannot be trusted: then no record has an age. */
+  /** null while the wall clock is not trusted; no record counts as old then. */
   readonly nowMs: number | null
   readonly settings: {
     readonly minCleanableDirtyRatio: number
@@ -32,13 +32,12 @@ interface PlanInput<S extends PlanSegment> {
 export interface CompactionPlan<S extends PlanSegment> {
   /** The segments to rewrite, in order: clean ones, then dirty ones. */
   readonly segments: readonly S[]
-  /** The dirty ones, at the end of `segments`: no compaction has seen all of their records. */
+  /** The suffix of `segments` with records that no compaction has seen yet. */
   readonly dirty: readonly S[]
   readonly cleanBytes: number
   readonly dirtyBytes: number
   /** The share of dirty bytes in `segments`, 0 to 1. */
   readonly dirtyRatio: number
-  /** Whether to compact now. */
   readonly isDue: boolean
 }
 
@@ -64,7 +63,7 @@ export function planCompaction<S extends PlanSegment>(input: PlanInput<S>): Comp
   return { segments, dirty, cleanBytes, dirtyBytes, dirtyRatio, isDue }
 }
 
-/** The segments before the first one that must not change yet. */
+/** The leading segments that are below the high watermark and older than min.compaction.lag.ms. */
 function cleanableOf<S extends PlanSegment>({ segments, highWatermark, nowMs, settings }: PlanInput<S>): S[] {
   const { minCompactionLagMs } = settings
   const isYoung = (timestampMs: number): boolean =>
@@ -76,8 +75,8 @@ function cleanableOf<S extends PlanSegment>({ segments, highWatermark, nowMs, se
 }
 
 /**
- * Groups neighbours that become one segment. They count with their present sizes, because the new ones are unknown.
- * @param limits `segmentBytes`: the size of a group; `offsetsMax`: its number of offsets.
+ * Groups adjacent segments to be merged into one, by their sizes before compaction.
+ * @param limits the maximum bytes and offset range of a group.
  */
 export function groupSegments<S extends PlanSegment>(
   segments: readonly S[],

@@ -1,6 +1,5 @@
-// The leader epochs of one log, with the offset at which each one begins. Two replicas compare their histories to find where
-// their logs diverge (KIP-101, KIP-279). The partition log owns the mutable instance and keeps it on disk; the cores get a
-// read-only view.
+// The leader epochs of one log with their start offsets (Kafka: leader epoch cache). Two replicas compare their histories to find
+// where their logs diverge (KIP-101, KIP-279). The partition log owns and persists the mutable instance.
 import { assert, assertSafeInteger } from '../base/assert.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 
@@ -11,8 +10,8 @@ export interface EpochEntry {
 }
 
 /**
- * Where an epoch ends in a log. It always carries both: an end offset alone makes two logs that forked in different
- * epochs truncate to the wrong place (KIP-279).
+ * Where an epoch ends in a log. The epoch is needed too: with the end offset alone, two logs that diverged in different epochs
+ * would truncate to the wrong offset (KIP-279).
  */
 export interface EpochEnd {
   readonly epoch: LeaderEpoch
@@ -22,17 +21,15 @@ export interface EpochEnd {
 
 /** A live, read-only view of a history. */
 export interface EpochView {
-  /** -1 without an epoch. */
+  /** -1 if the history is empty. */
   readonly latestEpoch: LeaderEpoch
-  /** Epochs and start offsets both strictly ascending. The array never changes; a change makes a new one. */
+  /** Epochs and start offsets both strictly ascend. The array is immutable; a change replaces it. */
   readonly entries: readonly EpochEntry[]
 
   /**
-   * The end of an epoch in this log: of the latest epoch the log end offset; of an older one the start of the next
-   * larger, together with the largest epoch that is not above the one asked for. An epoch below the first entry ends
-   * where that entry starts and is returned itself.
-   * @param epoch the epoch asked for; -1 is answered with null.
-   * @returns null for an epoch above the latest one, which this log does not know.
+   * As Kafka's OffsetForLeaderEpoch: the largest known epoch not above `epoch`, and the start offset of the next one (the log end
+   * offset for the latest). An epoch below the first entry is returned itself, and ends where that entry starts.
+   * @returns null for -1, and for an epoch above the latest one.
    */
   endOffsetFor(epoch: LeaderEpoch, logEndOffset: Offset): EpochEnd | null
 
@@ -40,11 +37,10 @@ export interface EpochView {
   epochAt(offset: Offset): LeaderEpoch
 }
 
-/** The mutable history. Each change returns whether the entries differ now, so that the owner writes them only then. */
+/** Each mutator returns whether the entries changed, so that the owner persists them only then. */
 export class EpochHistory implements EpochView {
   #entries: readonly EpochEntry[]
 
-  /** @param entries the stored ones; [] for a new log. Epochs and start offsets strictly ascend. */
   constructor(entries: readonly EpochEntry[]) {
     for (let i = 0; i < entries.length; i++) {
       checkEntry(entries[i]!)
@@ -74,22 +70,20 @@ export class EpochHistory implements EpochView {
   }
 
   /**
-   * Begins an epoch at an offset. To be called before each append, with the epoch and base offset of the batch, and at the start
-   * of each leadership, even if it will write nothing. Calls with the latest epoch change nothing. The new epoch replaces a
-   * latest one that begins at the same offset, because that one has no records.
-   * @returns whether the entries changed.
+   * Starts an epoch at an offset. Call before each append and at the start of each leadership, even one that writes nothing. A
+   * call with the latest epoch is a no-op. A latest epoch that starts at the same offset has no records, and is replaced.
    */
   assign(epoch: LeaderEpoch, startOffset: Offset): boolean {
     const latest = this.#entries.at(-1)
     if (latest?.epoch === epoch) {
-      // Once per append, so the message is a constant: one with numbers would be built each time.
+      // This runs for every append, so the message is a constant rather than a template.
       assert(startOffset >= latest.startOffset, 'the latest leader epoch begins beyond this offset')
       return false
     }
     const entry = { epoch, startOffset }
     checkEntry(entry)
     const kept = latest?.startOffset === startOffset ? this.#entries.slice(0, -1) : this.#entries
-    // The replaced entry still counts for the order of epochs: they never go backwards.
+    // Compare with the replaced entry too: epochs never go backwards.
     if (latest !== undefined) assert(epoch > latest.epoch, `leader epoch ${epoch} after ${latest.epoch}`)
     if (kept.length > 0) checkOrder(kept.at(-1)!, entry)
     this.#entries = [...kept, entry]
@@ -97,10 +91,8 @@ export class EpochHistory implements EpochView {
   }
 
   /**
-   * Drops the epochs that begin at or beyond the log end. To be called with every truncation, even one without records: an epoch
-   * without records must go too, or the replica would send it again in its next fetch. Zero clears the history.
-   * @param endOffset the log end offset after the truncation.
-   * @returns whether the entries changed.
+   * Drops the epochs that start at or beyond the new log end offset; 0 clears the history. Call on every truncation, even if no
+   * record is removed, or the follower would send an empty epoch again in its next fetch.
    */
   truncateFromEnd(endOffset: Offset): boolean {
     const kept = this.#countWhile((entry) => entry.startOffset < endOffset)
@@ -109,11 +101,7 @@ export class EpochHistory implements EpochView {
     return true
   }
 
-  /**
-   * Drops the epochs whose records all lie below the log start. The epoch of the log start begins there from now on.
-   * @param startOffset the log start offset after the deletion.
-   * @returns whether the entries changed.
-   */
+  /** Drops the epochs entirely below the new log start offset, and moves the start of the first remaining one up to it. */
   truncateFromStart(startOffset: Offset): boolean {
     const passed = this.#countWhile((entry) => entry.startOffset <= startOffset)
     const covering = this.#entries[passed - 1]
@@ -122,7 +110,7 @@ export class EpochHistory implements EpochView {
     return true
   }
 
-  /** The number of leading entries that meet a condition which, once false, stays false (binary search). */
+  /** Binary search: the number of leading entries that satisfy a monotonic predicate. */
   #countWhile(condition: (entry: EpochEntry) => boolean): number {
     let low = 0
     let high = this.#entries.length

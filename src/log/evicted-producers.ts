@@ -1,6 +1,6 @@
-// A log keeps only this of the producers that it evicted before they expired: a few ranges of ids, each with the largest record
-// timestamp of its producers. A retry has the id and the timestamps of its original, so every retry of an evicted producer falls
-// into a range. A new batch almost never does: a new producer has a higher id, and an idle one returns with later timestamps (ADR 37).
+// Summarises the producers that a log evicted before they expired, as a few id ranges, each with the largest record timestamp of
+// its producers. A retry has the id and timestamps of its original, so every retry of an evicted producer falls into a range. A
+// new batch almost never does: a new producer has a higher id, and an idle one returns with later timestamps (ADR 37).
 import { PRODUCER_IDS_PER_BLOCK } from '../model/limits.ts'
 import type { ProducerEntry } from './producer-table.ts'
 
@@ -13,19 +13,19 @@ export interface EvictedRange {
   seenAtMs: number
 }
 
-/** Ranges that take further producers. Each running broker hands out ids from one block, which usually makes one range. */
+/** The number of ranges that can still be widened. Each broker assigns ids from one block, which usually makes one range. */
 const OPEN_RANGES_MAX = 64
-/** A producer whose timestamps are this far off gets its own range, so that its clock casts no doubt on the others. */
+/** A producer whose timestamps differ by more gets its own range, so that its wrong clock cannot get others rejected. */
 const TIMESTAMP_DISTANCE_MAX_MS = 3_600_000
-/** An object with four boxed numbers, and its place in a list. */
+/** The estimated memory of a range: an object with four boxed numbers, and its array slot. */
 const RANGE_BYTES = 128
 
 export class EvictedProducers {
   #open: EvictedRange[] = []
-  /** These take no more producers, so that they expire even while evictions go on. */
+  /** Ranges that are no longer widened, so that they expire even while evictions continue. */
   #closed: EvictedRange[] = []
 
-  /** @param ranges of a snapshot. */
+  /** @param ranges restored from a snapshot. */
   constructor(ranges: readonly EvictedRange[] = []) {
     for (const range of ranges) {
       if (this.#closed.length < OPEN_RANGES_MAX) this.#closed.push({ ...range })
@@ -33,7 +33,7 @@ export class EvictedProducers {
     }
   }
 
-  /** A copy, the oldest first. */
+  /** A copy of all ranges, oldest first. */
   get ranges(): readonly EvictedRange[] {
     return [...this.#closed, ...this.#open].map((range) => ({ ...range }))
   }
@@ -50,7 +50,7 @@ export class EvictedProducers {
     this.#addRange({ firstProducerId: producerId, lastProducerId: producerId, maxTimestampMs, seenAtMs })
   }
 
-  /** Whether a batch of this producer with a record of this timestamp may have been in an evicted entry. */
+  /** Whether a batch with this producer id and timestamp could be the retry of an evicted producer. */
   mayHaveHeld(producerId: number, timestampMs: number): boolean {
     const covers = (range: EvictedRange): boolean =>
       range.firstProducerId <= producerId &&
@@ -88,7 +88,7 @@ export class EvictedProducers {
   }
 }
 
-/** Another block is further away than any timestamp: a range across blocks covers ids that are yet to be handed out. */
+/** A different id block outweighs any timestamp difference: a range across blocks would cover ids not yet assigned. */
 function distance(a: EvictedRange, b: EvictedRange): number {
   const blocksApart = Math.abs(idBlock(a.lastProducerId) - idBlock(b.lastProducerId))
   return blocksApart * Number.MAX_SAFE_INTEGER + Math.abs(a.maxTimestampMs - b.maxTimestampMs)

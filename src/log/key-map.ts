@@ -1,5 +1,5 @@
-// The latest offset of each key, in bounded memory, for compaction (Kafka: SkimpyOffsetMap). The map keeps the keys and compares
-// them, because two keys with the same hash would lose the latest value of one. An entry takes 16 bytes and its key.
+// Maps each key to its latest offset in bounded memory, for compaction (Kafka: SkimpyOffsetMap). It stores and compares whole
+// keys, because a hash collision would lose the latest value of a key. An entry takes 16 bytes plus its key.
 import { assert } from '../base/assert.ts'
 import type { Offset } from '../model/ids.ts'
 import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
@@ -7,13 +7,12 @@ import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
 interface KeyMapOptions {
   /** Bytes for all keys and entries, 1 MiB or more; memory for keys is allocated as needed. */
   readonly maxBytes: number
-  /** An upper bound of the number of keys: a small log gets a small table. */
+  /** An upper bound on the number of keys, so that a small log gets a small table. */
   readonly keysMax: number
-  /** Two random int32. They are secret, so that no client can choose keys that collide and make the table slow. */
+  /** Two secret random int32 values, so that clients cannot choose colliding keys (hash flooding). */
   readonly seed: readonly [number, number]
 }
 
-/** The place of a key in a buffer. */
 interface KeyPlace {
   readonly bytes: Uint8Array
   readonly position: number
@@ -22,9 +21,9 @@ interface KeyPlace {
 
 const SLOT_BYTES = 16
 const CHUNK_BYTES = 1024 * 1024
-/** The length before each key. */
+/** The length prefix of each stored key. */
 const LENGTH_BYTES = 4
-/** With a larger share of used slots probing gets slow. */
+/** Linear probing gets slow above this load factor. */
 const LOAD_MAX = 0.75
 const SLOTS_MIN = 64
 
@@ -41,13 +40,13 @@ export class KeyMap {
   /** The same memory as float64: the second half of each slot is the offset. */
   readonly #offsets: Float64Array
   readonly #chunks: Uint8Array[] = []
-  /** Used bytes of the last chunk. */
+  /** Starts as full, so that the first key allocates a chunk. */
   #chunkBytes = CHUNK_BYTES
   #count = 0
 
   constructor(options: KeyMapOptions) {
     assert(options.maxBytes >= CHUNK_BYTES, 'a key map has at least 1 MiB')
-    // Half for the table and half for the keys: they meet at keys of about 20 bytes.
+    // Half of the memory is for the table and half for the keys; both fill up together at keys of about 20 bytes.
     const slotsMax = options.maxBytes / 2 / SLOT_BYTES
     const wantedSlots = Math.min(slotsMax, Math.ceil(options.keysMax / LOAD_MAX) + 1)
     const slots = 2 ** Math.floor(Math.log2(Math.max(SLOTS_MIN, Math.min(slotsMax, 2 * wantedSlots))))
@@ -55,21 +54,20 @@ export class KeyMap {
     this.#mask = slots - 1
     this.#countMax = Math.floor(slots * LOAD_MAX)
     this.#chunksMax = Math.max(1, Math.floor((options.maxBytes - slots * SLOT_BYTES) / CHUNK_BYTES))
-    // Never enlarged: moving millions of entries at once would stop everything else for long.
+    // The table never grows: rehashing millions of entries would block the event loop.
     const table = new ArrayBuffer(slots * SLOT_BYTES)
     this.#words = new Uint32Array(table)
     this.#offsets = new Float64Array(table)
   }
 
-  /** The number of keys. */
   get count(): number {
     return this.#count
   }
 
   /**
-   * Notes an offset of a key, unless a higher one is known.
+   * Stores the offset of a key, unless a higher one is known.
    * @param key at most COMPACTION_KEY_MAX_BYTES long.
-   * @returns false, with nothing changed, when the map is full.
+   * @returns false, with nothing changed, if the map is full.
    */
   put(key: KeyPlace, offset: Offset): boolean {
     const hash = halfSipHash(key, this.#seed)
@@ -129,7 +127,7 @@ export class KeyMap {
   }
 }
 
-/** The index of a slot's hash in the words. */
+/** The index of a slot's hash in `#words`. */
 function hashIn(slot: number): number {
   return slot * 4
 }
@@ -138,7 +136,7 @@ function addressIn(slot: number): number {
   return slot * 4 + 1
 }
 
-/** The index of a slot's offset in the offsets. */
+/** The index of a slot's offset in `#offsets`. */
 function offsetIn(slot: number): number {
   return slot * 2 + 1
 }
@@ -147,7 +145,7 @@ function lengthAt(chunk: Uint8Array, at: number): number {
   return chunk[at]! | (chunk[at + 1]! << 8) | (chunk[at + 2]! << 16) | (chunk[at + 3]! << 24)
 }
 
-/** HalfSipHash-2-4 with 32 bits: a keyed hash of 32-bit operations, made for hash tables with keys that users choose. */
+/** HalfSipHash-2-4 with 32-bit output: a keyed hash for hash tables with untrusted keys. */
 export function halfSipHash(key: KeyPlace, seed: readonly [number, number]): number {
   const { bytes, position, length } = key
   let v0 = seed[0]
@@ -156,7 +154,7 @@ export function halfSipHash(key: KeyPlace, seed: readonly [number, number]): num
   let v3 = 0x74656462 ^ v1
   const words = (length >>> 2) + 1
   for (let word = 0; word < words + 2; word++) {
-    // The last word holds the length and the bytes that are left; two more pairs of rounds end the hash.
+    // The last word holds the length and the remaining bytes; two more iterations finalize the hash.
     let message = 0
     if (word < words - 1) {
       const at = position + 4 * word

@@ -1,5 +1,5 @@
-// The memory for the producer state of all logs of a broker. Beyond it, the logs that use the most evict their least recently seen
-// producers, so a flood of short-lived producers on one topic does not displace the few producers of another.
+// The memory budget for the producer state of all logs of a broker. When it is exceeded, the largest states evict their least
+// recently seen producers, so a flood of short-lived producers on one topic does not displace the few producers of another.
 
 export interface EvictableState {
   readonly sizeBytes: number
@@ -7,17 +7,17 @@ export interface EvictableState {
   evict(): boolean
 }
 
-/** One round of evictions frees at least this part of the budget, because it has to look at every log. */
+/** An eviction pass scans every log, so it frees at least this fraction of the budget. */
 const FREED_PART = 1 / 64
 
 export class ProducerBudget {
   readonly limitBytes: number
   /** Producers evicted before they expired, whether for this budget or for the limit of one partition. */
   evictedCount = 0
-  /** The bytes counted for each state that has any. */
+  /** The last reported size of each non-empty state. */
   readonly #counted = new Map<EvictableState, number>()
   #usedBytes = 0
-  /** Above the limit only while nothing is left to evict, so that not every append starts a round in vain. */
+  /** Exceeds the limit only while nothing is left to evict, so that not every append starts a futile eviction pass. */
   #evictAboveBytes: number
 
   constructor(limitBytes: number) {
@@ -29,7 +29,7 @@ export class ProducerBudget {
     return this.#usedBytes
   }
 
-  /** Counts the current size of a state. This may evict producers of any state, including this one. */
+  /** Call after a state has changed in size. May evict producers of any state, including this one. */
   resized(state: EvictableState): void {
     this.#count(state, state.sizeBytes)
     if (this.#usedBytes > this.#evictAboveBytes) this.#evict()

@@ -20,7 +20,6 @@ import {
   ProducerTable,
 } from './producer-table.ts'
 
-/** Everything that a snapshot holds of the state. */
 export interface SavedProducers {
   readonly entries: ProducerEntries
   readonly evicted: readonly EvictedRange[]
@@ -28,14 +27,14 @@ export interface SavedProducers {
 
 export const NO_PRODUCERS: SavedProducers = { entries: new Map(), evicted: [] }
 
-/** An eviction rebuilds the table, so it takes this part of the producers at once. */
+/** An eviction rebuilds the table, so it removes this fraction of the producers at once. */
 const EVICTED_PART = 1 / 8
 
 export class ProducerState implements EvictableState {
-  /** As of the written batches. */
+  /** Reflects written batches only. */
   #written = new ProducerTable()
   #evicted = new EvictedProducers()
-  /** The entries of producers whose newest batch waits for its write, which can still fail. */
+  /** Pending entries of producers whose newest batch is queued; its write can still fail. */
   readonly #queued = new Map<number, ProducerEntry>()
   #budget: ProducerBudget | null
 
@@ -43,7 +42,7 @@ export class ProducerState implements EvictableState {
     this.#budget = budget
   }
 
-  /** As of the written batches. */
+  /** Reflects written batches only. */
   get entries(): ProducerEntries {
     return this.#written
   }
@@ -56,31 +55,30 @@ export class ProducerState implements EvictableState {
     return this.#written.sizeBytes + this.#evicted.sizeBytes
   }
 
-  /** A copy that later batches do not change. */
+  /** A copy that later batches do not affect. */
   snapshot(): SavedProducers {
     return { entries: this.#written.copy(), evicted: this.#evicted.ranges }
   }
 
-  /** Replaces the state by that of a snapshot. */
   restore({ entries, evicted }: SavedProducers): void {
     this.#written = new ProducerTable(entries)
     this.#evicted = new EvictedProducers(evicted)
     this.#budget?.resized(this)
   }
 
-  /** Returns the memory to the budget, when the log is closed. */
+  /** Returns the memory to the budget. Call when the log is closed. */
   release(): void {
     this.#budget?.release(this)
     this.#budget = null
   }
 
   /**
-   * Decides on an append of the leader. An unknown producer may begin at any sequence: it has expired, or its records were
-   * deleted before this replica copied the log. A batch that may be the retry of an evicted producer is refused.
+   * Validates the epoch and sequence of a leader append. An unknown producer may start at any sequence: it may have expired, or
+   * its records were deleted before this replica copied the log. A possible retry of an evicted producer is rejected.
    * @param bytes the validated batches of one partition in one request.
    * @param isPipelined whether an earlier batch was in flight when the producer sent this one. If the producer is unknown, that
-   *   batch was refused, and this one must not overtake it.
-   * @returns the original when the batch is a duplicate; null when it is to be appended.
+   * batch was rejected, and this one must not overtake it.
+   * @returns the original if the batch is a duplicate; null if it should be appended.
    * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, INVALID_RECORD
    */
   check(bytes: Uint8Array, isPipelined: boolean): PlacedBatch | null {
@@ -102,14 +100,14 @@ export class ProducerState implements EvictableState {
       (batch) => batch.baseSequence === baseSequence && batch.count === count,
     )
     if (original !== undefined) return original
-    // The entry may have begun anew since the original was evicted.
+    // The entry may have been recreated after the original batch was evicted.
     if (baseSequence < entry.nextSequence) this.#refuseIfEvicted(bytes, producerId)
     if (baseSequence !== entry.nextSequence)
       throw outOfOrder(sequence, `the log expects ${entry.nextSequence}`)
     return null
   }
 
-  /** The leader gave its offsets to an append that passed `check`. */
+  /** Tracks an append that passed `check` and has its offsets, but is not written yet. */
   queued(bytes: Uint8Array, nowMs: number): void {
     forEachPlaced(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
       const noted = { producerEpoch, nowMs, maxTimestampMs }
@@ -117,14 +115,14 @@ export class ProducerState implements EvictableState {
     })
   }
 
-  /** All queued appends have failed; other batches will get their offsets. */
+  /** Call when all queued appends have failed; other batches will get their offsets. */
   dropQueued(): void {
     this.#queued.clear()
   }
 
   /**
-   * Notes batches of the log. It refuses none: the leader has decided (TXN-02).
-   * @param wallMs stands in for the timestamps of a batch that compaction has emptied.
+   * Applies written batches without validation: the leader has already accepted them (TXN-02).
+   * @param wallMs the fallback timestamp for a batch that compaction has emptied.
    */
   written(bytes: Uint8Array, nowMs: number, wallMs = 0): void {
     const bytesBefore = this.sizeBytes
@@ -152,7 +150,7 @@ export class ProducerState implements EvictableState {
     return true
   }
 
-  /** Whether the batch, as it stands in the log, is among the last ones of its producer. */
+  /** Whether this stored batch is among the last five of its producer. */
   remembers(batch: Uint8Array): boolean {
     const sequence = sequenceOf(batch, 0)
     if (sequence === null) return false
@@ -163,8 +161,8 @@ export class ProducerState implements EvictableState {
   }
 
   /**
-   * The log ends here now; each producer continues with its first lost batch. Batches before the last five need not be read
-   * again: a producer that has sent five more never repeats them.
+   * Undoes the batches at or beyond `endOffset`; each producer continues at its first truncated sequence. Older batches need not
+   * be re-read, because a producer never retries a batch that five others have followed.
    */
   truncateTo(endOffset: Offset): void {
     this.#rewrite((entry) => {
@@ -175,7 +173,7 @@ export class ProducerState implements EvictableState {
     })
   }
 
-  /** Forgets the batches that begin in a range of offsets, and each producer whose last batch does. @returns whether any did. */
+  /** Forgets the batches that start in a range, and each producer whose last batch does. @returns whether anything changed. */
   forget(fromOffset: Offset, endOffset: Offset): boolean {
     return this.#rewrite((entry) => {
       const batches = entry.batches.filter(
@@ -193,7 +191,7 @@ export class ProducerState implements EvictableState {
     this.#budget?.resized(this)
   }
 
-  /** Replaces each entry, or with null removes it, and keeps their order. @returns whether any entry changed. */
+  /** Maps each entry, keeping the order; null removes it. @returns whether any entry changed. */
   #rewrite(change: (entry: ProducerEntry) => ProducerEntry | null): boolean {
     const rewritten = new ProducerTable()
     let hasChanged = false
@@ -219,7 +217,7 @@ export class ProducerState implements EvictableState {
   }
 }
 
-/** The entry with one more batch. Batches come in offset order, except those that a repair brings back. */
+/** Returns the entry with a batch added. Batches arrive in offset order, except repaired ones. */
 function withBatch(
   entry: ProducerEntry | undefined,
   batch: PlacedBatch,
@@ -263,7 +261,7 @@ function forEachPlaced(
   }
 }
 
-/** An answer names one offset, so it could not tell of a duplicate beside a new batch. */
+/** Requires an idempotent batch to be alone: a produce response has one offset, so it cannot report a partial duplicate. */
 function soleSequenceOf(bytes: Uint8Array): BatchSequence | null {
   if (batchSizeOf(bytes, 0) === bytes.length) return sequenceOf(bytes, 0)
   forEachPlaced(bytes, ({ producerId }) => {

@@ -6,7 +6,7 @@
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import { readVarlong, type VarintCursor, varlongBytes, writeVarlong } from '../record/varint.ts'
 
-/** A batch of a producer and its place in the log. */
+/** The sequence range of a producer's batch and its location in the log (Kafka: BatchMetadata). */
 export interface PlacedBatch {
   readonly baseSequence: number
   readonly count: number
@@ -16,11 +16,11 @@ export interface PlacedBatch {
 
 export interface ProducerEntry {
   readonly epoch: number
-  /** The base sequence of the batch that continues this epoch. */
+  /** The expected base sequence of the next batch in this epoch. */
   readonly nextSequence: number
-  /** The last batches of the epoch, in offset order. Empty when a truncation took them all. */
+  /** The last batches of the epoch, in offset order. Empty if a truncation removed them all. */
   readonly batches: readonly PlacedBatch[]
-  /** When this replica noted the last batch, in whole monotonic milliseconds. Timestamps of records could be anything. */
+  /** When this replica applied the last batch, in whole monotonic milliseconds. Record timestamps are not trusted for expiry. */
   readonly seenAtMs: number
   /** The largest record timestamp in the batches of this producer. */
   readonly maxTimestampMs: number
@@ -31,14 +31,14 @@ export interface ProducerEntries extends Iterable<readonly [number, ProducerEntr
   readonly size: number
 }
 
-/** A row is its length in one byte, a byte that is 1 while it is live, the producer id, and the fields of the entry. */
+/** Row layout: length (1 byte), live flag (1 byte), then the producer id and the entry's fields as varints. */
 const LIVE_POSITION = 1
 const ID_POSITION = 2
-/** The buffer grows by a quarter, and half of the index is free after a rebuild. */
+/** A rebuild leaves a quarter more buffer than needed, and half of the index slots free. */
 const BUFFER_GROWTH = 1.25
 const SLOTS_PER_ROW = 2
 const INDEX_LOAD_MAX = 0.75
-/** Spares a log with a single producer a rebuild at every batch. */
+/** Prevents a rebuild for every batch in a log with a single producer. */
 const BUFFER_MIN_BYTES = 256
 const SLOTS_MIN = 4
 
@@ -52,7 +52,7 @@ export class ProducerTable implements ProducerEntries {
   #endPosition = 0
   #liveBytes = 0
   #size = 0
-  /** The entry of the last row. A busy producer reads its entry three times for each batch, and decoding would double the cost. */
+  /** Caches the decoded last row. An entry is read three times per batch, and decoding it would double the cost. */
   #newest: { readonly producerId: number; readonly entry: ProducerEntry } | null = null
   readonly #cursor: VarintCursor = { position: 0, value: 0 }
 
@@ -98,7 +98,7 @@ export class ProducerTable implements ProducerEntries {
     this.#newest = { producerId, entry }
   }
 
-  /** Removes the least recently seen entries for as long as `removes` returns true, and frees their memory. */
+  /** Removes the least recently seen entries while the predicate returns true, and frees their memory. */
   removeOldest(removes: (producerId: number, entry: ProducerEntry) => boolean): void {
     const sizeBefore = this.#size
     for (let at = this.#nextLive(0); at < this.#endPosition; at = this.#nextLive(at)) {
@@ -108,7 +108,7 @@ export class ProducerTable implements ProducerEntries {
     if (this.#size < sizeBefore) this.#rebuild(0)
   }
 
-  /** The table must not change meanwhile. */
+  /** The table must not be modified during iteration. */
   *[Symbol.iterator](): Iterator<readonly [number, ProducerEntry]> {
     for (let at = this.#nextLive(0); at < this.#endPosition; at = this.#nextLive(at + this.#rows[at]!))
       yield [this.#readId(at), this.#readEntry(at)]
@@ -124,7 +124,7 @@ export class ProducerTable implements ProducerEntries {
     return copy
   }
 
-  /** The slot of this producer, or the free slot that it would get. */
+  /** The slot of this producer, or the free slot where it belongs. */
   #findSlot(producerId: number): number {
     const slots = this.#slots
     let index = hashProducerId(producerId) % slots.length
@@ -145,7 +145,7 @@ export class ProducerTable implements ProducerEntries {
     this.#size--
   }
 
-  /** Drops the dead rows, and sizes the buffer and the index for the live ones and a further row of `extraBytes`. */
+  /** Drops the dead rows, and resizes the buffer and the index for the live rows plus one of `extraBytes`. */
   #rebuild(extraBytes: number): void {
     const old = this.#rows
     const neededBytes = this.#liveBytes + extraBytes

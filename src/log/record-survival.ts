@@ -1,27 +1,26 @@
-// Decides which records survive a compaction. In doubt a record stays: a record that is kept too long costs space, one that goes
-// too soon is lost.
+// Decides which records a compaction keeps. If in doubt a record is kept: that only costs space.
 import type { Offset } from '../model/ids.ts'
 import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
 import type { RecordCursor } from '../record/record-cursor.ts'
 import type { KeyMap } from './key-map.ts'
 
-/** How far a compaction came, and when it ended. */
+/** A finished compaction. */
 export interface Cleaning {
-  /** Exclusive: it has compacted all records below. */
+  /** The exclusive end of the compacted offsets. */
   readonly below: Offset
-  /** Milliseconds since 1970. */
+  /** When the compaction ended, in Unix milliseconds. */
   readonly atMs: number
 }
 
-/** A tombstone may stay longer than delete.retention.ms by one such part of it. */
+/** The granularity of tombstone expiry: a tombstone may outlive delete.retention.ms by that time divided by this. */
 const RETENTION_PARTS = 32
 
 interface SurvivalOptions {
   /** The latest offset of each key in the dirty part of the log. */
   readonly keys: KeyMap
-  /** Exclusive: the map has no record at or beyond it, so all of these stay. */
+  /** The key map covers only offsets below this; all later records are kept. */
   readonly mappedBelow: Offset
-  /** Exclusive, see `tombstonesGoBelow`. */
+  /** Tombstones below this offset may be removed. */
   readonly tombstonesGoBelow: Offset
 }
 
@@ -35,19 +34,19 @@ export class RecordSurvival {
   }
 
   /**
-   * To be called for a batch whose records cannot be read, and which stays. It may hold older values of any key. These would come
-   * back to life without the tombstones after the batch, so the tombstones stay too.
+   * Call for a batch that cannot be decoded and is kept whole. It may hold older values of any key, which would reappear if later
+   * tombstones were removed, so those are kept too.
    */
   metUnreadable(): void {
     this.#hasUnreadable = true
   }
 
-  /** How often `keeps` has said no. */
+  /** The number of records that `keeps` has rejected. */
   get removedCount(): number {
     return this.#removedCount
   }
 
-  /** Whether the record stays. To be called in offset order, from the log start on. */
+  /** Must be called in offset order, from the log start offset on. */
   keeps(record: RecordCursor): boolean {
     const survives = this.#survives(record)
     if (!survives) this.#removedCount++
@@ -63,7 +62,7 @@ export class RecordSurvival {
   }
 }
 
-/** Records without a key, from before the topic was compacted, and records with a very long key all stay. */
+/** Records without a key (written before the topic was compacted) or with a very long key are never removed. */
 export function hasCompactableKey({ keyBytes }: RecordCursor): boolean {
   return keyBytes >= 0 && keyBytes <= COMPACTION_KEY_MAX_BYTES
 }
@@ -73,10 +72,10 @@ export function keyPlaceOf({ bytes, keyPosition, keyBytes }: RecordCursor) {
 }
 
 /**
- * Exclusive: tombstones below it can go. A compaction that ended at least delete.retention.ms ago has removed the records that
- * they delete, and consumers had that much time to read them.
- * @param cleanings in the order in which they ended.
- * @param at `nowMs` is null while the clock cannot be trusted: then no tombstone goes.
+ * The offset below which tombstones may be removed: a compaction that ended at least delete.retention.ms ago has removed the
+ * records that they delete, and consumers have had that long to read them.
+ * @param cleanings oldest first.
+ * @param at `nowMs` is null while the wall clock is not trusted; no tombstone is removed then.
  */
 export function tombstonesGoBelow(
   cleanings: readonly Cleaning[],
@@ -91,8 +90,8 @@ export function tombstonesGoBelow(
 }
 
 /**
- * Adds a cleaning to the list and drops entries that no longer matter. The list stays short: without an entry tombstones only
- * stay until the next one is old enough.
+ * Appends a finished compaction, and drops obsolete and closely spaced entries to keep the list short. Dropping an entry only
+ * delays tombstone removal until the next one is old enough.
  */
 export function withCleaning(
   cleanings: readonly Cleaning[],

@@ -1,17 +1,15 @@
-// Decides which segments of a log retention deletes, by age and by size. Whole segments go, from the first one on, and only
-// committed records. In doubt records stay: without a trusted timestamp a segment is only as old as the time that this process
-// has known it.
+// Decides which segments retention deletes, by age and by size: whole segments only, oldest first, and only below the high
+// watermark. Without a trusted timestamp, a segment's age counts from when this process first saw it.
 import type { Offset } from '../model/ids.ts'
 
-/** A segment as retention sees it. */
 export interface RetainedSegment {
   readonly baseOffset: Offset
   /** Exclusive. */
   readonly endOffset: Offset
   readonly sizeBytes: number
-  /** The largest timestamp of a record, milliseconds since 1970; -1 without one, null when it was not read. */
+  /** -1 if the segment has no records; null if the timestamp was not loaded. */
   readonly maxTimestampMs: number | null
-  /** Monotonic milliseconds at which this process first saw the segment with all of its present records. */
+  /** The monotonic time at which this process first saw the segment with all its current records. */
   readonly knownSinceMs: number
 }
 
@@ -23,37 +21,35 @@ export interface RetentionLimits {
 }
 
 export interface RetentionTime {
-  /** Milliseconds since 1970. */
   readonly wallMs: number
   readonly monotonicMs: number
-  /** Whether the wall clock can be trusted. */
+  /** Whether the wall clock can be trusted (clock-trust.ts). */
   readonly isTrusted: boolean
 }
 
 /**
- * The wall time at a later monotonic time, whatever the wall clock shows by then; null when the clock was in doubt. In whole
- * milliseconds since 1970, because the files that store times take no fractions.
+ * Extrapolates the wall time to a later monotonic time, ignoring clock jumps since; null if the clock was not trusted. Rounded
+ * down, because the state files store only integers.
  */
 export function wallTimeAt(time: RetentionTime, monotonicMs: number): number | null {
   return time.isTrusted ? Math.floor(time.wallMs + monotonicMs - time.monotonicMs) : null
 }
 
 interface RetentionPlan {
-  /** The new log start offset. */
   readonly logStartOffset: Offset
   readonly cause: 'retention.ms' | 'retention.bytes'
-  /** The number of deleted segments, the active one included if it goes too. */
+  /** The number of segments to delete, which may include the active one. */
   readonly segments: number
   readonly sizeBytes: number
 }
 
-/** A record further ahead of the broker's clock has a wrong timestamp. */
+/** A record timestamp further ahead of the broker's clock than this is not trusted. */
 export const FUTURE_MAX_MS = 60 * 60 * 1000
 
 /**
- * Whether a segment is older than `retention.ms`, by its latest record. When that timestamp cannot be trusted (a wrong clock of
- * the broker or the producer, or no timestamp), the age counts from `knownSinceMs`. So nothing goes too early, and no timestamp
- * in the year 2100 keeps a segment for ever.
+ * Whether a segment's newest record is older than `retention.ms`. If that timestamp is missing or untrusted (a wrong broker or
+ * producer clock), the age counts from `knownSinceMs`. So nothing is deleted too early, and a timestamp in the year 2100 does not
+ * keep a segment forever.
  */
 export function isExpired(
   segment: RetainedSegment,
@@ -67,9 +63,8 @@ export function isExpired(
 }
 
 /**
- * @param log `segments` from the first one on. The last one is active; it can go like the others, and the log then begins a new
- *   one.
- * @returns null when nothing goes.
+ * @param log `segments` in offset order. The last one is active; if it expires too, the log rolls.
+ * @returns null if nothing is to be deleted.
  */
 export function planRetention(
   log: {

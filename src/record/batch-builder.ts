@@ -1,5 +1,5 @@
-// Builds a record batch in one buffer that grows by doubling. Each record is written to its final place; a record without headers
-// allocates nothing.
+// Builds a record batch in one buffer that grows by doubling. Records are encoded in place; one without headers allocates
+// nothing.
 import { assert } from '../base/assert.ts'
 import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -15,17 +15,17 @@ import {
   writeVarlong,
 } from './varint.ts'
 
-/** A named value beside the record; names may repeat and keep their order. */
+/** Header keys may repeat, and headers keep their order. */
 export interface RecordHeader {
   readonly key: string
   readonly value: Uint8Array | null
 }
 
-/** A record for a batch, which copies its bytes. */
+/** A record to append. The builder copies its bytes. */
 export interface RecordInput {
-  /** null and empty are different. */
+  /** A null key differs from an empty one. */
   readonly key: Uint8Array | null
-  /** null is a tombstone; null and empty are different. */
+  /** null is a tombstone, which differs from an empty value. */
   readonly value: Uint8Array | null
   readonly headers?: readonly RecordHeader[] | undefined
   /** Milliseconds since 1970, 0 to 2^53-1. */
@@ -34,21 +34,21 @@ export interface RecordInput {
 
 export interface BatchBuilderOptions {
   readonly cpu: Cpu
-  /** Bytes of the batch, header included, beyond which `tryAppend` refuses records; HEADER_BYTES or more. */
+  /** The batch size, header included, beyond which `tryAppend` returns false; HEADER_BYTES or more. */
   readonly maxBytes: number
-  /** Bytes a batch with just one record may have; `maxBytes` or more, which is the default. */
+  /** The size limit for a batch with a single record; at least `maxBytes`, which is the default. */
   readonly singleRecordMaxBytes?: number
-  /** The likely size of the batch, such as that of the one before it, which saves growing. Default 1,024. */
+  /** The initial buffer size, such as the size of the previous batch. Default 1,024. */
   readonly expectedBytes?: number
-  /** The buffer to build in, with any content, for as long as the batch fits. */
+  /** A buffer to reuse until the batch outgrows it; its content is overwritten. */
   readonly buffer?: Uint8Array | undefined
 }
 
-/** Fields of the header of the finished batch. */
+/** Header fields to set when the batch is built. */
 export interface BatchStamp {
-  /** Default 0: a leader stamps it. */
+  /** Default 0; the leader assigns the real offset. */
   readonly baseOffset?: Offset
-  /** Default -1: a leader stamps it. */
+  /** Default -1; the leader assigns the real epoch. */
   readonly leaderEpoch?: LeaderEpoch
   /** Default -1: not idempotent. */
   readonly producerId?: number
@@ -65,9 +65,7 @@ const NULL_LENGTH = 1
 
 const NO_BYTES = new Uint8Array(0)
 
-/**
- * Collects the records of one batch. The finished batch is the buffer of the builder, not a copy, so a builder builds only once.
- */
+/** Collects the records of one batch. Single use: `build` returns the builder's own buffer, not a copy. */
 export class BatchBuilder {
   readonly #cpu: Cpu
   readonly #maxBytes: number
@@ -97,16 +95,16 @@ export class BatchBuilder {
     return this.#recordsCount
   }
 
-  /** Bytes of the batch as it stands, header included. */
+  /** The current size of the batch, header included. */
   get sizeBytes(): number {
     return this.#position
   }
 
   /**
-   * Appends the record if it fits into `maxBytes`; the first record needs to fit into `singleRecordMaxBytes` only.
-   * @returns false, with the batch unchanged, when the record belongs into the next batch.
-   * @throws VltavaError RECORD_TOO_LARGE when it fits into no batch, INVALID_ARGUMENT when the timestamp is not an
-   *   integer from 0 to 2^53-1.
+   * Appends the record if it fits into `maxBytes`; the first record only has to fit into `singleRecordMaxBytes`.
+   * @returns false, with the batch unchanged, if the batch is too full.
+   * @throws VltavaError RECORD_TOO_LARGE if the record fits into no batch, INVALID_ARGUMENT if the timestamp is not an integer
+   * from 0 to 2^53-1.
    */
   tryAppend(record: RecordInput): boolean {
     assert(!this.#built, 'a batch builder that has built its batch takes no more records')
@@ -144,7 +142,7 @@ export class BatchBuilder {
     return true
   }
 
-  /** Finishes the batch, which has at least one record, with its CRC. */
+  /** Writes the header and the CRC. The batch must have at least one record. */
   build(stamp: BatchStamp = {}): Uint8Array {
     assert(!this.#built, 'a batch builder builds one batch')
     assert(this.#recordsCount > 0, 'a record batch has at least one record')
@@ -167,7 +165,7 @@ export class BatchBuilder {
     return batch
   }
 
-  /** Whether a record that would end beyond `maxBytes` may still go in: only alone, and only up to the hard limit. */
+  /** A record may exceed `maxBytes` only if it is alone in the batch, and only up to `singleRecordMaxBytes`. */
   #admitsOversize(end: number): boolean {
     const aloneBytes = HEADER_BYTES + end - this.#position
     if (aloneBytes > this.#singleRecordMaxBytes) {
@@ -189,7 +187,7 @@ export class BatchBuilder {
     this.#bytes = grown
   }
 
-  /** Encodes the keys for `#writeHeaders` and returns the bytes that all headers take with their count. */
+  /** Encodes the header keys for `#writeHeaders`. @returns the encoded size of all headers, including their count. */
   #encodeHeaderKeys(headers: readonly RecordHeader[]): number {
     this.#headerKeys.length = 0
     let bytes = varintBytes(headers.length)
@@ -228,7 +226,7 @@ export function recordSizeBytes(record: RecordInput): number {
   return bytes
 }
 
-/** Bytes of a nullable byte field with its length. */
+/** The encoded size of a nullable byte field, including its length prefix. */
 function fieldBytes(field: Uint8Array | null): number {
   return field === null ? 1 : varintBytes(field.length) + field.length
 }

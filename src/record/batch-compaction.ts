@@ -18,7 +18,7 @@ import {
 import { RecordCursor } from './record-cursor.ts'
 
 interface Survivors {
-  /** The positions of the surviving bytes, as pairs of start and end. */
+  /** The byte ranges of the kept records, as flattened pairs of start and end. */
   readonly ranges: number[]
   readonly bytes: number
   readonly recordsCount: number
@@ -26,10 +26,10 @@ interface Survivors {
 }
 
 /**
- * The batch with only the records for which `keeps` returns true.
+ * Filters the records of a batch by `keeps`.
  * @param batch exactly one batch, with a verified checksum.
- * @param options `expanded`: the records of a compressed batch. The remaining ones are compressed again.
- * @returns the batch itself when all records stay, null when none does; else a new batch.
+ * @param options `decompressed`: the records of a compressed batch. The kept ones are compressed again.
+ * @returns the batch itself if all records are kept, null if none is, else a new batch.
  * @throws VltavaError as RecordCursor does.
  */
 export function withoutRecords(
@@ -56,12 +56,12 @@ export function withoutRecords(
   writeAttributes(copy, 0, withCompression(attributesOf(batch, 0), 'none'))
   writeBatchSize(copy, 0, copy.length)
   writeRecordsCount(copy, 0, kept.recordsCount)
-  // Searches by time rely on a record with exactly this timestamp. With log append time all records have it.
+  // Timestamp lookups rely on a record having exactly the max timestamp. With log append time all records have it.
   if (!isLogAppendTime(batch, 0)) writeMaxTimestamp(copy, 0, kept.maxTimestampMs)
   writeCrc(copy, 0, cpu.crc32c(copy.subarray(ATTRIBUTES_POSITION)))
   const compression = compressionOf(batch, 0)
   if (compression === 'none') return copy
-  // Where this process cannot write zstd, gzip comes closest in size.
+  // If this process cannot compress with zstd, gzip comes closest in size.
   return compressBatch(copy, cpu.codec(compression).compress === null ? 'gzip' : compression, cpu)
 }
 

@@ -1,4 +1,4 @@
-// Compresses and expands the records of a batch. The header stays plain, and the checksum covers the compressed bytes.
+// Compresses and decompresses the records of a batch. The header stays uncompressed, and the CRC covers the compressed bytes.
 import { type CodecName, type Compress, isCodecError } from '../base/codec.ts'
 import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -13,7 +13,7 @@ import {
 } from './batch-format.ts'
 import { recordsOf, withRecords } from './batch-rewrite.ts'
 
-/** An expanded batch is never larger than a plain one may be, so compaction can always store what is left of it. */
+/** A decompressed batch obeys the limit of an uncompressed one, so compaction can always store what is left of it. */
 export const EXPANDED_MAX_BYTES = BATCH_ABSOLUTE_MAX_BYTES - HEADER_BYTES
 
 /** Whether one of the consecutive batches is compressed. The bytes need not be valid. */
@@ -26,9 +26,8 @@ export function hasCompressedBatch(bytes: Uint8Array): boolean {
 }
 
 /**
- * The records of a compressed batch, for a RecordCursor; undefined when the batch is not compressed.
- * @param batch exactly one batch.
- * @throws VltavaError MESSAGE_TOO_LARGE, INVALID_RECORD. Not CORRUPT_MESSAGE: no retry and no other replica has better bytes.
+ * Decompresses the records of exactly one batch, for a RecordCursor; undefined if the batch is not compressed.
+ * @throws VltavaError MESSAGE_TOO_LARGE, INVALID_RECORD. Never CORRUPT_MESSAGE, because no retry or other replica would help.
  */
 export function expandRecords(batch: Uint8Array, cpu: Cpu): Uint8Array | undefined {
   const compression = compressionOf(batch, 0)
@@ -52,7 +51,7 @@ export function expandRecords(batch: Uint8Array, cpu: Cpu): Uint8Array | undefin
 }
 
 /**
- * A compressed copy of a plain batch, or the batch itself when the copy would be no smaller.
+ * A compressed copy of an uncompressed batch, or the batch itself if the copy would not be smaller.
  * @throws VltavaError UNSUPPORTED_COMPRESSION_TYPE
  */
 export function compressBatch(batch: Uint8Array, compression: CompressionType, cpu: Cpu): Uint8Array {
@@ -63,7 +62,7 @@ export function compressBatch(batch: Uint8Array, compression: CompressionType, c
     : batch
 }
 
-/** @throws VltavaError UNSUPPORTED_COMPRESSION_TYPE where this process cannot write the format; only zstd can be missing. */
+/** @throws VltavaError UNSUPPORTED_COMPRESSION_TYPE if this process has no such compressor; only zstd can be missing. */
 export function requireCompressor(name: CodecName, cpu: Cpu): Compress {
   const { compress } = cpu.codec(name)
   if (compress !== null) return compress

@@ -23,9 +23,8 @@ import { assert } from '../base/assert.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 
-/** Bytes of the header; the records follow. */
 export const HEADER_BYTES = 61
-/** Bytes up to the end of the batch length field, which tell the size of the batch. */
+/** The base offset and batch length fields (Kafka: LOG_OVERHEAD), which suffice to find the size of a batch. */
 export const LOG_OVERHEAD_BYTES = 12
 /** The only supported format version. */
 export const MAGIC = 2
@@ -35,7 +34,7 @@ const BATCH_LENGTH_POSITION = 8
 const LEADER_EPOCH_POSITION = 12
 export const MAGIC_POSITION = 16
 const CRC_POSITION = 17
-/** The CRC covers everything from here on. */
+/** The CRC covers everything from the attributes to the end of the batch. */
 export const ATTRIBUTES_POSITION = 21
 const LAST_OFFSET_DELTA_POSITION = 23
 const BASE_TIMESTAMP_POSITION = 27
@@ -50,17 +49,17 @@ const LOG_APPEND_TIME_BIT = 0x08
 const TRANSACTIONAL_BIT = 0x10
 const CONTROL_BIT = 0x20
 const DELETE_HORIZON_BIT = 0x40
-/** Attribute bits without a meaning; they must be 0. */
+/** Unused attribute bits; they must be 0. */
 export const RESERVED_ATTRIBUTES_MASK = 0xff80
 
 const INT16_MAX = 2 ** 15 - 1
 const INT32_MAX = 2 ** 31 - 1
 
-/** The compression types in the order of their numbers in the attributes. */
+/** Indexed by the compression id in the attributes. */
 export const COMPRESSION_TYPES = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type CompressionType = (typeof COMPRESSION_TYPES)[number]
 
-/** All fields of a header except the batch length and the CRC, which follow from the bytes. */
+/** All header fields except the batch length and the CRC, which are computed. */
 export interface BatchFields {
   readonly baseOffset: Offset
   readonly leaderEpoch: LeaderEpoch
@@ -121,7 +120,7 @@ export function batchSizeOf(bytes: Uint8Array, position: number): number {
   return LOG_OVERHEAD_BYTES + readInt32(bytes, position + BATCH_LENGTH_POSITION)
 }
 
-/** -1 until a leader has stamped the batch. */
+/** -1 until a leader has assigned its epoch to the batch. */
 export function leaderEpochOf(bytes: Uint8Array, position: number): LeaderEpoch {
   return readInt32(bytes, position + LEADER_EPOCH_POSITION)
 }
@@ -130,7 +129,7 @@ export function magicOf(bytes: Uint8Array, position: number): number {
   return bytes[position + MAGIC_POSITION]!
 }
 
-/** The CRC-32C in the header, an unsigned 32-bit integer. */
+/** Unsigned. */
 export function crcOf(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position + CRC_POSITION) >>> 0
 }
@@ -139,12 +138,12 @@ export function writeCrc(bytes: Uint8Array, position: number, crc: number): void
   writeInt32(bytes, position + CRC_POSITION, crc)
 }
 
-/** The 16 attribute bits as an unsigned integer. */
+/** Unsigned. */
 export function attributesOf(bytes: Uint8Array, position: number): number {
   return readInt16(bytes, position + ATTRIBUTES_POSITION) & 0xffff
 }
 
-/** @throws VltavaError INVALID_RECORD for the numbers 5 to 7, which no type has. */
+/** @throws VltavaError INVALID_RECORD for the unassigned compression ids 5 to 7. */
 export function compressionOf(bytes: Uint8Array, position: number): CompressionType {
   const id = bytes[position + ATTRIBUTES_POSITION + 1]! & COMPRESSION_MASK
   const type = COMPRESSION_TYPES[id]
@@ -155,12 +154,11 @@ export function compressionOf(bytes: Uint8Array, position: number): CompressionT
   )
 }
 
-/** The attributes with another compression type. */
 export function withCompression(attributes: number, compression: CompressionType): number {
   return (attributes & ~COMPRESSION_MASK) | COMPRESSION_TYPES.indexOf(compression)
 }
 
-/** Whether the broker set the time: then all records of the batch have its max timestamp. */
+/** If true, the broker set the timestamp, and all records have the max timestamp of the batch. */
 export function isLogAppendTime(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & LOG_APPEND_TIME_BIT) !== 0
 }
@@ -169,12 +167,12 @@ export function isTransactional(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & TRANSACTIONAL_BIT) !== 0
 }
 
-/** Whether the records are markers of the log itself, which consumers do not see. */
+/** Whether this is a control batch (such as a transaction marker), which consumers do not see. */
 export function isControl(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & CONTROL_BIT) !== 0
 }
 
-/** Whether the base timestamp is a deletion time that Kafka's compaction left there. */
+/** Whether the base timestamp holds the delete horizon, which Kafka's log cleaner sets. */
 export function hasDeleteHorizon(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & DELETE_HORIZON_BIT) !== 0
 }
@@ -217,7 +215,7 @@ export function recordsCountOf(bytes: Uint8Array, position: number): number {
 }
 
 /**
- * Writes the fields of the leader into a batch, in place. The CRC does not cover them, so it stays right.
+ * Sets the base offset and leader epoch in place. The CRC does not cover them, so it stays valid.
  * @param stamp `baseOffset` 0 to 2^53-1, `leaderEpoch` -1 to 2^31-1.
  */
 export function stampBatch(
@@ -232,7 +230,7 @@ export function stampBatch(
   writeInt32(bytes, position + LEADER_EPOCH_POSITION, leaderEpoch)
 }
 
-/** Writes the fields by which the broker finds duplicates. The CRC must be computed again. */
+/** The caller must recompute the CRC. */
 export function writeProducer(
   bytes: Uint8Array,
   position: number,
@@ -247,22 +245,22 @@ export function writeProducer(
   writeInt32(bytes, position + BASE_SEQUENCE_POSITION, baseSequence)
 }
 
-/** Writes the attributes. The CRC must be computed again. */
+/** The caller must recompute the CRC. */
 export function writeAttributes(bytes: Uint8Array, position: number, attributes: number): void {
   writeInt16(bytes, position + ATTRIBUTES_POSITION, attributes)
 }
 
-/** Writes the batch length field. @param sizeBytes of the whole batch, header included. */
+/** @param sizeBytes the size of the whole batch, header included. */
 export function writeBatchSize(bytes: Uint8Array, position: number, sizeBytes: number): void {
   writeInt32(bytes, position + BATCH_LENGTH_POSITION, sizeBytes - LOG_OVERHEAD_BYTES)
 }
 
-/** Writes the number of records. The CRC must be computed again. */
+/** The caller must recompute the CRC. */
 export function writeRecordsCount(bytes: Uint8Array, position: number, recordsCount: number): void {
   writeInt32(bytes, position + RECORDS_COUNT_POSITION, recordsCount)
 }
 
-/** Writes the largest timestamp of a record, in milliseconds since 1970. The CRC must be computed again. */
+/** The caller must recompute the CRC. */
 export function writeMaxTimestamp(bytes: Uint8Array, position: number, maxTimestampMs: number): void {
   writeInt64(bytes, position + MAX_TIMESTAMP_POSITION, maxTimestampMs)
 }

@@ -29,7 +29,7 @@ import {
 } from './batch-format.ts'
 import { RecordCursor } from './record-cursor.ts'
 
-/** A record that was read. Key, value and header values are views that keep the whole batch in memory. */
+/** A decoded record. Key, value and header values are views that keep the whole batch in memory. */
 export interface RecordView {
   readonly offset: Offset
   /** Milliseconds since 1970. */
@@ -51,15 +51,15 @@ export interface BatchHeader extends BatchFields {
 }
 
 interface ReadRecordsOptions {
-  /** Expands the records, and decodes the keys of headers. */
+  /** Decompresses the records, and decodes header keys. */
   readonly cpu: Cpu
-  /** The records of a compressed batch, if the caller has expanded them already. */
+  /** The records of a compressed batch, if the caller has already decompressed them. */
   readonly decompressed?: Uint8Array | undefined
 }
 
 /**
- * Checks by the length field that a whole batch starts at the position.
- * @returns its bytes, header included.
+ * Checks by the length field that a whole batch starts at `position`.
+ * @returns the size of the batch, header included.
  * @throws VltavaError CORRUPT_MESSAGE
  */
 export function checkFraming(bytes: Uint8Array, position: number): number {
@@ -82,9 +82,8 @@ export function checkFraming(bytes: Uint8Array, position: number): number {
 }
 
 /**
- * Calls back for each of the consecutive batches. Checks the framing only, neither magic nor CRC.
- * @throws VltavaError CORRUPT_MESSAGE when the bytes are not a sequence of whole batches; the whole ones before the
- *   damage have been visited by then.
+ * Calls `visit` for each batch. Checks the framing only, not the magic byte or CRC.
+ * @throws VltavaError CORRUPT_MESSAGE at the first incomplete batch, after visiting the earlier ones.
  */
 export function forEachBatch(bytes: Uint8Array, visit: (position: number, sizeBytes: number) => void): void {
   let position = 0
@@ -96,8 +95,8 @@ export function forEachBatch(bytes: Uint8Array, visit: (position: number, sizeBy
 }
 
 /**
- * Reads all fields of the header. Checks the framing only.
- * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD for a field without a meaning.
+ * Reads all header fields. Checks the framing only.
+ * @throws VltavaError CORRUPT_MESSAGE; INVALID_RECORD for an unknown compression type.
  */
 export function readBatchHeader(bytes: Uint8Array, position: number): BatchHeader {
   return {
@@ -122,10 +121,9 @@ export function readBatchHeader(bytes: Uint8Array, position: number): BatchHeade
 }
 
 /**
- * Calls back for each record of one batch with a cursor that stands on it: the fast way, without an object for each
- * record. Checks the structure, not the CRC.
- * @param decompressed the records of a compressed batch once decompressed.
- * @throws VltavaError as RecordCursor does; the records before the damage have been visited by then.
+ * Calls `visitor` for each record of one batch with a reused cursor, allocating nothing per record. Does not check the CRC.
+ * @param decompressed the decompressed records, if the batch is compressed.
+ * @throws VltavaError as RecordCursor does, after visiting the earlier records.
  */
 export function visitRecords(
   batch: Uint8Array,
@@ -137,8 +135,8 @@ export function visitRecords(
 }
 
 /**
- * The records of one batch. Checks the structure, not the CRC.
- * @throws VltavaError as RecordCursor and `expandRecords` do.
+ * Decodes the records of one batch. Does not check the CRC.
+ * @throws VltavaError as RecordCursor and `decompressRecords` do.
  */
 export function readRecords(batch: Uint8Array, options: ReadRecordsOptions): RecordView[] {
   const { cpu, decompressed = expandRecords(batch, cpu) } = options

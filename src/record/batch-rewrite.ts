@@ -1,5 +1,5 @@
-// Makes changed copies of finished batches. Never in place: an earlier attempt may still wait in the queue of a connection, which
-// would send mixed bytes.
+// Makes modified copies of built batches. Never in place: an earlier send of the batch may still be queued on a connection, which
+// would then send a mix of old and new bytes.
 import type { Cpu } from '../base/cpu.ts'
 import {
   ATTRIBUTES_POSITION,
@@ -19,10 +19,7 @@ export function recordsOf(batch: Uint8Array): Uint8Array {
   return batch.subarray(HEADER_BYTES)
 }
 
-/**
- * The batch with its records in another compression.
- * @param options `records`: the bytes after the header, in this `compression`.
- */
+/** Copies the header of the batch, followed by `records`, which are encoded with `compression`. */
 export function withRecords(
   batch: Uint8Array,
   options: { readonly records: Uint8Array; readonly compression: CompressionType; readonly cpu: Cpu },
@@ -37,14 +34,14 @@ export function withRecords(
 }
 
 /**
- * The batch with another producer id, epoch and sequence. An idempotent producer with a new epoch sends its unacknowledged
- * batches again, with sequences from 0.
+ * Copies the batch with another producer id, epoch and sequence. After an epoch bump, an idempotent producer resends its
+ * unacknowledged batches with sequences from 0.
  */
 export function withProducer(
   batch: Uint8Array,
   options: Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'> & { readonly cpu: Cpu },
 ): Uint8Array {
-  // Not slice(): that of a Buffer is a view.
+  // Not slice(): Buffer's slice returns a view, not a copy.
   const copy = new Uint8Array(batch)
   writeProducer(copy, 0, options)
   return withCrc(copy, options.cpu)

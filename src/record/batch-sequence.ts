@@ -1,4 +1,4 @@
-// The numbers by which a leader recognises the batch of an idempotent producer.
+// The producer id, epoch and sequence by which a leader deduplicates the batches of an idempotent producer.
 import {
   type BatchFields,
   baseSequenceOf,
@@ -10,7 +10,7 @@ import {
 export type ProducerStamp = Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'>
 
 export interface BatchSequence extends ProducerStamp {
-  /** The records that the producer sent in the batch. Compaction does not change this number. */
+  /** The number of records that the producer sent in the batch. Compaction does not change it. */
   readonly count: number
 }
 

@@ -1,6 +1,5 @@
-// Validates record batches from other nodes: a leader those of producers, a follower those of the leader, a consumer those of any
-// replica. CORRUPT_MESSAGE means that the bytes were damaged on the way or on a disk; another replica may have them intact.
-// INVALID_RECORD means intact bytes with forbidden content.
+// Validates received record batches, on leaders, followers and consumers. CORRUPT_MESSAGE means that the bytes were corrupted in
+// transit or on disk; another replica may have them intact. INVALID_RECORD means intact bytes with invalid content.
 import type { Cpu } from '../base/cpu.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -37,20 +36,19 @@ import { RecordCursor } from './record-cursor.ts'
 
 export interface BatchValidationOptions {
   readonly cpu: Cpu
-  /** Bytes a batch may have, header included: max.message.bytes of the topic, or the absolute limit for replicas. */
+  /** The size limit, header included: the topic's max.message.bytes, or the absolute limit for replicated batches. */
   readonly maxBytes: number
   /**
-   * Where the batch comes from. `producer`: a client, which must leave the base offset 0 and may set no attribute but
-   * the compression. `log`: the log of a replica, whose leader has stamped it.
+   * `producer`: from a client, which must leave the base offset 0 and may set no attribute but the compression. `log`: from a
+   * replica's log, with offset and leader epoch assigned.
    */
   readonly origin: 'producer' | 'log'
 }
 
 /**
- * Checks everything but the records: framing, magic, checksum, attributes, counts, offsets, timestamps and producer.
- * `deepValidateRecords` checks the records.
+ * Validates the framing, checksum and header of one batch; `deepValidateRecords` validates the records.
  * @param position where the batch starts; other batches may follow it.
- * @returns the bytes of the batch, header included.
+ * @returns the size of the batch, header included.
  * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE
  */
 export function validateBatch(bytes: Uint8Array, position: number, options: BatchValidationOptions): number {
@@ -84,13 +82,11 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
 }
 
 /**
- * Checks every record of the batch: lengths, offset deltas 0, 1, 2 and so on (with gaps only in a batch whose range of
- * offsets has room for them), timestamps, headers, and that nothing follows the last one.
- * @param batch exactly one batch.
- * @param decompressed the records of a compressed batch once decompressed.
- * @returns the largest timestamp of a record; -1 without a record.
- * @throws VltavaError INVALID_RECORD, CORRUPT_MESSAGE when `batch` is not the bytes of one batch,
- *   UNSUPPORTED_COMPRESSION_TYPE when it is compressed and `decompressed` is missing.
+ * Validates every record of exactly one batch: lengths, offset deltas (with gaps only in a compacted batch), timestamps, headers,
+ * and that no bytes follow the last record.
+ * @param decompressed the decompressed records, if the batch is compressed.
+ * @returns the largest record timestamp; -1 if the batch is empty.
+ * @throws VltavaError as RecordCursor does.
  */
 export function deepValidateRecords(batch: Uint8Array, decompressed?: Uint8Array): number {
   const cursor = new RecordCursor(batch, decompressed)
@@ -100,8 +96,8 @@ export function deepValidateRecords(batch: Uint8Array, decompressed?: Uint8Array
 }
 
 /**
- * The checked records of a compressed batch of a log, or why they cannot be read: release 0.1.0 stored such batches unseen.
- * @returns undefined when the batch is not compressed.
+ * Decompresses and validates the records of a stored batch: release 0.1.0 stored compressed batches without validating them.
+ * @returns the records, the error if they are invalid, or undefined if the batch is not compressed.
  */
 export function expandStored(batch: Uint8Array, cpu: Cpu): Uint8Array | VltavaError | undefined {
   try {
@@ -115,9 +111,9 @@ export function expandStored(batch: Uint8Array, cpu: Cpu): Uint8Array | VltavaEr
 }
 
 /**
- * Validates consecutive batches and their records. When the header of a producer has a wrong max timestamp, it is corrected in
- * place, as Kafka's leaders do.
- * @param options `checkRecords` false skips the records and expands nothing; default true. `needsKeys`: the topic is compacted.
+ * Validates consecutive batches and their records. A wrong max timestamp from a producer is corrected in place, as in Kafka.
+ * @param options `checkRecords`: false skips decompression and record validation; default true. `needsKeys`: the topic is
+ * compacted.
  * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE
  */
 export function validateBatches(
@@ -143,7 +139,7 @@ export function validateBatches(
   })
 }
 
-/** The batches of a partition are appended in one step, so the limit holds for their sum (SEC-14). */
+/** The batches of a partition are appended in one step, so the decompression limit applies to their total (SEC-14). */
 function tooMuchToExpand(position: number): VltavaError {
   return problem(
     'MESSAGE_TOO_LARGE',
@@ -153,8 +149,8 @@ function tooMuchToExpand(position: number): VltavaError {
 }
 
 /**
- * Too small a timestamp hides records from lookups by time and lets retention delete them too early; too large a one keeps them
- * for ever.
+ * Too small a max timestamp would hide records from timestamp lookups and let retention delete them too early; too large a one
+ * would keep them forever.
  */
 function correctMaxTimestamp(
   batch: Uint8Array,
@@ -193,7 +189,7 @@ function checkCounts(bytes: Uint8Array, position: number, origin: BatchValidatio
     const what = `says it has ${recordsCount} records; ${recordsMin} or more are allowed`
     throw problem('INVALID_RECORD', position, what)
   }
-  // Compaction removes records from a batch, which keeps its range of offsets.
+  // A compacted batch has fewer records than offsets.
   const isCompacted = origin === 'log' && lastOffsetDelta >= recordsCount
   if (lastOffsetDelta !== recordsCount - 1 && !isCompacted) {
     throw problem(
@@ -225,7 +221,7 @@ function checkTimestamps(
 
 function checkProducer(bytes: Uint8Array, position: number): void {
   const producerId = producerIdOf(bytes, position)
-  // Without a producer id epoch and sequence have no meaning: kafkajs sends 0, Java -1.
+  // Without a producer id the epoch and sequence are ignored: kafkajs sends 0, the Java client -1.
   if (producerId === -1) return
   const producerEpoch = producerEpochOf(bytes, position)
   const baseSequence = baseSequenceOf(bytes, position)
@@ -247,7 +243,7 @@ function checkLeftToLeader(bytes: Uint8Array, position: number): void {
   if (isControl(bytes, position)) {
     throw problem('INVALID_RECORD', position, 'is a control batch; producers may not write those')
   }
-  // As plain records, those of an aborted transaction would be visible.
+  // Without transaction support, the records of an aborted transaction would be visible.
   if (isTransactional(bytes, position)) {
     throw problem('INVALID_RECORD', position, 'is part of a transaction; transactions are not supported')
   }
@@ -260,7 +256,7 @@ function checkLeftToLeader(bytes: Uint8Array, position: number): void {
   }
 }
 
-/** Checks the fields that the leader has set. The log checks whether the batch continues it. */
+/** Checks the fields that the leader has assigned. The log itself checks that the offsets are contiguous. */
 function checkStamped(bytes: Uint8Array, position: number): void {
   const baseOffset = baseOffsetOf(bytes, position)
   const leaderEpoch = leaderEpochOf(bytes, position)

@@ -1,4 +1,4 @@
-// Stores plain values, such as the pieces of a metadata snapshot, in record batches, and reads them back with all checks.
+// Packs opaque values, such as the entries of a metadata snapshot, into record batches, and unpacks them with validation.
 import { assert } from '../base/assert.ts'
 import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -15,11 +15,11 @@ const PACKED_BATCH_BYTES = 256 * 1024
 interface PackOptions {
   readonly cpu: Cpu
   readonly leaderEpoch: LeaderEpoch
-  /** The timestamp of every record, milliseconds since 1970. */
+  /** The timestamp of every record. */
   readonly timestampMs: number
 }
 
-/** Batches from offset 0 on, with one record without a key for each value. A value has less than 8 MiB. */
+/** Yields batches from offset 0 on, with one keyless record per value. Each value must be smaller than 8 MiB. */
 export function* packValues(values: Iterable<Uint8Array>, options: PackOptions): Generator<Uint8Array> {
   const { cpu, leaderEpoch, timestampMs } = options
   const newBuilder = (): BatchBuilder =>
@@ -43,8 +43,8 @@ export function* packValues(values: Iterable<Uint8Array>, options: PackOptions):
 }
 
 /**
- * The values in the batches of `packValues`, as views on the bytes.
- * @throws VltavaError CORRUPT_MESSAGE or INVALID_RECORD when a batch differs from what `packValues` makes.
+ * The inverse of `packValues`; yields views into `bytes`.
+ * @throws VltavaError CORRUPT_MESSAGE or INVALID_RECORD if a batch is not one that `packValues` would produce.
  */
 export function* unpackValues(
   bytes: Uint8Array,

@@ -1,6 +1,6 @@
-// Batches without records. Compaction replaces removed batches by an empty one, so that the offsets of a log have no gap. No
-// checksum covers the base offset; only in a log without gaps a wrong one shows. Kafka's readers know empty batches too: its
-// cleaner keeps one for the last batch of a producer.
+// Batches without records. Compaction replaces removed batches by an empty one, so that a log has no offset gaps. The CRC does
+// not cover the base offset, so a corrupt one can be detected only in a log without gaps. Kafka's clients accept empty batches:
+// its log cleaner keeps one for the last batch of a producer.
 import { assert } from '../base/assert.ts'
 import type { Cpu } from '../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
@@ -21,14 +21,14 @@ import type { ProducerStamp } from './batch-sequence.ts'
 /** The last offset delta is an int32, and so are the offsets in a segment index. */
 export const EMPTY_BATCH_OFFSETS_MAX = 2 ** 31 - 1
 
-/** Offsets of one leader epoch, `nextOffset` exclusive. */
+/** A range of offsets within one leader epoch; `nextOffset` is exclusive. */
 export interface EmptyRange {
   readonly baseOffset: Offset
   readonly nextOffset: Offset
   readonly leaderEpoch: LeaderEpoch
 }
 
-/** A batch with these offsets and no record. Its timestamps are -1. */
+/** Builds a batch that covers these offsets with no records. Its timestamps are -1. */
 export function emptyBatch(
   { baseOffset, nextOffset, leaderEpoch }: EmptyRange,
   cpu: Cpu,
@@ -57,12 +57,11 @@ export function emptyBatch(
   return batch
 }
 
-/** Whether the batch at a position holds no records. */
 export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {
   return recordsCountOf(bytes, position) === 0
 }
 
-/** The part of an empty batch that lies in an overlapping range of offsets; the batch itself when the range covers it. */
+/** Clips an empty batch to an overlapping offset range. Returns the batch itself if the range covers it. */
 export function emptyBatchWithin(
   batch: Uint8Array,
   range: { readonly fromOffset: Offset; readonly endOffset: Offset },
@@ -75,10 +74,9 @@ export function emptyBatchWithin(
 }
 
 /**
- * Makes fetched batches begin at the log end of a follower. Each replica compacts by itself, so an empty first batch of the
- * leader may begin before that offset; it is shortened.
+ * Aligns fetched batches with a follower's log end offset. Each replica compacts independently, so the leader's first batch may
+ * be an empty one that starts before that offset; it is then clipped.
  * @param bytes whole validated batches.
- * @returns the same bytes, or a shorter first batch and the rest.
  */
 export function beginningAt(bytes: Uint8Array, offset: Offset, cpu: Cpu): readonly Uint8Array[] {
   if (bytes.length < HEADER_BYTES || !isEmptyBatch(bytes, 0)) return [bytes]

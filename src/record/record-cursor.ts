@@ -1,5 +1,5 @@
-// Walks the records of one batch and checks their structure, without an allocation for each record. Offsets ascend by one, except
-// after compaction has removed records from the batch.
+// Iterates over the records of one batch and validates their structure, without allocating per record. Offsets ascend by one,
+// unless compaction has removed records from the batch.
 import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
@@ -17,7 +17,7 @@ import {
 } from './batch-format.ts'
 import { NOT_SHORT, peekVarint, readVarint, readVarlong, type VarintCursor } from './varint.ts'
 
-/** The smallest record: its length, attributes, both deltas, null key, null value and no headers, a byte each. */
+/** One byte each for length, attributes, timestamp delta, offset delta, null key, null value and header count. */
 const RECORD_MIN_BYTES = 7
 
 type ViewClass = new (buffer: ArrayBufferLike, byteOffset: number, length: number) => Uint8Array
@@ -25,13 +25,13 @@ type ViewClass = new (buffer: ArrayBufferLike, byteOffset: number, length: numbe
 const NO_HEADERS: readonly RecordHeader[] = Object.freeze([])
 
 /**
- * Stands on one record of a batch; `next` moves it to the following one. All positions point into `bytes`. `key`, `value` and
- * `headers` return views, which keep the whole batch in memory.
+ * Points at one record of a batch; `next` advances it. All positions index into `bytes`. `key`, `value` and `headers` return
+ * views, which keep the whole batch in memory.
  */
 export class RecordCursor {
-  /** Where the positions point into: the batch, or its decompressed records. */
+  /** The batch, or its decompressed records. */
   readonly bytes: Uint8Array
-  /** The number of records by the header. */
+  /** The record count from the batch header. */
   readonly recordsCount: number
   offset: Offset = -1
   /** Milliseconds since 1970. */
@@ -43,31 +43,31 @@ export class RecordCursor {
   /** -1: the value is null. */
   valueBytes = -1
   headersCount = 0
-  /** Where the record begins, with its length. */
+  /** The position of the record's length prefix. */
   recordPosition = 0
-  /** Exclusive: where it ends. */
+  /** Exclusive. */
   recordEnd = 0
   #headersPosition = 0
   #index = -1
-  /** The offset delta of the record before. */
+  /** The offset delta of the last record read. */
   #offsetDelta = -1
   readonly #lastOffsetDelta: number
   readonly #end: number
   readonly #baseOffset: Offset
   readonly #baseTimestampMs: number
-  /** The time of every record where the broker set it; -1 where records have their own. */
+  /** The timestamp of every record if the batch uses log append time, else -1. */
   readonly #appendTimeMs: number
   readonly #read: VarintCursor
-  /** The class of views on `bytes`: those on a Buffer are Buffers. */
+  /** The constructor for views of `bytes`, so that views of a Buffer are Buffers. */
   readonly #View: ViewClass
   readonly #buffer: ArrayBufferLike
   readonly #byteOffset: number
 
   /**
    * @param batch exactly one batch.
-   * @param decompressed its records once decompressed; needed when they are compressed, ignored otherwise.
-   * @throws VltavaError CORRUPT_MESSAGE when `batch` is not the bytes of one batch, INVALID_RECORD when the header
-   *   says more records than the bytes can hold, UNSUPPORTED_COMPRESSION_TYPE when `decompressed` is missing.
+   * @param decompressed the decompressed records; required if the batch is compressed, else ignored.
+   * @throws VltavaError CORRUPT_MESSAGE if `batch` is not one batch, INVALID_RECORD if the record count exceeds what the bytes
+   * can hold, UNSUPPORTED_COMPRESSION_TYPE if `decompressed` is missing.
    */
   constructor(batch: Uint8Array, decompressed?: Uint8Array) {
     if (batch.length < HEADER_BYTES || batchSizeOf(batch, 0) !== batch.length) {
@@ -94,7 +94,7 @@ export class RecordCursor {
     if (this.#baseOffset < 0 || !Number.isSafeInteger(this.#baseOffset + this.#lastOffsetDelta + 1)) {
       throw new VltavaError('CORRUPT_MESSAGE', `A record batch has the base offset ${this.#baseOffset}.`)
     }
-    // Before a reader allocates memory by the count.
+    // Validate the record count before any caller allocates memory based on it.
     const recordsBytes = this.#end - this.#read.position
     if (this.recordsCount < 0 || this.recordsCount * RECORD_MIN_BYTES > recordsBytes) {
       throw new VltavaError(
@@ -106,9 +106,9 @@ export class RecordCursor {
   }
 
   /**
-   * Moves to the next record.
+   * Advances to the next record.
    * @returns false after the last one.
-   * @throws VltavaError INVALID_RECORD when the record, or what follows the last one, breaks the format.
+   * @throws VltavaError INVALID_RECORD if the record is malformed, or bytes follow the last one.
    */
   next(): boolean {
     const index = this.#index + 1
@@ -123,8 +123,8 @@ export class RecordCursor {
   }
 
   /**
-   * Reads a sound record of the usual kind three times as fast as `#readAny`: short varints, and an offset without a gap.
-   * @returns false, with the cursor unchanged, for every other record; `#readAny` then reads it or names its fault.
+   * The fast path, three times as fast as `#readSlow`: a valid record with short varints and no offset gap.
+   * @returns false, with the cursor unchanged, for any other record.
    */
   #readUsual(index: number): boolean {
     const bytes = this.bytes
@@ -175,7 +175,7 @@ export class RecordCursor {
     if (bodyBytes < RECORD_MIN_BYTES - 1 || end > this.#end) {
       throw this.#broken(`its length is ${bodyBytes}, with ${this.#end - read.position} bytes left`)
     }
-    // The record's own attributes have no meaning yet; Kafka ignores them as well.
+    // Skip the record attributes, which are unused, as in Kafka.
     read.position++
     if (!readVarlong(this.bytes, read, end)) throw this.#broken('its timestamp delta is malformed')
     this.timestampMs = this.#appendTimeMs >= 0 ? this.#appendTimeMs : this.#baseTimestampMs + read.value
@@ -212,7 +212,7 @@ export class RecordCursor {
     return this.valueBytes < 0 ? null : this.#view(this.valuePosition, this.valueBytes)
   }
 
-  /** As `bytes.subarray`, which looks up class, buffer and offset anew for each view. */
+  /** Like `bytes.subarray`, but without looking up the constructor, buffer and offset each time. */
   #view(position: number, length: number): Uint8Array {
     return new this.#View(this.#buffer, this.#byteOffset + position, length)
   }
@@ -228,7 +228,7 @@ export class RecordCursor {
     return headers
   }
 
-  /** A header key or value of the current record; `next` has checked them, and that no key is null. */
+  /** Reads a header key or value of the current record, which `next` has already validated. */
   #fieldAt(read: VarintCursor): Uint8Array | null {
     readVarint(this.bytes, read, this.#end)
     if (read.value < 0) return null
@@ -252,7 +252,7 @@ export class RecordCursor {
     return this.#read.value
   }
 
-  /** Moves past a field. @returns its length, -1 for null. */
+  /** Skips a length-prefixed field. @returns its length, -1 for null. */
   #skipField(end: number, what: string): number {
     if (!readVarint(this.bytes, this.#read, end)) throw this.#broken(`its ${what} length is malformed`)
     const fieldBytes = this.#read.value

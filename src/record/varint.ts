@@ -1,33 +1,32 @@
-// Zig-zag varints as Kafka's records use them: seven bits a byte, lowest first, the sign in bit 0. A varint holds an
-// int32 in at most 5 bytes, a varlong an int64 in at most 10; ours hold safe integers, so 8 bytes are the most we write.
+// Zig-zag varints as in Kafka's records: seven bits per byte, lowest first, the sign in bit 0. A varint holds an int32 in at most
+// 5 bytes, a varlong an int64 in at most 10. Only safe integers are written here, which take at most 8.
 
-/** The value of the last read and the position after it. Each read reuses the object, so nothing is allocated. */
+/** The last value read and the position after it. Reads reuse the object to avoid allocation. */
 export interface VarintCursor {
   position: number
   value: number
 }
 
-/** Bytes of the longest varint (int32) and of the longest varlong that a writer of int64 makes. */
 export const VARINT_MAX_BYTES = 5
 export const VARLONG_MAX_BYTES = 10
 
-// The functions of the hot path are small on purpose, with the rare cases apart: beyond a budget of bytecode V8 stops inlining
-// into `BatchBuilder.tryAppend`, which costs 10 ns a record (Node 20).
+// The hot-path functions are kept small, with rare cases split out: beyond a bytecode budget V8 stops inlining them into
+// `BatchBuilder.tryAppend`, which costs 10 ns per record (Node 20).
 
-/** The bytes `writeVarint` takes. @param value an int32. */
+/** The encoded size of an int32. */
 export function varintBytes(value: number): number {
   const zigZag = (value << 1) ^ (value >> 31)
   // Seven bits a byte: (352 - 9 * leading zeros) / 64 is ceil(bits / 7) for 1 to 32 bits.
   return (352 - 9 * Math.clz32(zigZag | 1)) >> 6
 }
 
-/** The bytes `writeVarlong` takes. @param value a safe integer. */
+/** The encoded size of a safe integer. */
 export function varlongBytes(value: number): number {
   return value === (value | 0) ? varintBytes(value) : wideVarlongBytes(value)
 }
 
 function wideVarlongBytes(value: number): number {
-  // The first byte holds six bits beside the sign, each further one seven.
+  // The first byte holds the sign and six bits; each further byte holds seven.
   let rest = Math.floor((value < 0 ? -value - 1 : value) / 64)
   let bytes = 1
   while (rest > 0) {
@@ -83,15 +82,15 @@ function writeWideVarlong(target: Uint8Array, start: number, value: number): num
   return position
 }
 
-/** The result of `peekVarint` without a short varint: 0 bytes, and a value far below every length and offset delta. */
+/** Returned by `peekVarint` if there is no short varint. It decodes as 0 bytes and a value below any valid length or delta. */
 export const NOT_SHORT = -(2 ** 30)
 
 /**
  * Reads a varint of one or two bytes without a cursor.
- * @returns `value << 2 | bytes`; NOT_SHORT for one that is longer, or cut off by the end of `bytes`.
+ * @returns `value << 2 | bytes`; NOT_SHORT if the varint is longer, or truncated by the end of `bytes`.
  */
 export function peekVarint(bytes: Uint8Array, position: number): number {
-  // Beyond the end a byte is undefined, which is not below anything.
+  // An out-of-bounds read yields undefined, for which both comparisons below are false.
   const first = bytes[position]!
   const sign = -(first & 1)
   if (first < 0x80) return (((first >> 1) ^ sign) << 2) | 1
@@ -100,9 +99,8 @@ export function peekVarint(bytes: Uint8Array, position: number): number {
 }
 
 /**
- * Reads an int32 at `cursor.position` and moves the cursor past it.
- * @param end the position the value must not reach beyond.
- * @returns false, with the cursor unchanged, when the value is cut off by `end` or does not fit into 32 bits.
+ * Reads an int32 at `cursor.position` and advances the cursor.
+ * @returns false, with the cursor unchanged, if the value extends beyond `end` or does not fit into 32 bits.
  */
 export function readVarint(bytes: Uint8Array, cursor: VarintCursor, end: number): boolean {
   let position = cursor.position
@@ -110,7 +108,7 @@ export function readVarint(bytes: Uint8Array, cursor: VarintCursor, end: number)
   for (let shift = 0; shift < 35; shift += 7) {
     if (position >= end) return false
     const byte = bytes[position++]!
-    // The fifth byte has room for the four bits 28 to 31.
+    // The fifth byte may hold only bits 28 to 31.
     if (shift === 28 && byte > 0x0f) return false
     zigZag |= (byte & 0x7f) << shift
     if (byte < 0x80) {
@@ -123,10 +121,8 @@ export function readVarint(bytes: Uint8Array, cursor: VarintCursor, end: number)
 }
 
 /**
- * Reads an int64 at `cursor.position` and moves the cursor past it.
- * @param end the position the value must not reach beyond.
- * @returns false, with the cursor unchanged, when the value is cut off by `end`, is longer than 10 bytes or is not a
- *   safe integer.
+ * Reads an int64 at `cursor.position` and advances the cursor.
+ * @returns false, with the cursor unchanged, if the value extends beyond `end`, exceeds 10 bytes or is not a safe integer.
  */
 export function readVarlong(bytes: Uint8Array, cursor: VarintCursor, end: number): boolean {
   let position = cursor.position

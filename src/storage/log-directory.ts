@@ -1,13 +1,13 @@
-// The data directory of one node (Kafka: LogManager): takes its lock, and opens, closes and deletes the logs in it. Its rooms,
-// from the bottom up:
+// The data directory of one node (Kafka: LogManager): locks it, and opens, closes and deletes the logs in it. The subdirectories
+// of src/storage, lowest layer first:
 //
-//   files/          the file system port and what guards it
-//   segment/        one segment: log file, indexes, recovery, reads
-//   append/         the way of an append: queue, write, roll, fsync
-//   upkeep/         retention, compaction, damage and its repair
-//   partition-log/  one log, put together from the rooms above
-//   directory/      the lock and the small files of the data directory
-//   inspect/        reads a directory for the commands, and changes nothing
+//   - files/: the file system interface, its implementations, and disk failure handling
+//   - segment/: LocalLog and its segments, indexes and recovery
+//   - append/: the write path (queue, write, roll, fsync) and derived state
+//   - upkeep/: retention, compaction, corruption and repair
+//   - partition-log/: PartitionLog, which combines the layers above
+//   - directory/: the lock and the state files
+//   - inspect/: read-only access for `log dump` and `log verify`
 import { assert } from '../base/assert.ts'
 import { SerialExecutor } from '../base/async/serial-executor.ts'
 import type { Clock } from '../base/clock.ts'
@@ -54,7 +54,7 @@ export interface LogDirectorySettings {
   readonly producerStateBytes: number
   /** Memory for the indexes of all open segments. Default: no limit. */
   readonly indexMaxBytes: number
-  /** fsyncs that may run at once; 1 or more and below UV_THREADPOOL_SIZE. Default 3, which fits the default pool of 4. */
+  /** Concurrent fsyncs; 1 or more and below UV_THREADPOOL_SIZE. Default 3, which fits the default pool of 4. */
   readonly flushesMax: number
   /** Sealed segments that stay open, with their indexes in memory. 0 or more, default 128. */
   readonly openSegmentsMax: number
@@ -83,12 +83,12 @@ export interface LogDirectoryOptions {
   readonly log: Log
   readonly nodeId: NodeId
   readonly settings: LogDirectorySettings
-  /** Called once, when the directory has failed: its broker must stop leading and acknowledging. */
+  /** Called once if the directory fails. The broker must then stop leading and acknowledging. */
   readonly onFailure: (error: unknown) => void
 }
 
 interface OpenPartitionOptions {
-  /** Whether to make an empty log when none exists. */
+  /** Whether to create an empty log if none exists. */
   readonly create: boolean
   readonly settings: LogSettings
   readonly observer?: LogObserver
@@ -108,11 +108,11 @@ export class LogDirectory {
   /** The open logs. */
   readonly #logs: Map<PartitionKey, PartitionLog>
   readonly #opening = new Set<PartitionKey>()
-  /** New logs that the checkpoint on disk may not name yet, although the one in memory does. */
+  /** New logs that are in the in-memory recovery point checkpoint, but perhaps not yet in its file. */
   readonly #unrecorded = new Set<PartitionKey>()
-  /** The settings of logs that this run has closed cleanly. Their recovery points are their log end offsets. */
+  /** The configs of logs that this process has closed cleanly. Their recovery points equal their log end offsets. */
   readonly #closedHere = new Map<PartitionKey, LogSettings>()
-  /** Makes and removes directories one at a time: the partitions of a topic share one. */
+  /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
   readonly #structure = new SerialExecutor(STRUCTURE_CHANGES_MAX)
   readonly #cleanShutdownBrokerEpoch: BrokerEpoch | null
 
@@ -139,9 +139,9 @@ export class LogDirectory {
   }
 
   /**
-   * Locks a data directory, makes it when it is absent, and removes the mark of a clean stop.
-   * @throws VltavaError INVALID_REQUEST when another process uses it, INVALID_CONFIG when it is another node's,
-   *   UNSUPPORTED_VERSION when a later release wrote it, STORAGE_ERROR when its identity is lost.
+   * Creates the directory if absent, locks it, and removes the clean shutdown marker.
+   * @throws VltavaError INVALID_REQUEST if another process uses it, INVALID_CONFIG if it belongs to another node,
+   * UNSUPPORTED_VERSION if a newer release wrote it, STORAGE_ERROR if meta.json is lost.
    */
   static async open(options: LogDirectoryOptions): Promise<LogDirectory> {
     const { path, cpu, clock, log, random, settings, nodeId } = options
@@ -193,7 +193,7 @@ export class LogDirectory {
     return this.#options.path
   }
 
-  /** The memory that the logs share. */
+  /** Usage of the memory budgets that all logs share. */
   get memory(): {
     readonly tailCache: MemoryUse
     readonly indexes: MemoryUse
@@ -211,22 +211,21 @@ export class LogDirectory {
     return this.#files.meta.directoryId
   }
 
-  /** The id of this use of the directory, as in its lock. */
+  /** The id in the lock file; unique each time the directory is opened. */
   get runId(): string {
     return this.#lock.id
   }
 
-  /** The broker epoch of the last run; null when it did not stop cleanly, or was no broker. */
+  /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
   get cleanShutdownBrokerEpoch(): BrokerEpoch | null {
     return this.#cleanShutdownBrokerEpoch
   }
 
-  /** The last stored broker epoch; null without one. */
   get lastBrokerEpoch(): BrokerEpoch | null {
     return this.#files.brokerEpoch
   }
 
-  /** As of the last check; null when the file system does not tell. */
+  /** Disk space as of the last check; null if unknown. */
   get space(): DiskSpace | null {
     return this.#room.space
   }
@@ -235,7 +234,7 @@ export class LogDirectory {
     return this.#room.isScarce
   }
 
-  /** Why the disk takes no records, as a sentence; null while it does. */
+  /** The message that explains why appends are rejected for lack of space; null while they are accepted. */
   get readOnlyReason(): string | null {
     return this.#room.refusal
   }
@@ -246,12 +245,12 @@ export class LogDirectory {
   }
 
   /**
-   * Notes the cluster that the node has joined, durably.
-   * @throws VltavaError INCONSISTENT_CLUSTER_ID when the directory belongs to another cluster.
+   * Durably stores the id of the cluster that the node has joined.
+   * @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory belongs to another cluster.
    */
   async adoptClusterId(clusterId: ClusterId): Promise<void> {
     this.expectClusterId(clusterId)
-    // Both roles of a node may learn of the cluster at the same moment.
+    // The broker and the controller of one node may call this concurrently.
     await this.#structure.run(async () => {
       this.expectClusterId(clusterId)
       const meta: DirectoryMeta = this.#files.meta
@@ -260,8 +259,8 @@ export class LogDirectory {
   }
 
   /**
-   * Raises the metadata version that a node must read to start here, durably and soon; earlier releases then refuse to start.
-   * After a failure, say on a full disk, the next call tries again.
+   * Raises the metadata version in meta.json, in the background; older releases then refuse to start. After a failure, such as a
+   * full disk, the next call retries.
    */
   noteMetadataVersion(metadataVersion: number): void {
     if (metadataVersion <= this.#files.meta.metadataVersion) return
@@ -286,15 +285,15 @@ export class LogDirectory {
     return [...this.#partitions.values()]
   }
 
-  /** The high watermark of the last checkpoint; undefined without one. It may lie beyond the log end. */
+  /** The checkpointed high watermark, if any. It may exceed the log end offset. */
   highWatermark({ topicId, partition }: TopicPartition): Offset | undefined {
     return this.#files.highWatermark(partitionKey(topicId, partition))
   }
 
   /**
-   * Opens the log of a partition. It must not be open yet.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION without a log, unless `create` is set; CorruptLogError when damage leaves
-   *   nothing to open.
+   * Opens the log of a partition, which must not be open yet.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION if there is no log and `create` is false; CorruptLogError if corruption leaves
+   * nothing to open.
    */
   async openPartition(partition: TopicPartition, options: OpenPartitionOptions): Promise<PartitionLog> {
     const key = partitionKey(partition.topicId, partition.partition)
@@ -319,19 +318,16 @@ export class LogDirectory {
     return log
   }
 
-  /**
-   * Whether a log of the partition was made in this directory and not deleted. True for a lost log, and when a damaged checkpoint
-   * leaves it open.
-   */
+  /** Whether the partition's log was created here and not deleted. True for a lost log, and if the checkpoint was corrupt. */
   hadLog({ topicId, partition }: TopicPartition): boolean {
     return this.#files.hadLog(partitionKey(topicId, partition))
   }
 
-  /** Opens the log of the controller, or makes it. */
+  /** Opens or creates the controller's Raft log. */
   async openMetadataLog(options: Omit<OpenPartitionOptions, 'create'>): Promise<PartitionLog> {
     const path = joinPath(this.#options.path, 'metadata')
     await makeDurableDirectory(this.#environment.fileSystem, path)
-    // It may fill the disk: without it nothing could be deleted.
+    // The metadata log ignores the disk space limit: deleting anything needs a metadata write.
     return this.#openLog({
       ...METADATA_LOG,
       ...options,
@@ -343,16 +339,16 @@ export class LogDirectory {
   }
 
   /**
-   * Closes the log of a partition and deletes it, durably when it resolves. Its files go after `file.delete.delay.ms`, or at once
-   * when the disk is full.
-   * @param delayMs that setting of the topic; left out when the topic is gone: then the last known value counts.
+   * Closes and durably deletes the log of a partition. Its files are removed after `file.delete.delay.ms`, or immediately if the
+   * disk is full.
+   * @param delayMs that config of the topic; omit it if the topic is gone, to use the last known value.
    */
   async deletePartition(partition: TopicPartition, delayMs?: number): Promise<void> {
     const key = partitionKey(partition.topicId, partition.partition)
     const log = this.#logs.get(key)
     await log?.close({ flush: false })
     this.#logs.delete(key)
-    // The default is for a topic that was deleted while this node was off: its settings are unknown.
+    // The default applies to a topic that was deleted while this node was down, whose config is unknown.
     const { fileDeleteDelayMs: lastKnownMs } =
       log?.settings ?? this.#closedHere.get(key) ?? LOG_SETTINGS_DEFAULT
     const fileDeleteDelayMs = delayMs ?? lastKnownMs
@@ -362,7 +358,7 @@ export class LogDirectory {
       this.#partitions.delete(key)
       this.#closedHere.delete(key)
       this.#unrecorded.delete(key)
-      // The files first: on a full disk their space is needed for the checkpoints.
+      // Remove the files first: on a full disk the checkpoints need their space.
       const isDue = deleted !== null && this.#environment.removals.isDue(fileDeleteDelayMs)
       if (isDue) await this.#topics.removeDeleted(deleted)
       else if (deleted !== null) this.#removeLater(deleted)
@@ -382,9 +378,9 @@ export class LogDirectory {
   }
 
   /**
-   * Stores the recovery points, where recovery begins after a crash, and the high watermarks.
-   * @param highWatermarks of some or all partitions; the others keep theirs.
-   * @throws VltavaError STORAGE_ERROR; the directory has failed then.
+   * Saves the recovery points and the high watermarks.
+   * @param highWatermarks partitions that are not in the map keep their previous value.
+   * @throws VltavaError STORAGE_ERROR
    */
   async checkpoint(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
     for (const log of this.#logs.values()) await this.#writeIndexes(log)
@@ -394,9 +390,9 @@ export class LogDirectory {
 
   /**
    * Closes all logs and releases the lock.
-   * @param options `cleanBrokerEpoch`: marks the stop as clean when everything could be flushed; null when not all logs were
-   *   open, or the node is no broker. `highWatermarks` as for `checkpoint`.
-   * @throws VltavaError STORAGE_ERROR when not everything could be flushed; the lock is released nevertheless.
+   * @param options `cleanBrokerEpoch`: written to the clean shutdown marker if everything was flushed; pass null if not all logs
+   * were open, or the node is not a broker. `highWatermarks` as for `checkpoint`.
+   * @throws VltavaError STORAGE_ERROR if not everything could be flushed; the lock is still released.
    */
   async close(options: {
     readonly cleanBrokerEpoch: BrokerEpoch | null
@@ -412,7 +408,7 @@ export class LogDirectory {
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
       if (failure.isTripped) return
       await this.#files.saveCheckpoints(options.highWatermarks ?? new Map())
-      // Last, because the mark says that everything else is on disk.
+      // Write the marker last, because it asserts that everything else is on disk.
       if (options.cleanBrokerEpoch !== null) await this.#files.writeCleanShutdown(options.cleanBrokerEpoch)
     } finally {
       await this.#lock.release()
@@ -446,7 +442,7 @@ export class LogDirectory {
     this.#environment.removals.add({ path: deleted.path, run }, delayMs)
   }
 
-  /** Without the note a log that is lost later would look as if it had never been made. */
+  /** Adds a new log to the checkpoint. Otherwise a log that is lost later would look as if it had never existed. */
   async #noteMade(key: PartitionKey, log: PartitionLog): Promise<void> {
     if (!this.#unrecorded.has(key)) return
     try {
@@ -464,7 +460,7 @@ export class LogDirectory {
       await this.#files.forget(key)
     } catch (error) {
       if (this.#environment.failure.isTripped) throw error
-      // The next checkpoint leaves the log out. A new log under the same key calls `forget` again first.
+      // The next checkpoint omits the log, and creating a new log under the same key retries this first.
       this.#options.log.warn('checkpoint-failed', { path: this.path, error })
     }
   }
@@ -474,7 +470,7 @@ export class LogDirectory {
       await log.writeIndexes()
     } catch (error) {
       if (isNotFound(error)) {
-        // The directory of the log was removed: records in its open files are lost when these are closed.
+        // The log's directory was removed externally: records in its open files will be lost when they are closed.
         this.#environment.failure.trip(error)
         return
       }
@@ -494,5 +490,5 @@ export class LogDirectory {
   }
 }
 
-/** Each waiting call is a small closure; a starting broker may create all of its partitions at once. */
+/** Generous: a queued call is a small closure, and a starting broker may create all its partitions at once. */
 const STRUCTURE_CHANGES_MAX = 1_000_000

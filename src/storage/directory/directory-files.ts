@@ -1,5 +1,4 @@
-// This room has the lock, the layout and the small files of a data directory. Here: its identity, the mark of a clean stop, the
-// broker epoch and the checkpoints of all logs.
+// The state files of a data directory: meta.json, the clean shutdown marker, the broker epoch and the offset checkpoints.
 import { assert } from '../../base/assert.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
@@ -37,7 +36,7 @@ export class DirectoryFiles {
   readonly #recoveryPointsFile: OffsetCheckpoint
   readonly #highWatermarksFile: OffsetCheckpoint
   readonly #logStartsFile: OffsetCheckpoint
-  /** The content of the file after its next write. An open log replaces its entry at each write. */
+  /** The next content of the checkpoint file. The entries of open logs are refreshed at each write. */
   #recoveryPoints = new Map<PartitionKey, Offset>()
   #highWatermarks = new Map<PartitionKey, Offset>()
   /** Checkpoints whose last write failed: their files are older than memory. */
@@ -66,8 +65,8 @@ export class DirectoryFiles {
   }
 
   /**
-   * Reads the identity of the directory; a new directory gets one.
-   * @throws VltavaError as `readMeta`; STORAGE_ERROR also when the file is missing beside existing logs.
+   * Reads meta.json, or creates it in a new directory.
+   * @throws VltavaError as `readMeta`; STORAGE_ERROR also if the file is missing although logs exist.
    */
   async loadMeta(nodeId: NodeId, random: Random): Promise<void> {
     this.#meta = await readMeta(this.#metaFile, nodeId)
@@ -90,8 +89,8 @@ export class DirectoryFiles {
   }
 
   /**
-   * Removes the mark of a clean stop, durably, because the first write to any log makes it wrong.
-   * @returns the broker epoch of the mark; null without a mark.
+   * Reads and durably removes the clean shutdown marker, which the first write to any log would invalidate.
+   * @returns the broker epoch in the marker; null if there is no marker.
    */
   async takeCleanShutdown(): Promise<BrokerEpoch | null> {
     const brokerEpoch = await this.#readBrokerEpoch(this.#cleanShutdownFile)
@@ -126,17 +125,17 @@ export class DirectoryFiles {
     return this.#recoveryPoints.get(key) ?? 0
   }
 
-  /** Whether a log was made here under this key and not deleted; true when the damaged checkpoint cannot tell. */
+  /** Whether this log was created here and not deleted. Also true if the checkpoint was corrupt, so that it is unknown. */
   hadLog(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasDamaged
   }
 
-  /** Whether the checkpoint names the log, as it does after `made`. */
+  /** Whether the in-memory recovery point checkpoint lists the log. */
   isMade(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key)
   }
 
-  /** Notes durably that the log exists. A log that is missing later was lost, not never made. */
+  /** Records durably that the log exists, so that a missing directory is later recognised as data loss. */
   async made(key: PartitionKey): Promise<void> {
     if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
     await this.#save(this.#recoveryPointsFile)
@@ -146,7 +145,7 @@ export class DirectoryFiles {
     return this.#highWatermarks.get(key)
   }
 
-  /** The stored log start, for a start inside the first segment. */
+  /** The checkpointed log start offset, needed when it lies inside the first segment. */
   logStart(key: PartitionKey): LogStartCheckpoint {
     const offset = (): Offset => this.#logStarts.get(key) ?? 0
     return {
@@ -157,25 +156,25 @@ export class DirectoryFiles {
     }
   }
 
-  /** Saves how far the open logs are flushed, and the high watermarks. */
+  /** Saves the recovery points and the high watermarks. */
   async saveCheckpoints(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
     for (const [key, offset] of highWatermarks) this.#highWatermarks.set(key, offset)
     await this.#save(this.#recoveryPointsFile)
     await this.#save(this.#highWatermarksFile)
   }
 
-  /** Notes the flushed offset of a log that was closed. */
+  /** Keeps the flushed offset of a closed log as its recovery point. */
   closed(key: PartitionKey, flushedOffset: Offset): void {
     this.#recoveryPoints.set(key, flushedOffset)
   }
 
-  /** Durably lowers the recovery point of an open log, whose flushed offset was lowered to this offset. */
+  /** Durably lowers the recovery point of an open log. Its flushed offset must already be lowered to `offset`. */
   async lowerRecoveryPoint(key: PartitionKey, offset: Offset): Promise<void> {
     const isBehind = this.#behind.has(this.#recoveryPointsFile)
     if (isBehind || this.recoveryPoint(key) > offset) await this.#save(this.#recoveryPointsFile)
   }
 
-  /** Durably forgets the offsets of a deleted log: a new log under the same key begins at 0. */
+  /** Durably removes a deleted log from all checkpoints, so that a new log under the same key starts at 0. */
   async forget(key: PartitionKey): Promise<void> {
     await this.#saveWhen(this.#recoveryPoints.delete(key), this.#recoveryPointsFile)
     await this.#saveWhen(this.#highWatermarks.delete(key), this.#highWatermarksFile)
@@ -186,7 +185,7 @@ export class DirectoryFiles {
     if (isChanged || this.#behind.has(checkpoint)) await this.#save(checkpoint)
   }
 
-  /** When it fails, say on a full disk, the old start stays, in memory too. */
+  /** On failure, such as a full disk, the old log start offset stays, also in memory. */
   async #saveLogStart(key: PartitionKey, startOffset: Offset): Promise<void> {
     const before = this.#logStarts.get(key)
     this.#logStarts.set(key, startOffset)
@@ -205,8 +204,8 @@ export class DirectoryFiles {
   }
 
   /**
-   * Without a new checkpoint recovery would later begin at the wrong place, so a failed write fails the directory (STO-21). Only
-   * a lack of space does not: the old file stays, and is still right for a log that has only grown. The caller gets the error.
+   * A failed write fails the directory, because recovery would later start at the wrong offset (STO-21). Lack of space or
+   * descriptors only throws: the old file stays, and is still valid for a log that has only grown.
    */
   async #save(checkpoint: OffsetCheckpoint): Promise<void> {
     const { failure } = this.#options
@@ -228,7 +227,7 @@ export class DirectoryFiles {
       const { brokerEpoch } = content.data
       if (isCount(brokerEpoch)) return brokerEpoch
     }
-    // Without an epoch the start counts as unclean, which is safe.
+    // Without an epoch the previous shutdown counts as unclean, which is safe.
     this.#options.log.warn('broker-epoch-damaged', { path: file.path })
     return null
   }

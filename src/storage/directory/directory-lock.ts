@@ -1,14 +1,13 @@
-// Only one process may use a data directory. Node has no flock, so the lock is a file that names its holder:
+// Only one process may use a data directory. Node has no flock, so the lock is a file that names its owner:
 //
 //   {"id":"...","bootId":"...","pid":4711,"startTime":"8234234","directory":"/var/lib/vltava"}
 //
-// The lock appears together with its content, as a link to a finished file, so only one of several starting processes gets it. To
-// take over the lock of a dead process, a process creates `lock.after-<id of that lock>`, which only one can, and renames it to
-// `lock`. If it dies before the rename, the next process finds that file and takes over from it in the same way. Before the
-// rename a process checks that `lock` is still the one it began with; a process that was slower than a whole takeover begins
-// again.
+// The lock is created atomically with its content, as a hard link to a complete claim file, so only one process gets it. To take
+// over the lock of a dead process, a process creates `lock.after-<id of that lock>`, which only one can, and renames it to
+// `lock`. If it dies before the rename, the next process takes over from that file in the same way. Before the rename a process
+// checks that `lock` is unchanged; if another takeover finished meanwhile, it starts again.
 //
-// Only processes on the same machine and in the same pid namespace can be seen. Two containers or machines that share a volume
+// Only processes on the same machine and in the same pid namespace are detected. Two containers or machines that share a volume
 // are not protected from each other.
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -28,9 +27,9 @@ interface DirectoryLockOptions {
 }
 
 interface Holder extends ProcessIdentity {
-  /** Names this lock and no other. */
+  /** Random; unique to one acquisition of the lock. */
   readonly id: string
-  /** The absolute path of the directory for the holder; null in a lock of 0.1.0. */
+  /** The absolute path of the directory as its owner sees it; null in a lock written by release 0.1.0. */
   readonly directory: string | null
 }
 
@@ -48,10 +47,7 @@ export class DirectoryLock {
     this.#path = joinPath(options.directory, 'lock')
   }
 
-  /**
-   * Takes the lock of an existing directory.
-   * @throws VltavaError INVALID_REQUEST when a running process holds it.
-   */
+  /** Locks an existing directory. @throws VltavaError INVALID_REQUEST if a running process holds the lock. */
   static async acquire(options: DirectoryLockOptions): Promise<DirectoryLock> {
     const lock = new DirectoryLock(options)
     const claim = joinPath(options.directory, lock.#claimName)
@@ -64,12 +60,10 @@ export class DirectoryLock {
     return lock
   }
 
-  /** Names this use of the directory and no other. */
   get id(): string {
     return this.#holder.id
   }
 
-  /** Gives the lock back. */
   async release(): Promise<void> {
     const holder = await this.#read(this.#path)
     if (holder?.id === this.#holder.id) await this.#options.fileSystem.remove(this.#path)
@@ -84,14 +78,14 @@ export class DirectoryLock {
     const handle = await fileSystem.open(path, 'create')
     try {
       await writeFully(handle, [cpu.encodeUtf8(`${JSON.stringify(this.#holder)}\n`)], 0)
-      // A lock must not be empty after power loss.
+      // Fsync, so that the lock file is not empty after power loss.
       await handle.sync()
     } finally {
       await handle.close()
     }
   }
 
-  /** @returns false when the lock changed hands meanwhile: the caller tries again. */
+  /** @returns false if the lock changed owner meanwhile; the caller then retries. */
   async #take(claim: string): Promise<boolean> {
     const { fileSystem, process } = this.#options
     const gone: Holder[] = []
@@ -128,7 +122,6 @@ export class DirectoryLock {
     return `${this.#path}.after-${holder.id}`
   }
 
-  /** @returns null without a file. */
   async #read(path: string): Promise<Holder | null> {
     const { fileSystem, cpu } = this.#options
     const bytes = await readSmallFile(fileSystem, path)
@@ -161,21 +154,20 @@ export class DirectoryLock {
   }
 
   /**
-   * Whether this directory is a copy of the holder's directory, which still exists with its lock. If both were one directory
-   * under two names, the claim file would be there too. Unlike a comparison of inodes this works through every mount.
+   * Whether this directory is a copy of the lock owner's directory, which still exists with its lock. If both paths led to one
+   * directory, our claim file would be there too. Unlike comparing inodes, this works through any mount.
    */
   async #isCopyOf(original: string, holder: Holder): Promise<boolean> {
     try {
       if (await this.#options.fileSystem.exists(joinPath(original, this.#claimName))) return false
       return (await this.#read(joinPath(original, 'lock')))?.id === holder.id
     } catch {
-      // In doubt the directory counts as in use.
+      // If in doubt, report the directory as in use.
       return false
     }
   }
 }
 
-/** @returns null when the text is not the content of a lock. */
 export function parseHolder(text: string): Holder | null {
   let content: unknown
   try {
@@ -192,12 +184,12 @@ export function parseHolder(text: string): Holder | null {
 
 const LOCK_NAME = 'lock'
 
-/** Whether a name is that of the lock or of a file used to take it. */
+/** Whether a file is the lock or one of the temporary files used to acquire it. */
 export function isLockName(name: string): boolean {
   return name === LOCK_NAME || /^lock\.(after-)?[A-Za-z0-9_-]+(\.tmp)?$/.test(name)
 }
 
-/** @returns the pid of the running process that holds the lock of a data directory; null without one. */
+/** @returns the pid of the running process that holds the lock, or null. */
 export async function readLock(
   ports: {
     readonly fileSystem: FileSystem

@@ -1,5 +1,5 @@
-// The identity of a data directory (Kafka: meta.properties). A broker refuses the directory of another node or cluster, because
-// it would mix two logs up (STO-23).
+// The identity of a data directory (Kafka: meta.properties). A broker rejects the directory of another node or cluster, because
+// it would mix up their logs (STO-23).
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -7,7 +7,7 @@ import type { ClusterId, DirectoryId, NodeId } from '../../model/ids.ts'
 import { METADATA_VERSION } from '../../model/metadata-forms.ts'
 import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
 
-/** The version of everything in a data directory. Version 2 added `metadataVersion`. */
+/** The format version of the data directory. Version 2 added `metadataVersion`. */
 export const DIRECTORY_FORMAT_VERSION = 2
 const WITHOUT_METADATA_VERSION = 1
 
@@ -15,18 +15,16 @@ export interface DirectoryMeta {
   /** null until the node has joined a cluster. */
   readonly clusterId: ClusterId | null
   readonly nodeId: NodeId
-  /** Made with the directory; reveals an empty or exchanged disk. */
+  /** Random, generated with the directory; detects a wiped or swapped disk. */
   readonly directoryId: DirectoryId
-  /**
-   * The oldest metadata version that a node must read to go on here (model/metadata-forms.ts). Earlier releases refuse to start.
-   */
+  /** The metadata version that a release must support to start on this directory (model/metadata-forms.ts). */
   readonly metadataVersion: number
 }
 
 /**
- * Reads the identity of a directory, or null when it has none yet.
- * @throws VltavaError UNSUPPORTED_VERSION when a later release wrote it, INVALID_CONFIG when it is another node's,
- *   STORAGE_ERROR when the file is damaged.
+ * @returns null if the file does not exist.
+ * @throws VltavaError UNSUPPORTED_VERSION if a newer release wrote it, INVALID_CONFIG if it belongs to another node,
+ * STORAGE_ERROR if it is corrupt.
  */
 export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<DirectoryMeta | null> {
   const content = await file.read()
@@ -66,7 +64,6 @@ export async function writeMeta(file: AtomicFile, meta: DirectoryMeta): Promise<
   else await file.write(meta)
 }
 
-/** @param problem such as 'missing'. */
 export function unreadableMeta(file: AtomicFile, problem: string): VltavaError {
   return new VltavaError(
     'STORAGE_ERROR',

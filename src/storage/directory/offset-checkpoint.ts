@@ -1,5 +1,5 @@
-// One file with an offset for each log of a data directory, such as the recovery points. One file for each log would cost an
-// atomic replace each, and a disk does only 1,400 to 3,900 of them a second.
+// One file with an offset for each log of a data directory, such as the recovery points (Kafka: OffsetCheckpointFile). A file per
+// log would cost one atomic replace each, and a disk manages only 1,400 to 3,900 of those per second.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -22,7 +22,7 @@ export class OffsetCheckpoint {
   }
 
   /**
-   * @returns an empty map when the file is absent or damaged: recovery then scans the logs.
+   * @returns an empty map if the file is absent or corrupt.
    * @throws VltavaError UNSUPPORTED_VERSION
    */
   async load(log: Log): Promise<Map<string, Offset>> {
@@ -41,12 +41,12 @@ export class OffsetCheckpoint {
     return offsets ?? new Map()
   }
 
-  /** Whether the file was damaged when it was loaded, so that its content is unknown. */
+  /** Whether the file was corrupt when it was loaded, so that its content is unknown. */
   get wasDamaged(): boolean {
     return this.#isDamaged
   }
 
-  /** Saves the offsets of the moment at which the write begins. Calls during a write share the next one. */
+  /** Saves the offsets as of the start of the write. Calls during a write share the next one. */
   save(): Promise<void> {
     this.#waiting ??= deferred()
     const { promise } = this.#waiting

@@ -1,4 +1,4 @@
-// The directories topics/<topic id>/<partition>. Files and directories with other names stay untouched.
+// Manages the directories topics/<topic id>/<partition>. Entries with other names are never touched.
 import { assert } from '../../base/assert.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Log } from '../../base/log.ts'
@@ -10,16 +10,15 @@ import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files
 const TOPIC_ID = /^[A-Za-z0-9_-]{22}$/
 const PARTITION = /^(0|[1-9]\d{0,9})$/
 /**
- * The directory of a deleted partition, `<partition>.<due>-<random>.deleted`. Its files go at the due time, in milliseconds since
- * 1970. Release 0.1.0 writes no due time: then they go at the next start.
+ * The directory name of a deleted partition: `<partition>.<dueMs>-<random>.deleted`. Release 0.1.0 wrote no due time; such
+ * directories are removed at the next startup.
  */
 const DELETED = /^(\d+)\.(?:(\d+)-)?[A-Za-z0-9_-]+\.deleted$/
 
-/** The files of a deleted partition. */
 export interface DeletedPartition {
   readonly partition: TopicPartition
   readonly path: string
-  /** Milliseconds since 1970: when the files go. */
+  /** When the directory is to be removed, in Unix milliseconds. */
   readonly dueMs: number
 }
 
@@ -33,7 +32,7 @@ export function isPartitionName(name: string): boolean {
 
 interface TopicDirectoriesOptions {
   readonly fileSystem: FileSystem
-  /** The directory `topics`. */
+  /** The `topics` directory. */
   readonly path: string
   readonly random: Random
   readonly log: Log
@@ -50,7 +49,7 @@ export class TopicDirectories {
     return joinPath(this.#topicPath(topicId), String(partition))
   }
 
-  /** Finds the partitions, and the files of deleted ones. */
+  /** Lists the partition directories, both live and marked as deleted. */
   async scan(): Promise<{
     readonly partitions: readonly TopicPartition[]
     readonly deleted: readonly DeletedPartition[]
@@ -58,7 +57,7 @@ export class TopicDirectories {
     const { fileSystem, path, log } = this.#options
     const partitions: TopicPartition[] = []
     const deleted: DeletedPartition[] = []
-    // Names that a killed process made may not be durable yet, and later appends rely on them.
+    // Directories created by a killed process may not be durable yet, and later appends rely on them.
     await makeDurableDirectory(fileSystem, path)
     await fileSystem.syncDirectory(path)
     for (const topic of await fileSystem.list(path)) {
@@ -83,17 +82,14 @@ export class TopicDirectories {
     return { partitions, deleted }
   }
 
-  /**
-   * Makes the directory of a partition, durably. Syncs existing names too, because an earlier attempt may have failed before its
-   * sync.
-   */
+  /** Creates a partition directory durably. Fsyncs even if it exists: an earlier attempt may have failed before its fsync. */
   async make(partition: TopicPartition): Promise<void> {
     const { fileSystem } = this.#options
     await makeDurableDirectory(fileSystem, this.#topicPath(partition.topicId))
     await makeDurableDirectory(fileSystem, this.pathOf(partition))
   }
 
-  /** Marks the directory of a partition as deleted, durably. @returns null without a directory. @throws with nothing changed. */
+  /** Durably renames a partition directory to `.deleted`; on error nothing changes. @returns null if it does not exist. */
   async setDeleted(partition: TopicPartition, dueMs: number): Promise<DeletedPartition | null> {
     const { fileSystem, random } = this.#options
     const path = this.pathOf(partition)
@@ -115,7 +111,7 @@ export class TopicDirectories {
     return { partition, path: deletedPath, dueMs }
   }
 
-  /** Removes the files of a deleted partition, and the directory of its topic with the last one. */
+  /** Removes a deleted partition's directory, and the topic directory if that is then empty. */
   async removeDeleted({ partition, path }: DeletedPartition): Promise<void> {
     await removeTree(this.#options.fileSystem, path)
     await this.#removeIfEmpty(this.#topicPath(partition.topicId))

@@ -10,9 +10,9 @@ import { directoryOf, type FileSystem } from './file-system.ts'
 
 type AtomicFileContent =
   | { readonly status: 'absent' }
-  /** `data` passed the checksum; the reader checks its shape. */
+  /** `data` passed the checksum; the caller validates its shape. */
   | { readonly status: 'ok'; readonly data: unknown }
-  /** A later release wrote the file; it must not be replaced. */
+  /** A newer release wrote the file; it must not be overwritten. */
   | { readonly status: 'newer'; readonly version: number }
   | { readonly status: 'damaged'; readonly reason: string }
 
@@ -20,7 +20,7 @@ interface AtomicFileOptions {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly path: string
-  /** The kind of content, which reveals a file under a wrong name. */
+  /** The kind of content; detects a file stored under the wrong name. */
   readonly format: string
   /** The version this release writes, and the newest it reads; 1 or more. */
   readonly version: number
@@ -53,9 +53,9 @@ export class AtomicFile {
   }
 
   /**
-   * Replaces the content, durably when it resolves. After an error the file holds the old or the new content.
+   * Replaces the content durably. After an error the file holds either the old or the new content.
    * @param data a JSON value.
-   * @param version an older one when earlier releases can read this content too.
+   * @param version pass an older version if earlier releases can read this content too.
    */
   async write(data: unknown, version = this.#version): Promise<void> {
     const temporary = `${this.path}.tmp`
@@ -63,18 +63,18 @@ export class AtomicFile {
     const handle = await this.#fileSystem.open(temporary, 'create')
     try {
       await writeFully(handle, [content], 0)
-      // A temporary file that a crash left may be longer.
+      // A temporary file left by a crash may be longer.
       await handle.truncate(content.length)
       await handle.sync()
       await this.#fileSystem.rename(temporary, this.path)
-      // Before the close: the pool can use this descriptor for the directory when no other is left.
+      // Sync before closing: the pool can reuse this descriptor for the directory if no other is left.
       await this.#fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
       await handle.close()
     }
   }
 
-  /** Removes the file durably. Without a file it still makes an earlier removal durable. */
+  /** Removes the file durably. If it is already gone, this still makes the earlier removal durable. */
   async remove(): Promise<void> {
     await removeIfPresent(this.#fileSystem, this.path)
     await this.#fileSystem.syncDirectory(directoryOf(this.path))

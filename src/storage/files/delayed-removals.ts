@@ -1,16 +1,16 @@
-// Removes deleted files after `file.delete.delay.ms`; until then they stay on disk under another name. So reads that have just
-// begun still find them, and an operator can undo a mistake. A full disk ends the delay, and the next start removes leftovers.
+// Unlinks renamed `.deleted` files after `file.delete.delay.ms`, so that reads in flight can finish and an operator can undo a
+// mistake. A full disk cancels the delay, and startup removes any leftovers.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { TIMER_DELAY_MAX_MS } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 
-/** The pause before a failed removal is tried again. */
+/** The backoff before a failed removal is retried. */
 const RETRY_MS = 60_000
 
 interface Removal {
-  /** For the log. */
+  /** Used in log events. */
   readonly path: string
-  /** Removes the files; does nothing when they are gone already. */
+  /** Removes the files. Must be idempotent. */
   readonly run: () => Promise<void>
 }
 
@@ -23,7 +23,6 @@ interface Pending {
 interface DelayedRemovalsOptions {
   readonly clock: Clock
   readonly log: Log
-  /** Whether the disk is too full to wait. */
   readonly isDiskFull: () => boolean
 }
 
@@ -41,19 +40,18 @@ export class DelayedRemovals {
     this.#isDiskFull = options.isDiskFull
   }
 
-  /** Whether a removal with this delay begins at once. */
+  /** Whether a removal with this delay would start immediately. */
   isDue(delayMs: number): boolean {
     return delayMs <= 0 || this.#isDiskFull()
   }
 
-  /** @param delayMs 0: the removal begins at once. */
   add(removal: Removal, delayMs: number): void {
     if (this.#isClosed) return
     if (this.isDue(delayMs)) this.#start(removal)
     else this.#startLater(removal, delayMs)
   }
 
-  /** Begins all waiting removals, because the disk has become full. */
+  /** Starts all pending removals now. Called when the disk is full. */
   hurry(): void {
     if (this.#pending.size > 0) this.#log.warn('removals-hurried', { count: this.#pending.size })
     for (const { removal, timer } of this.#pending) {
@@ -69,7 +67,7 @@ export class DelayedRemovals {
     this.#wait(pending)
   }
 
-  /** Begins no more removals and resolves when none runs. The next start does the waiting ones. */
+  /** Cancels pending removals, which the next startup redoes, and waits for running ones. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const { timer } of this.#pending) timer?.cancel()
@@ -77,7 +75,7 @@ export class DelayedRemovals {
     await Promise.all(this.#running)
   }
 
-  /** Sets timers until the time has come: a delay may exceed the longest timer. */
+  /** Re-arms the timer until the removal is due: the delay may exceed the maximum timer delay. */
   #wait(pending: Pending): void {
     const leftMs = pending.dueMs - this.#clock.monotonicMs()
     pending.timer = this.#clock.setTimer(Math.min(leftMs, TIMER_DELAY_MAX_MS), () => {
@@ -95,7 +93,7 @@ export class DelayedRemovals {
       .run()
       .catch((error: unknown) => {
         this.#log.warn('removal-failed', { path: removal.path, error })
-        // Even on a full disk not at once, or it would fail again and again.
+        // Back off even on a full disk, or the retries would spin.
         if (!this.#isClosed) this.#startLater(removal, RETRY_MS)
       })
       .finally(() => this.#running.delete(running))

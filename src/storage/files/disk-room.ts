@@ -1,5 +1,5 @@
-// Refuses records before the disk of a data directory is full. The rest of the space is needed to free some: leader epochs,
-// checkpoints and the log of the controller must still be written, and retention and deletion go on (STO-16).
+// Rejects appends before the disk is completely full. The remaining space is needed to free more: leader epochs, checkpoints and
+// the metadata log must stay writable so that retention and deletion can run (STO-16).
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -7,13 +7,13 @@ import { type DiskSpace, type FileSystem, isNotFound, isOutOfSpace } from './fil
 import type { StorageFailure } from './storage-failure.ts'
 
 export interface DiskRoomSettings {
-  /** `log.disk.usage.warn.percent`: used space at which a warning is logged. 1 to 100, default 85. */
+  /** `log.disk.usage.warn.percent`: disk usage at which a warning is logged. 1 to 100, default 85. */
   readonly warnPercent: number
-  /** `log.disk.usage.max.percent`: used space at which records are refused. 1 to 100, default 95; 100 is no limit. */
+  /** `log.disk.usage.max.percent`: disk usage at which appends are rejected. 1 to 100, default 95; 100 is no limit. */
   readonly maxPercent: number
   /** `log.disk.reserve.bytes`: on a large disk this much free space is enough, whatever the percentage. Default 10 GiB. */
   readonly reserveBytes: number
-  /** Milliseconds between two checks of the disk. 1 or more, default 1,000. */
+  /** 1 or more, default 1,000. */
   readonly checkIntervalMs: number
 }
 
@@ -24,11 +24,11 @@ export const DISK_ROOM_SETTINGS_DEFAULT: DiskRoomSettings = {
   checkIntervalMs: 1_000,
 }
 
-/** A log asks it before each append. */
+/** Admission control for appends, by free disk space. */
 export interface RecordRoom {
-  /** Counts the bytes as used. @throws VltavaError DISK_FULL, definite and retriable, when the disk is too full for records. */
+  /** Counts the bytes as used. @throws VltavaError DISK_FULL (definite, retriable) if the disk is too full. */
   reserve(bytes: number): void
-  /** To be called with the error of a failed write; only a lack of space has an effect. */
+  /** Reports a failed write. Only ENOSPC and EDQUOT have an effect. */
   writeFailed(thrown: unknown): void
 }
 
@@ -40,28 +40,28 @@ interface DiskRoomOptions {
   readonly path: string
   readonly clock: Clock
   readonly log: Log
-  /** Trips when the directory is gone: writes to its open files would be acknowledged and lost. */
+  /** Tripped if the directory is removed: writes to its open files would be acknowledged and then lost. */
   readonly failure: StorageFailure
   readonly settings: DiskRoomSettings
-  /** Called when the disk has become too full to take records. */
+  /** Called when the disk becomes too full for appends. */
   readonly onFull?: () => void
 }
 
 type Level = 'low' | 'high' | 'full'
 
-/** On a large disk the warning comes when this many reserves are free: the ratio of the default percentages. */
+/** On a large disk, warn when free space falls below this multiple of the reserve (the ratio of the default percentages). */
 const WARN_RESERVES = 3
-/** A level ends only when this share of the disk more is free, or this share of the reserve. */
+/** Extra free space needed to leave a level: the smaller of these fractions of the disk and of the reserve. */
 const HYSTERESIS = { disk: 1 / 100, reserve: 1 / 4 } as const
-/** After a write found no space although the disk has some, as under a quota, records are refused for this many checks. */
+/** After an out-of-space write error, appends are rejected for this many check intervals: a quota can hide behind free space. */
 const CHECKS_BLOCKED = 5
 
 export class DiskRoom implements RecordRoom {
   readonly #options: DiskRoomOptions
   #level: Level = 'low'
-  /** The result of the last check; null before it and when the file system does not tell. */
+  /** The result of the last check; null before the first one, or if it failed. */
   #space: DiskSpace | null = null
-  /** Bytes of records taken since then. */
+  /** Bytes reserved for appends since the last check. */
   #takenBytes = 0
   #blockedUntilMs = Number.NEGATIVE_INFINITY
   #isUnknown = false
@@ -73,7 +73,7 @@ export class DiskRoom implements RecordRoom {
     this.#options = options
   }
 
-  /** Checks the disk now, and then at intervals until `stop`. */
+  /** Checks the disk now, then periodically until `stop`. */
   async start(): Promise<void> {
     await this.#check()
   }
@@ -87,12 +87,12 @@ export class DiskRoom implements RecordRoom {
     return this.#space
   }
 
-  /** Whether the disk has passed the mark for a warning. */
+  /** Whether disk usage is above the warning threshold. */
   get isScarce(): boolean {
     return this.#level !== 'low'
   }
 
-  /** Why records are refused, as a sentence for operators and clients; null while they are taken. */
+  /** The message that explains why appends are rejected; null while they are accepted. */
   get refusal(): string | null {
     return this.#level === 'full' ? this.#sentence() : null
   }
@@ -100,7 +100,7 @@ export class DiskRoom implements RecordRoom {
   reserve(bytes: number): void {
     const takenBytes = this.#takenBytes + bytes
     const space = this.#space
-    // Between two checks the disk counts as filled by the records taken since.
+    // Between checks, estimate the free space from the bytes reserved since the last one.
     const isUsedUp =
       space !== null && space.availableBytes - takenBytes < this.#fullBelowBytes(space.totalBytes)
     if (isUsedUp && this.#level !== 'full') this.#checkSoon()
@@ -121,7 +121,7 @@ export class DiskRoom implements RecordRoom {
     this.#check().catch((error: unknown) => this.#options.failure.trip(error))
   }
 
-  /** Handles errors of the file system, so it rejects only for a bug. */
+  /** Handles file system errors, so it rejects only on a bug. */
   async #check(): Promise<void> {
     const { fileSystem, path, clock, settings } = this.#options
     if (this.#isStopped) return
@@ -130,7 +130,7 @@ export class DiskRoom implements RecordRoom {
     const takenBefore = this.#takenBytes
     try {
       this.#space = await fileSystem.space(path)
-      // The new figures may not include the records taken during the check.
+      // The new measurement may not include the bytes reserved during the check.
       this.#takenBytes -= takenBefore
       this.#isUnknown = false
       this.#enter(this.#levelOf(this.#space))
@@ -153,7 +153,7 @@ export class DiskRoom implements RecordRoom {
       )
       return
     }
-    // Without figures only a failed write shows that the disk is full.
+    // Without a measurement, only a failed write can reveal a full disk.
     this.#space = null
     this.#enter(this.#isBlocked() ? 'full' : 'low')
     if (this.#isUnknown) return
@@ -187,7 +187,7 @@ export class DiskRoom implements RecordRoom {
     return Math.min(totalBytes * HYSTERESIS.disk, this.#options.settings.reserveBytes * HYSTERESIS.reserve)
   }
 
-  /** Logs each change of the level once. */
+  /** Changes the usage level, and logs each transition once. */
   #enter(level: Level): void {
     const before = this.#level
     if (level === before) return

@@ -1,4 +1,4 @@
-// Helpers over the file system port: loops over short reads and writes, and the directory syncs that make new names durable.
+// FileSystem helpers: loops over short reads and writes, and the directory fsyncs that make new entries durable.
 import {
   directoryOf,
   type FileHandle,
@@ -8,16 +8,13 @@ import {
   type ReadableFile,
 } from './file-system.ts'
 
-/** A file took no bytes and gave no reason; writing on would loop for ever. */
+/** A write returned 0 bytes without an error; retrying would loop forever. */
 class NothingWrittenError extends Error {
   override readonly name = 'NothingWrittenError'
   readonly code = 'EIO'
 }
 
-/**
- * Reads until the target is full or the file ends.
- * @returns the number of bytes read; fewer than the target holds only at the end of the file.
- */
+/** Reads until `target` is full or the file ends. @returns the number of bytes read. */
 export async function readFully(handle: ReadableFile, target: Uint8Array, position: number): Promise<number> {
   let filled = await handle.read(target, position)
   while (filled < target.length) {
@@ -28,7 +25,7 @@ export async function readFully(handle: ReadableFile, target: Uint8Array, positi
   return filled
 }
 
-/** Reads a range of bytes into a new buffer, which is shorter when the file ends before. */
+/** Reads a byte range into a new buffer. The result is shorter if the file ends early. */
 export async function readRange(
   handle: ReadableFile,
   range: { readonly position: number; readonly endPosition: number },
@@ -37,7 +34,7 @@ export async function readRange(
   return bytes.subarray(0, await readFully(handle, bytes, range.position))
 }
 
-/** Writes all parts one after another, however short the single writes are. */
+/** Writes all buffers in order, continuing after short writes. */
 export async function writeFully(
   handle: FileHandle,
   parts: readonly Uint8Array[],
@@ -69,7 +66,7 @@ function withoutFirst(parts: readonly Uint8Array[], bytes: number): Uint8Array[]
   return [parts[first]!.subarray(skip), ...parts.slice(first + 1)]
 }
 
-/** The whole content of a small file; null when the file does not exist. */
+/** Reads a whole file; null if it does not exist. */
 export async function readSmallFile(fileSystem: FileSystem, path: string): Promise<Uint8Array | null> {
   let handle: FileHandle
   try {
@@ -94,9 +91,9 @@ export async function removeIfPresent(fileSystem: FileSystem, path: string): Pro
   }
 }
 
-/** Makes a directory and the missing ones above it, durably. */
+/** Like `mkdir -p`, and fsyncs the parents so that the new directories are durable. */
 export async function makeDurableDirectory(fileSystem: FileSystem, path: string): Promise<void> {
-  // Even when it exists, its name may not be durable: a crash may have followed its making.
+  // Sync even if the directory exists: an earlier process may have crashed between mkdir and fsync.
   const made = [path]
   let parent = directoryOf(path)
   while (!(await fileSystem.exists(parent))) {
@@ -107,10 +104,7 @@ export async function makeDurableDirectory(fileSystem: FileSystem, path: string)
   for (const directory of made) await fileSystem.syncDirectory(directoryOf(directory))
 }
 
-/**
- * Makes the names of all parent directories durable, as far up as permissions reach: an earlier process may have died before it
- * could.
- */
+/** Fsyncs all ancestor directories, as far as permissions allow: an earlier process may have crashed before it could. */
 export async function syncAncestors(fileSystem: FileSystem, path: string): Promise<void> {
   for (let at = path; directoryOf(at) !== at; at = directoryOf(at)) {
     try {
@@ -123,7 +117,7 @@ export async function syncAncestors(fileSystem: FileSystem, path: string): Promi
   }
 }
 
-/** Removes a directory with everything in it; does nothing when it is absent. */
+/** Like `rm -rf`. */
 export async function removeTree(fileSystem: FileSystem, path: string): Promise<void> {
   try {
     for (const entry of await fileSystem.list(path)) {

@@ -1,12 +1,12 @@
-// The file system of a data directory. Every sync goes through its limiter, and a failed sync fails the whole directory.
+// Wraps the file system of a data directory: limits concurrent fsyncs, and fails the whole directory when one fails.
 import { assert } from '../../base/assert.ts'
 import { type FileHandle, type FileSystem, isOutOfDescriptors, type OpenMode } from './file-system.ts'
 import type { StorageFailure } from './storage-failure.ts'
 
 export interface GuardedFileHandle extends FileHandle {
   /**
-   * As `sync`, which may have to wait for its turn.
-   * @param onStart called when the fsync starts; it covers everything written by then.
+   * Like `sync`, which may be queued in the FlushLimiter.
+   * @param onStart called when the fsync really starts; it covers everything written by then.
    */
   syncInTurn(onStart: () => void): Promise<void>
 }
@@ -16,7 +16,7 @@ export interface GuardedFileSystem extends FileSystem {
 }
 
 export interface Guard {
-  /** Trips when a sync fails; no sync runs after that. */
+  /** Tripped when an fsync fails; no fsync runs after that. */
   readonly failure: StorageFailure
   readonly limiter: FlushLimiter
 }
@@ -28,7 +28,7 @@ export function guardFileSystem(fileSystem: FileSystem, guard: Guard): GuardedFi
       try {
         await sync()
       } catch (error) {
-        // A directory that could not be opened can be synced later.
+        // EMFILE and ENFILE mean that the directory fsync never started, so it can be retried.
         if (!isOutOfDescriptors(error)) guard.failure.trip(error)
         throw error
       }
@@ -69,8 +69,8 @@ function guardHandle(
 }
 
 /**
- * Limits the fsyncs of one data directory that run at once, first come first served. Each occupies a thread of the libuv pool,
- * for seconds when a disk stalls; reads, DNS and compression need the other threads (STO-18).
+ * A FIFO semaphore for the fsyncs of one data directory. Each fsync occupies a libuv pool thread, for seconds if the disk stalls;
+ * reads, DNS and compression need the other threads (STO-18).
  */
 export class FlushLimiter {
   readonly #runningMax: number
@@ -83,14 +83,13 @@ export class FlushLimiter {
     this.#runningMax = runningMax
   }
 
-  /** Runs the flush in its turn and passes on its outcome. */
   async run(flush: () => Promise<void>): Promise<void> {
     if (this.#running < this.#runningMax) this.#running++
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))
     try {
       await flush()
     } finally {
-      // The next one takes over this place, so no newer call can overtake it.
+      // Hand the permit directly to the next waiter, so that no newer call can overtake it.
       const next = this.#waiting.shift()
       if (next === undefined) this.#running--
       else next()

@@ -1,5 +1,6 @@
-// The file system port in memory, with the durability of a disk: power loss takes unsynced bytes and names, or a part of them.
-// Tests can delay every operation, cut it short or make it fail, and limit the space.
+// An in-memory FileSystem with the durability of a disk: power loss drops some or all unsynced bytes and directory entries. Tests
+// can delay or fail any operation, shorten writes and limit the space. The synchronous test helpers (`peek`, `flip`, `plant` and
+// so on) bypass `onOperation` and are not counted as operations.
 import type { Random } from '../../base/random.ts'
 import type { DirectoryEntry, DiskSpace, FileHandle, FileSystem, OpenMode } from './file-system.ts'
 import { directoryOf } from './file-system.ts'
@@ -10,7 +11,7 @@ export type FileOperationKind = keyof FileHandle | keyof FileSystem
 export interface FileOperation {
   readonly kind: FileOperationKind
   readonly path: string
-  /** Counts the operations of this file system from 1. */
+  /** Numbers the operations from 1. */
   readonly sequence: number
 }
 
@@ -19,23 +20,23 @@ export type Fault = Error | { readonly writeBytes: number } | undefined
 
 export interface MemoryFileSystemOptions {
   /**
-   * Called before each operation takes effect. A returned promise holds the operation until it resolves (one that never
-   * does is a process that stopped there).
+   * Called before each operation takes effect. A returned promise delays the operation; one that never resolves simulates a crash
+   * at this point.
    */
   readonly onOperation?: (operation: FileOperation) => Fault | Promise<Fault>
 }
 
-/** Decides which unsynced changes survive power loss. Without a member all of its kind are lost. */
+/** Decides which unsynced changes survive power loss. If a method is omitted, all changes of that kind are lost. */
 export interface PowerLoss {
   sector?(path: string, index: number): SectorOutcome
   size?(path: string, durableBytes: number, writtenBytes: number): number
-  /** The number of changed names in a directory that survive, the earliest first. */
+  /** How many of the unsynced changes to a directory survive, oldest first. */
   names?(path: string, changes: number): number
-  /** Needed where sectors turn to garbage. */
+  /** Required if `sector` can return 'garbage'. */
   readonly random?: Random
 }
 
-/** A random power loss, within the assumptions of the port. */
+/** A random power loss, within the assumptions of file-system.ts. */
 export function randomPowerLoss(random: Random): PowerLoss {
   return {
     random,
@@ -55,12 +56,12 @@ export function posixError(code: string, path: string): Error {
 }
 
 type Node = MemoryFile | MemoryDirectory
-/** Names set or, with null, removed together. */
+/** Directory entries that change atomically; null removes an entry. */
 type NameChange = readonly (readonly [name: string, node: Node | null])[]
 
 class MemoryDirectory {
   readonly names = new Map<string, Node>()
-  /** The names after power loss, and the changes that are not among them yet. */
+  /** The entries that survive power loss; `unsynced` has the later changes. */
   readonly durable = new Map<string, Node>()
   readonly unsynced: { readonly stamp: number; readonly change: NameChange }[] = []
   stamp = 0
@@ -84,7 +85,7 @@ function applyChange(names: Map<string, Node>, change: NameChange): void {
   }
 }
 
-/** The reported size of a disk without a capacity. */
+/** The reported size of a disk whose `capacityBytes` is null. */
 const UNLIMITED_BYTES = 2 ** 46
 
 /** Files are kept in memory as a whole; tests with positions beyond 2^32 need real disks. */
@@ -97,14 +98,13 @@ export class MemoryFileSystem implements FileSystem {
   #operations = 0
   #halted = false
   /**
-   * The size of this disk in bytes; null, the default, is no limit. Every file and directory takes a sector, and a file also the
-   * sectors of its bytes, until its last name is removed and its last handle is closed. May be lowered below the used space, as
-   * when another process fills the disk.
+   * The disk size; null is unlimited. Each file and directory takes one sector, plus the sectors of a file's content, until it is
+   * unlinked and closed. May be set below the used space, to simulate another process filling the disk.
    */
   capacityBytes: number | null = null
   /**
-   * The number of descriptors; null, the default, is no limit. An open file takes one, and listing or syncing a directory takes
-   * one for a moment. May be lowered below the used number, as when another process takes them.
+   * The descriptor limit; null is unlimited. An open file takes one, and listing or syncing a directory takes one briefly. May be
+   * set below the number in use.
    */
   descriptorsMax: number | null = null
   #openDescriptors = 0
@@ -113,51 +113,43 @@ export class MemoryFileSystem implements FileSystem {
     this.#onOperation = options.onOperation
   }
 
-  /** Operations begun so far. */
+  /** The number of operations started so far. */
   get operations(): number {
     return this.#operations
   }
 
-  /** The paths of open files, once for each handle. */
   get openDescriptors(): number {
     return this.#openDescriptors
   }
 
-  /** For checks: the present names in a directory; none without the directory. Counts as no operation. */
+  /** The current entries of a directory; empty if it does not exist. */
   peekNames(path: string): readonly string[] {
     const node = this.#find(path)
     return node instanceof MemoryDirectory ? [...node.names.keys()].sort() : []
   }
 
-  /**
-   * For checks: the bytes of a file as they were written, without flipped bits; null without the file. Valid until the next
-   * write. Counts as no operation.
-   */
+  /** The content of a file as written, without injected bit flips; null if it does not exist. Valid until the next write. */
   peek(path: string): Uint8Array | null {
     const node = this.#find(path)
     return node instanceof MemoryFile ? node.writtenView : null
   }
 
   /**
-   * The disk flips bits in a byte of a file. Counts as no operation.
-   * @param mask the bits to flip, 1 to 255.
-   * @returns false, with nothing changed, when the byte does not exist or is not synced.
+   * Injects corruption: XORs one byte with `mask` (1 to 255).
+   * @returns false, with nothing changed, if the byte does not exist or is not synced.
    */
   flip(path: string, position: number, mask: number): boolean {
     const node = this.#find(path)
     return node instanceof MemoryFile && node.flip(position, mask)
   }
 
-  /**
-   * For checks: whether a range of a file would survive power loss unchanged. Counts as no operation.
-   * @param range `end` exclusive.
-   */
+  /** Whether a byte range (`end` exclusive) would survive power loss unchanged. */
   isDurable(path: string, range: { readonly start: number; readonly end: number }): boolean {
     const node = this.#find(path)
     return node instanceof MemoryFile && node.isDurable(range)
   }
 
-  /** For checks: the files in a directory with flipped bits. Counts as no operation. */
+  /** The files in a directory that have injected bit flips. */
   flippedNames(path: string): readonly string[] {
     const node = this.#find(path)
     if (!(node instanceof MemoryDirectory)) return []
@@ -166,15 +158,13 @@ export class MemoryFileSystem implements FileSystem {
       .map(([name]) => name)
   }
 
-  /** For checks: the positions of flipped bits in a file. Counts as no operation. */
+  /** The byte positions in a file that have injected bit flips. */
   flippedPositions(path: string): readonly number[] {
     const node = this.#find(path)
     return node instanceof MemoryFile ? node.flippedPositions : []
   }
 
-  /**
-   * Puts a file here from outside, durably, with its parent directories; replaces a file of that name. Counts as no operation.
-   */
+  /** Creates or replaces a file durably, including its parent directories. */
   plant(path: string, bytes: Uint8Array): void {
     const names = namesOf(path)
     let directory = this.#root
@@ -192,17 +182,17 @@ export class MemoryFileSystem implements FileSystem {
     directory.durable.set(names.at(-1)!, file)
   }
 
-  /** Ends the process of this file system: no operation takes effect any more, and no promise settles. */
+  /** Simulates the death of the process: no further operation takes effect or settles. */
   halt(): void {
     this.#halted = true
   }
 
-  /** Halts this file system. @returns the disk as the next process finds it after a kill, which loses nothing. */
+  /** Halts this file system. @returns the disk after a process kill, which loses no writes. */
   afterKill(options: MemoryFileSystemOptions = {}): MemoryFileSystem {
     return this.#successor(options, copyTree(this.#root, new Map()))
   }
 
-  /** Halts this file system. @returns the disk after power loss. May be called again, for another outcome. */
+  /** Halts this file system. @returns the disk after power loss. May be called again for another outcome. */
   afterPowerLoss(loss: PowerLoss = {}, options: MemoryFileSystemOptions = {}): MemoryFileSystem {
     return this.#successor(options, loseTree(this.#root, { loss, path: '', done: new Map() }))
   }
@@ -318,7 +308,7 @@ export class MemoryFileSystem implements FileSystem {
     return { totalBytes, availableBytes: Math.max(0, totalBytes - this.#usedBytes()) }
   }
 
-  /** For handles: the number of bytes that still fit into the file at this position. */
+  /** The number of bytes that can be written to the file at this position before the disk is full. */
   roomAt(file: MemoryFile, position: number): number {
     if (this.capacityBytes === null) return Number.POSITIVE_INFINITY
     const freeBytes = Math.max(0, this.capacityBytes - this.#usedBytes())
@@ -344,12 +334,12 @@ export class MemoryFileSystem implements FileSystem {
     return bytes
   }
 
-  /** Counts an operation, lets the fault hook act and never returns once this file system is halted. */
+  /** Counts an operation and runs the fault hook. Never returns once this file system is halted. */
   async gate(kind: FileOperationKind, path: string): Promise<Fault> {
     if (this.#halted) await never()
     const fault = await this.#onOperation?.({ kind, path, sequence: ++this.#operations })
     if (this.#halted) await never()
-    // A failed sync has an effect too.
+    // `sync` throws by itself, after it has simulated the loss of the dirty sectors.
     if (fault instanceof Error && kind !== 'sync') throw fault
     return fault
   }
@@ -405,7 +395,7 @@ class MemoryFileHandle implements FileHandle {
     return this.#file.read(target, position)
   }
 
-  /** Copies the bytes when it completes, not when it is called, which reveals callers that change them meanwhile. */
+  /** Copies the bytes on completion, not on call, which exposes callers that modify their buffers too early. */
   async write(parts: readonly Uint8Array[], position: number): Promise<number> {
     const fault = await this.#gate('write')
     if (!this.#writable) throw posixError('EBADF', this.#path)
@@ -512,7 +502,7 @@ function copyTree(directory: MemoryDirectory, done: Map<Node, Node>): MemoryDire
 interface Loss {
   readonly loss: PowerLoss
   readonly path: string
-  /** A file with two names stays one file. */
+  /** Already processed files, so that hard links stay one file. */
   readonly done: Map<MemoryFile, MemoryFile>
 }
 

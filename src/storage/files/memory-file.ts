@@ -1,18 +1,16 @@
-// One file of the in-memory file system: its present bytes, the bytes that survive power loss, and the unsynced 512-byte sectors
-// in which they differ.
+// One file of MemoryFileSystem: its current bytes, its durable bytes, and the dirty 512-byte sectors in which they differ.
 import { assert } from '../../base/assert.ts'
 
 export const SECTOR_BYTES = 512
 
-/** The result of power loss for an unsynced sector. Garbage is possible only where the file has grown. */
+/** What power loss does to an unsynced sector. Garbage is possible only where the file has grown. */
 export type SectorOutcome = 'lost' | 'kept' | 'garbage'
 
-/** Decides for each file which unsynced bytes survive power loss. */
+/** Decides which unsynced bytes of one file survive power loss. */
 export interface FilePowerLoss {
   sector(index: number): SectorOutcome
-  /** The size in bytes, one of the two or between them. */
+  /** The resulting file size, between the two arguments (inclusive). */
   size(durableBytes: number, writtenBytes: number): number
-  /** Fills the bytes of a sector that turned to garbage. */
   garbage(target: Uint8Array): void
 }
 
@@ -28,24 +26,24 @@ export class MemoryFile {
   #bytes = new Uint8Array(0)
   #sizeBytes = 0
   #durable = new Uint8Array(0)
-  /** Counts changes, so that overlapping syncs that complete in another order never bring back older bytes. */
+  /** Counts changes, so that overlapping syncs that complete out of order never restore older bytes. */
   #stamp = 0
   #durableStamp = 0
   readonly #dirty = new Map<number, number>()
   readonly #durableSectors = new Map<number, number>()
-  /** Flipped bits: by position, the byte as it was written and as it reads now. */
+  /** Injected bit flips by position: the byte as written, and as it reads now. */
   readonly #flips = new Map<number, { readonly written: number; readonly flipped: number }>()
 
   get sizeBytes(): number {
     return this.#sizeBytes
   }
 
-  /** The bytes as they read now; the next write may change them. */
+  /** A view of the current content; the next write may change it. */
   get view(): Uint8Array {
     return this.#bytes.subarray(0, this.#sizeBytes)
   }
 
-  /** The bytes as they were written, without the flipped bits. */
+  /** The content as written, without injected bit flips. */
   get writtenView(): Uint8Array {
     const flips = this.flippedPositions
     if (flips.length === 0) return this.view
@@ -54,16 +52,11 @@ export class MemoryFile {
     return bytes
   }
 
-  /** Whether the file has flipped bits. */
   get isFlipped(): boolean {
     return this.flippedPositions.length > 0
   }
 
-  /**
-   * The disk flips bits in a synced byte.
-   * @param mask the bits to flip, 1 to 255.
-   * @returns false, with nothing changed, when the byte does not exist or is not synced.
-   */
+  /** See `MemoryFileSystem.flip`. */
   flip(position: number, mask: number): boolean {
     const isSynced = position < this.#durable.length && !this.#dirty.has(Math.floor(position / SECTOR_BYTES))
     if (position >= this.#sizeBytes || !isSynced) return false
@@ -75,7 +68,6 @@ export class MemoryFile {
     return true
   }
 
-  /** The positions of the flipped bits. */
   get flippedPositions(): readonly number[] {
     return [...this.#flips.keys()].filter(
       (position) =>
@@ -83,7 +75,7 @@ export class MemoryFile {
     )
   }
 
-  /** Whether bytes would read after power loss as they do now. @param range `end` exclusive. */
+  /** Whether a byte range (`end` exclusive) would survive power loss unchanged. */
   isDurable({ start, end }: { readonly start: number; readonly end: number }): boolean {
     if (end > this.#durable.length || end > this.#sizeBytes) return false
     for (let i = start; i < end; i++) if (this.#bytes[i] !== this.#durable[i]) return false
@@ -99,7 +91,7 @@ export class MemoryFile {
   write(bytes: Uint8Array, position: number): void {
     const end = position + bytes.length
     this.#reserve(end)
-    // The gap that a write beyond the end leaves is new content as well.
+    // The gap left by a write beyond the end of the file is dirty too.
     this.#touch(Math.min(position, this.#sizeBytes), end)
     this.#bytes.set(bytes, position)
     this.#sizeBytes = Math.max(this.#sizeBytes, end)
@@ -142,14 +134,14 @@ export class MemoryFile {
     }
   }
 
-  /** A failed sync as Linux does it: the bytes stay readable and count as clean, but are never written out. */
+  /** Simulates a failed fsync on Linux: the bytes stay readable and are marked clean, but never reach the disk. */
   failSync(capture: SyncCapture): void {
     for (const [sector, { stamp }] of capture.sectors) {
       if (this.#dirty.get(sector) === stamp) this.#dirty.delete(sector)
     }
   }
 
-  /** The file as it stands, synced or not: what another process finds after this one was killed. */
+  /** A copy including unsynced bytes, as the next process would see the file after a kill. */
   copy(): MemoryFile {
     const file = new MemoryFile()
     file.#bytes = this.#bytes.slice(0, this.#sizeBytes)
@@ -175,7 +167,7 @@ export class MemoryFile {
       const target = bytes.subarray(start, start + SECTOR_BYTES)
       const outcome = loss.sector(sector)
       if (outcome === 'kept') target.set(this.#sectorBytes(sector).subarray(0, target.length))
-      // Synced bytes that were overwritten are the old or the new ones.
+      // Garbage affects only appended bytes; overwritten synced bytes keep their old or new value.
       if (outcome === 'garbage') loss.garbage(target.subarray(Math.max(0, this.#durable.length - start)))
     }
     const file = new MemoryFile()

@@ -1,5 +1,5 @@
-// The file system port over node:fs. It works on file descriptors with the callback calls: one promise a call, which
-// measured about 10 us less than the FileHandle objects of fs/promises.
+// FileSystem on node:fs. It uses raw descriptors and the callback API, which measured about 10 us faster per call than the
+// FileHandle of fs/promises.
 import { execFile } from 'node:child_process'
 import {
   access,
@@ -45,7 +45,7 @@ const OPEN_FLAGS: Readonly<Record<OpenMode, number>> = {
   create: constants.O_RDWR | constants.O_CREAT,
 }
 
-/** One call of read(2) or write(2) moves less than 2 GiB. */
+/** One read(2) or write(2) transfers less than 2 GiB. */
 const CALL_MAX_BYTES = 2 ** 30
 
 type BytesCallback = (error: Error | null, bytes: number) => void
@@ -72,13 +72,13 @@ class NodeFileHandle implements FileHandle {
     return new Promise((resolve, reject) => {
       const fd = this.#descriptor()
       const settled = settle(resolve, reject)
-      // libuv splits a vector above IOV_MAX itself and reports a short write where a later piece fails.
+      // libuv splits a vector above IOV_MAX itself, and reports a short write if a later part fails.
       if (parts.length === 1) write(fd, parts[0]!, 0, parts[0]!.length, position, settled)
       else writev(fd, parts, position, settled)
     })
   }
 
-  /** On macOS libuv makes this F_FULLFSYNC, which is what durable means there. */
+  /** On macOS libuv uses F_FULLFSYNC, which durability requires there. */
   async sync(): Promise<void> {
     await fdatasyncAsync(this.#descriptor())
   }
@@ -87,7 +87,7 @@ class NodeFileHandle implements FileHandle {
     await ftruncateAsync(this.#descriptor(), sizeBytes)
   }
 
-  /** The kernel has the size of an open file in memory: 2 us, where a thread of the pool would take 40 and more. */
+  /** Synchronous, because the kernel has the size in memory: 2 us, against 40 us or more through the thread pool. */
   async size(): Promise<number> {
     return fstatSync(this.#descriptor()).size
   }
@@ -98,24 +98,22 @@ class NodeFileHandle implements FileHandle {
     await closeAsync(fd)
   }
 
-  /** A closed handle must not use its old number: the kernel gives it to the next file that is opened. */
+  /** A closed handle must not use its old descriptor: the kernel reuses the number for the next file. */
   #descriptor(): number {
     if (this.#fd >= 0) return this.#fd
     throw Object.assign(new Error('EBADF: the file handle is closed'), { code: 'EBADF' })
   }
 }
 
-/** The disks of this machine. */
 export class NodeFileSystem implements FileSystem {
   readonly #blockSizes: BlockSizes
 
-  /** @param blockSizes default: as this machine tells them. */
   constructor(blockSizes = new BlockSizes(process.platform === 'linux' ? askStat : async () => null)) {
     this.#blockSizes = blockSizes
   }
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    // The files hold records and the keys of users. The group may read them, for backups (SEC-24).
+    // The files hold records and user credentials. Group read access is for backups (SEC-24).
     return new NodeFileHandle(await openAsync(path, OPEN_FLAGS[mode], 0o640))
   }
 
@@ -166,13 +164,13 @@ export class NodeFileSystem implements FileSystem {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    // Windows has no sync of a directory: NTFS journals its names in order by itself.
+    // Windows cannot fsync a directory; NTFS journals directory changes in order.
     if (process.platform === 'win32') return
     const fd = await openAsync(path, constants.O_RDONLY)
     try {
       await fsyncAsync(fd)
     } finally {
-      // Of a directory that was only read this touches no disk.
+      // Closing a read-only directory descriptor does no disk I/O.
       closeSync(fd)
     }
   }
@@ -186,40 +184,39 @@ export class NodeFileSystem implements FileSystem {
   }
 }
 
-/** How long a hanging disk may delay the first check. */
+/** How long a stalled disk may delay the first disk space check. */
 const STAT_TIMEOUT_MS = 5_000
 
 function askStat(path: string): Promise<number | null> {
   return new Promise((settle, reject) => {
-    // Absolute, so that no name is taken for an option.
+    // An absolute path cannot be mistaken for an option.
     const args = ['-f', '-c', '%S', absolute(path)]
     execFile('stat', args, { timeout: STAT_TIMEOUT_MS }, (error, stdout) => {
       const blockBytes = Number(stdout)
       if (error === null) settle(Number.isSafeInteger(blockBytes) && blockBytes > 0 ? blockBytes : null)
-      // The program is missing, or does not know these options.
+      // `stat` is not installed, or does not support these options.
       else if (error.code === 'ENOENT' || typeof error.code === 'number') settle(null)
       else reject(error)
     })
   })
 }
 
-/** The result of statfs(2), as Node gives it. */
 interface StatFsSizes {
   readonly bsize: number
   readonly frsize?: number
 }
 
-/** @returns the block size; null where this machine cannot tell. @throws where it may be able to tell later. */
+/** @returns the block size; null if this machine cannot report it. @throws if a retry may succeed. */
 type AskBlockSize = (path: string) => Promise<number | null>
 
 /**
- * The block size in which a file system counts its space: `frsize`. `bsize` is the size it prefers for transfers; where the two
- * differ (Docker Desktop: 4 KiB and 1 MiB) a full disk would seem to have 256 times its space. Only new releases of Node tell
- * `frsize`; on the others the `stat` of GNU and BusyBox does. Outside Linux both sizes are equal.
+ * Finds `frsize`, the unit of the block counts of statfs(2). `bsize` is only the preferred transfer size; where the two differ
+ * (Docker Desktop: 4 KiB and 1 MiB) the disk would seem 256 times too large. Only recent Node releases report `frsize`; otherwise
+ * the `stat` command of GNU or BusyBox does. Outside Linux the two are equal.
  */
 export class BlockSizes {
   readonly #ask: AskBlockSize
-  /** By path; each path is asked for once. */
+  /** Cached by path. */
   readonly #known = new Map<string, number | null>()
 
   constructor(ask: AskBlockSize) {
@@ -232,7 +229,7 @@ export class BlockSizes {
       try {
         this.#known.set(path, await this.#ask(path))
       } catch {
-        // No process could be started, say for want of memory or descriptors: the next look asks again.
+        // `stat` could not be spawned, perhaps for lack of memory or descriptors. The next check retries.
         return bsize
       }
     }

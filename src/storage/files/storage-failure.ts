@@ -1,11 +1,10 @@
-// The state "failed" of a data directory, which all its parts share. One failed fsync fails the directory for good: it is unknown
+// The failed state of a data directory, shared by all its logs. One failed fsync fails the directory permanently: it is unknown
 // which bytes reached the disk, and a successful retry proves nothing (STO-12).
 
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { fileErrorCodeOf, isPassing } from './file-system.ts'
 
-/** Trips once, for good. */
 export class StorageFailure {
   readonly #listeners = new Set<(error: unknown) => void>()
   #cause: { readonly error: unknown } | null = null
@@ -14,7 +13,7 @@ export class StorageFailure {
     return this.#cause !== null
   }
 
-  /** The first call tells every listener; later ones change nothing. */
+  /** Marks the directory as failed. Only the first call notifies the listeners. */
   trip(error: unknown): void {
     if (this.#cause !== null) return
     this.#cause = { error }
@@ -22,13 +21,13 @@ export class StorageFailure {
     this.#listeners.clear()
   }
 
-  /** @returns a function that ends the subscription. */
+  /** @returns a function that unsubscribes. */
   onTrip(listener: (error: unknown) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** The error for an operation that was under way: it may or may not have reached the disk. */
+  /** The error for an operation in flight, which may or may not have reached the disk. */
   indefiniteError(): VltavaError {
     return this.#errorOf({ definite: false })
   }
@@ -45,18 +44,18 @@ export class StorageFailure {
   }
 }
 
-/** Whether an error of a log or a directory means that disk space or descriptors ran out: the call can succeed later. */
+/** Like `isTransientError`, but also looks at the cause of a VltavaError. */
 export function isPassingFailure(thrown: unknown): boolean {
   return isPassing(thrown) || (thrown instanceof VltavaError && isPassing(thrown.cause))
 }
 
-/** Whether an operator can remove the cause while the node runs: space, descriptors or permissions. */
+/** Whether an operator can fix the cause without a restart: disk space, descriptors or permissions. */
 export function isMendable(thrown: unknown): boolean {
   const code = fileErrorCodeOf(thrown instanceof VltavaError ? thrown.cause : thrown)
   return isPassingFailure(thrown) || code === 'EACCES' || code === 'EPERM'
 }
 
-/** Turns an error of the file system into STORAGE_ERROR. Other errors stay as they are. */
+/** Wraps a file system error in STORAGE_ERROR. Other errors are returned unchanged. */
 export function storageError(thrown: unknown): unknown {
   if (thrown instanceof VltavaError || fileErrorCodeOf(thrown) === undefined) return thrown
   const message = isError(thrown) ? thrown.message : String(thrown)

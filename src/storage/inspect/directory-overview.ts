@@ -1,5 +1,4 @@
-// Summarises a data directory or the directory of one log from its small files and the names and sizes of its segments. Reads no
-// batches, so it is quick.
+// Summarises a data directory or one log directory from its state files and segment sizes, without reading batches.
 import type { Cpu } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
@@ -12,20 +11,20 @@ import { isSmallFile, offsetsOf, readSmallFileOf, type SmallFile } from './small
 interface SegmentOverview {
   readonly baseOffset: Offset
   readonly sizeBytes: number
-  /** null without an index file. */
+  /** null if the index file is missing. */
   readonly offsetEntries: number | null
   readonly timeEntries: number | null
 }
 
 export interface LogOverview {
   readonly directory: string
-  /** null for a copy outside a data directory. */
+  /** The partition key; null for a log copied out of its data directory. */
   readonly key: string | null
   readonly segments: readonly SegmentOverview[]
   /** null when unknown. */
   readonly recoveryPoint: Offset | null
   readonly highWatermark: Offset | null
-  /** The small files beside the segments. */
+  /** The state files in the log directory, such as `leader-epochs`. */
   readonly smallFiles: readonly NamedFile[]
 }
 
@@ -37,7 +36,7 @@ interface NamedFile {
 export interface DirectoryOverview {
   readonly path: string
   readonly isDataDirectory: boolean
-  /** The small files of the data directory; none for a single log. */
+  /** The top-level state files of the data directory; empty for a single log. */
   readonly smallFiles: readonly NamedFile[]
   readonly logs: readonly LogOverview[]
   readonly foreign: readonly string[]
@@ -48,7 +47,7 @@ interface Ports {
   readonly cpu: Cpu
 }
 
-/** @throws VltavaError INVALID_ARGUMENT when the path is neither; errors of the file system. */
+/** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
 export async function overviewOf(ports: Ports, path: string): Promise<DirectoryOverview> {
   const { dataPath, isWhole, logs, foreign } = await shapeOf(ports.fileSystem, path)
   const offsets = async (name: string): Promise<ReadonlyMap<string, Offset>> =>
@@ -97,7 +96,7 @@ async function segmentsOf({ fileSystem }: Ports, directory: string): Promise<rea
   return segments
 }
 
-/** The last entry is the checksum. */
+/** The last entry of a time index file is its checksum, and is not counted. */
 function timeEntriesIn(sizeBytes: number | null): number | null {
   const entries = entriesIn(sizeBytes, TIME_INDEX_ENTRY_BYTES)
   return entries === null ? null : Math.max(0, entries - 1)
@@ -107,7 +106,7 @@ function entriesIn(sizeBytes: number | null, entryBytes: number): number | null 
   return sizeBytes === null ? null : Math.floor(sizeBytes / entryBytes)
 }
 
-/** @returns null without a file: a running broker may have removed it. */
+/** @returns null if the file is missing: a running broker may have removed it. */
 async function sizeOf(fileSystem: FileSystem, path: string): Promise<number | null> {
   try {
     const handle = await fileSystem.open(path, 'read')

@@ -1,4 +1,4 @@
-// Finds out whether a path is a whole data directory or the directory of one log, perhaps inside a data directory.
+// Determines whether a path is a data directory or the directory of one log, and lists its logs.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
 import { isLockName } from '../directory/directory-lock.ts'
@@ -11,7 +11,7 @@ export const METADATA_KEY: PartitionKey = 'metadata/0'
 
 export interface LogPlace {
   readonly directory: string
-  /** null for a copy outside a data directory: its partition is unknown. */
+  /** null for a log copied out of its data directory, whose partition is unknown. */
   readonly key: PartitionKey | null
 }
 
@@ -21,11 +21,11 @@ export interface DirectoryShape {
   /** Whether the path is the data directory itself. */
   readonly isWhole: boolean
   readonly logs: readonly LogPlace[]
-  /** Paths that Vltava does not know, at the top and below topics. */
+  /** Unrecognised paths, at the top level and under `topics`. */
   readonly foreign: readonly string[]
 }
 
-/** @throws VltavaError INVALID_ARGUMENT when the path is neither; errors of the file system. */
+/** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
 export async function shapeOf(fileSystem: FileSystem, path: string): Promise<DirectoryShape> {
   const entries = await fileSystem.list(path)
   const names = new Set(entries.map(({ name }) => name))

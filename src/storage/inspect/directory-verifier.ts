@@ -1,5 +1,4 @@
-// Verifies a data directory, or the directory of one log. This room reads files for the commands `log verify` and `log dump`, and
-// changes nothing.
+// Implements `log verify`: checks a data directory or the directory of one log, without changing anything.
 import type { Cpu } from '../../base/cpu.ts'
 import type { Process } from '../../base/process.ts'
 import { readLock } from '../directory/directory-lock.ts'
@@ -15,17 +14,17 @@ import { offsetsOf, readSmallFileOf, type SmallFile } from './small-files.ts'
 interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
-  /** Tells whether the holder of the lock is running. */
+  /** Used to check whether the owner of the directory lock is running. */
   readonly process: Pick<Process, 'isRunning'>
   /** A data directory, or the directory of one log. */
   readonly path: string
-  /** Stops the check between two batches. */
+  /** Aborts the verification between two batches. */
   readonly signal: AbortSignal
   readonly onFinding?: (finding: Finding) => void
   readonly progress?: VerifyProgress
 }
 
-/** Counts up while the check runs. */
+/** Counters that are updated while the verification runs. */
 export interface VerifyProgress {
   logs: number
   segments: number
@@ -36,17 +35,17 @@ export interface VerifyProgress {
 
 export interface VerifyReport {
   readonly path: string
-  /** The pid of the process that uses the directory; null without one. */
+  /** The pid of the process that holds the directory lock, or null. */
   readonly inUseBy: number | null
   readonly checked: Readonly<VerifyProgress>
   readonly counts: FindingCounts
-  /** The first ones, up to FINDINGS_MAX. */
+  /** The first FINDINGS_MAX findings. */
   readonly findings: readonly Finding[]
 }
 
 /**
- * Verifies all logs and small files of a directory.
- * @throws VltavaError INVALID_ARGUMENT when the path is no such directory; errors of the file system.
+ * Verifies all logs and state files.
+ * @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory.
  */
 export async function verifyDirectory(options: VerifyDirectoryOptions): Promise<VerifyReport> {
   const fileSystem = readOnlyFileSystem(options.fileSystem)
@@ -86,7 +85,7 @@ class DirectoryCheck {
 
   async run(): Promise<VerifyReport> {
     const { dataPath, isWhole, logs, foreign } = this.#shape
-    // The checkpoints first: a log in use grows beyond them, but never falls below them.
+    // Read the checkpoints before the logs: a live log grows beyond them, but never falls below them.
     const recoveryPoints = offsetsOf(await this.#readDataFile('recovery-points'))
     const highWatermarks = offsetsOf(await this.#readDataFile('high-watermarks'))
     if (isWhole && dataPath !== null) await this.#checkDataFiles(dataPath, recoveryPoints)
@@ -139,7 +138,6 @@ class DirectoryCheck {
     }
   }
 
-  /** The small files beside the segments of a log. */
   async #checkSmallFilesOf({ directory, key }: LogPlace, verified: VerifiedLog): Promise<void> {
     await this.#checkSmallFile(directory, 'compaction')
     await this.#checkSmallFile(directory, 'damaged-ranges')

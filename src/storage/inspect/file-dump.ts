@@ -1,4 +1,4 @@
-// Shows the content of a file or directory of Vltava, item by item. The broker may be running.
+// Implements `log dump`: yields the content of a file or directory item by item. The broker may be running.
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -18,9 +18,9 @@ interface DumpOptions {
   readonly cpu: Cpu
   /** A file or directory, absolute. */
   readonly path: string
-  /** Whether to show each record too. */
+  /** Whether to yield the records of each batch too. */
   readonly records: boolean
-  /** Leaves out batches, records and entries before this offset. */
+  /** Skips batches, records and index entries below this offset. */
   readonly fromOffset: Offset
 }
 
@@ -32,7 +32,7 @@ export type DumpItem =
       readonly isCrcRight: boolean
     }
   | { readonly type: 'record'; readonly record: RecordView }
-  /** Records that cannot be shown. */
+  /** Records that could not be decoded. */
   | { readonly type: 'unshown'; readonly count: number; readonly reason: string }
   | { readonly type: 'garbage'; readonly position: number; readonly bytes: number; readonly reason: string }
   | { readonly type: 'offset-entry'; readonly entry: OffsetEntry }
@@ -41,7 +41,7 @@ export type DumpItem =
   | { readonly type: 'lock'; readonly text: string }
   | { readonly type: 'directory'; readonly overview: DirectoryOverview }
 
-/** @throws VltavaError INVALID_ARGUMENT when Vltava has no file of this name; errors of the file system. */
+/** @throws VltavaError INVALID_ARGUMENT if the file name is not recognised; file system errors. */
 export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
   const ports = { fileSystem: readOnlyFileSystem(options.fileSystem), cpu: options.cpu }
   const { path, fromOffset } = options
@@ -83,7 +83,6 @@ function unknownName(path: string): VltavaError {
   )
 }
 
-/** A file cannot be listed. */
 async function isDirectory(fileSystem: FileSystem, path: string): Promise<boolean> {
   try {
     await fileSystem.list(path)
@@ -139,10 +138,7 @@ function* recordItems({ cpu, fromOffset }: DumpOptions, found: FoundBatch): Gene
   }
 }
 
-/**
- * The position of the last index entry at or below an offset, if a batch with its offset begins there; else the start of the
- * file.
- */
+/** Where to start dumping: at the last index entry at or below `fromOffset` if that entry is correct, else at 0. */
 async function startPosition(
   { fileSystem, cpu, path, fromOffset }: DumpOptions,
   segment: { readonly handle: FileHandle; readonly baseOffset: Offset },

@@ -1,27 +1,27 @@
-// The findings of a check of files: what is wrong, where, and what to do.
+// The problems that `log verify` reports.
 import type { Offset } from '../../model/ids.ts'
 
 /**
- * `damage`: records that may have been acknowledged are lost or wrong, or the node does not start. `warning`: an error that the
- * node repairs by itself. `note`: worth knowing, no error.
+ * `damage`: possibly acknowledged records are lost or corrupt, or the node cannot start. `warning`: an error that the node
+ * repairs by itself. `note`: informational.
  */
 export type Severity = 'damage' | 'warning' | 'note'
 
 export interface Finding {
   readonly severity: Severity
   readonly path: string
-  /** Bytes from the start of the file; null when it concerns the whole file. */
+  /** The byte position; null if the finding concerns the whole file. */
   readonly position: number | null
-  /** The first affected offset; null without one. */
+  /** The first affected offset, if any. */
   readonly offset: Offset | null
   readonly what: string
-  /** The remedy for an operator; null for notes. */
+  /** What the operator should do; null for severity `note`. */
   readonly advice: string | null
 }
 
 export type FindingCounts = Readonly<Record<Severity, number>>
 
-/** Further findings are only counted: a disk full of garbage must not fill the memory. */
+/** Further findings are only counted, so that a disk full of garbage cannot exhaust memory. */
 const FINDINGS_MAX = 10_000
 
 export class FindingList {
@@ -29,7 +29,6 @@ export class FindingList {
   readonly #counts = { damage: 0, warning: 0, note: 0 }
   readonly #onFinding: (finding: Finding) => void
 
-  /** @param onFinding called at once for each kept finding. */
   constructor(onFinding: (finding: Finding) => void = () => {}) {
     this.#onFinding = onFinding
   }

@@ -1,5 +1,5 @@
-// Compares the two index files of a segment with the batches of its log. Both can be rebuilt, so their errors cost time and no
-// records. Reports only the first error of each file.
+// Checks the offset index and time index of a segment against its batches, and reports the first error of each. Both can be
+// rebuilt, so their errors lose no records.
 import { viewOf } from '../../base/bytes.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ScannedBatch } from '../segment/batch-scan.ts'
@@ -22,7 +22,7 @@ export interface IndexProblem {
   readonly what: string
 }
 
-/** All whole entries in an offset index file, right or wrong. */
+/** Parses all complete entries of an offset index file, without validating them. */
 export function offsetEntriesOf(bytes: Uint8Array, baseOffset: Offset): OffsetEntry[] {
   const view = viewOf(bytes)
   const entries: OffsetEntry[] = []
@@ -32,7 +32,7 @@ export function offsetEntriesOf(bytes: Uint8Array, baseOffset: Offset): OffsetEn
   return entries
 }
 
-/** All whole entries in a time index file, right or wrong, without the checksum. */
+/** Parses all complete entries of a time index file except the checksum, without validating them. */
 export function timeEntriesOf(bytes: Uint8Array, baseOffset: Offset): TimeEntry[] {
   const view = viewOf(bytes)
   const entries: TimeEntry[] = []
@@ -44,7 +44,7 @@ export function timeEntriesOf(bytes: Uint8Array, baseOffset: Offset): TimeEntry[
   return entries
 }
 
-/** Takes the batches of a segment in their order. */
+/** Call `addBatch` for each batch of the segment in order, then `finish`. */
 export class OffsetIndexCheck {
   readonly #entries: readonly OffsetEntry[]
   readonly #partBytes: number
@@ -66,7 +66,6 @@ export class OffsetIndexCheck {
     this.#next++
   }
 
-  /** @returns the first problem; null without one. */
   finish(): IndexProblem | null {
     const entry = this.#entries[this.#next]
     if (entry !== undefined) this.#refuse(`no batch begins at its position ${entry.position}`)
@@ -82,7 +81,7 @@ export class OffsetIndexCheck {
   }
 }
 
-/** Takes the batches of a segment in their order. */
+/** Call `addBatch` for each batch of the segment in order, then `finish`. */
 export class TimeIndexCheck {
   readonly #entries: readonly TimeEntry[]
   readonly #partBytes: number
@@ -102,7 +101,6 @@ export class TimeIndexCheck {
     this.#maxTimestampMs = Math.max(this.#maxTimestampMs, batch.maxTimestampMs)
   }
 
-  /** @returns the first problem; null without one. */
   finish(endOffset: Offset): IndexProblem | null {
     this.#passTo(endOffset)
     const entry = this.#entries[this.#next]
@@ -118,7 +116,7 @@ export class TimeIndexCheck {
     return this.#problem
   }
 
-  /** Checks the entries up to an offset, once all batches below it were taken. */
+  /** Checks the entries up to `offset`. All batches below it must have been added. */
   #passTo(offset: Offset): void {
     for (;;) {
       const entry = this.#entries[this.#next]

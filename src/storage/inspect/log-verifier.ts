@@ -10,9 +10,8 @@ import type { FindingList } from './findings.ts'
 import { type CheckedSegment, type EpochRun, RESTORE_ADVICE, verifySegment } from './segment-check.ts'
 import { isSmallFile, readSmallFileOf } from './small-files.ts'
 
-/** The parts that the checks of one run share. */
+/** Shared by all checks of one `log verify` run. */
 export interface VerifyContext {
-  /** A read-only one. */
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly findings: FindingList
@@ -24,7 +23,7 @@ export interface VerifyContext {
 
 interface LogToVerify {
   readonly directory: string
-  /** Everything below was flushed; 0 when nothing is known. */
+  /** All records below this offset were flushed; 0 if unknown. */
   readonly recoveryPoint: Offset
   /** null when unknown. */
   readonly highWatermark: Offset | null
@@ -37,7 +36,7 @@ export interface VerifiedLog {
   readonly lastEpoch: number
 }
 
-/** @throws errors of the file system, except for files that are removed meanwhile or cannot be read. */
+/** @throws file system errors, except ENOENT and EIO on a segment, which become findings. */
 export async function verifyLog(context: VerifyContext, log: LogToVerify): Promise<VerifiedLog> {
   return new LogCheck(context, log).run()
 }
@@ -72,7 +71,7 @@ class LogCheck {
       endOffset = checked.endOffset
       leaderEpoch = checked.leaderEpoch
     }
-    // A running broker may have begun an epoch since the first read. Its file has an epoch before the log has batches of it.
+    // Re-read the epochs if a broker is running: it may have started an epoch since, and writes the file before the batches.
     this.#checkEpochs(this.#context.isInUse ? await this.#readEpochs() : stored, runs, endOffset)
     this.#checkMarks(baseOffsets.length, endOffset)
     return {
@@ -106,7 +105,7 @@ class LogCheck {
     if (what !== null) this.#note(name, what)
   }
 
-  /** @returns null when the file belongs there. */
+  /** Explains a file that is not a segment's log file. @returns null if the file is expected. */
   #meaningOf(
     name: string,
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
@@ -155,7 +154,7 @@ class LogCheck {
     }
   }
 
-  /** @returns null when the file is missing or damaged. */
+  /** @returns null if the file is missing or corrupt. */
   async #readEpochs(): Promise<EpochHistory | null> {
     const { directory } = this.#log
     const file = await readSmallFileOf(this.#context, { directory, name: 'leader-epochs' })
@@ -163,7 +162,7 @@ class LogCheck {
     return entries === null ? null : new EpochHistory(entries)
   }
 
-  /** Compares the epochs with those of the batches. */
+  /** Compares the `leader-epochs` file with the epochs in the batches. */
   #checkEpochs(stored: EpochHistory | null, runs: readonly EpochRun[], endOffset: Offset): void {
     if (stored === null) return
     const first = stored.entries[0]
@@ -171,7 +170,7 @@ class LogCheck {
       for (const offset of [run.startOffset, run.lastOffset]) {
         const epoch = stored.epochAt(offset)
         if (epoch === run.epoch) continue
-        // Below the log start epochs are forgotten, but none was later.
+        // The file omits epochs below the log start offset, but they cannot be newer than its first entry.
         if (epoch === -1 && run.epoch <= (first?.epoch ?? run.epoch)) continue
         const what = `the batches of the offsets ${run.startOffset} to ${run.lastOffset} have the leader epoch ${run.epoch}, but leader-epochs says ${epoch} at offset ${offset}`
         this.#add({ path: run.path, position: run.position, offset, what })

@@ -1,4 +1,4 @@
-// A file system that cannot change anything, for commands on the directory of a broker that may be running.
+// Protects the directory of a possibly running broker from the inspection commands.
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
 
 class ReadOnlyError extends Error {
@@ -6,7 +6,7 @@ class ReadOnlyError extends Error {
   readonly code = 'EROFS'
 }
 
-/** Passes reads on, and refuses everything else with EROFS before it reaches the disk. */
+/** Forwards reads, and rejects every other call with EROFS. */
 export function readOnlyFileSystem(fileSystem: FileSystem): FileSystem {
   return {
     async open(path, mode) {

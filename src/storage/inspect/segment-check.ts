@@ -24,7 +24,7 @@ export interface EpochRun {
   readonly startOffset: Offset
   readonly path: string
   readonly position: number
-  /** The last offset of the run. */
+  /** Inclusive. */
   lastOffset: Offset
 }
 
@@ -36,11 +36,11 @@ interface SegmentCheckOptions {
   readonly baseOffset: Offset
   /** The base offset of the next segment; null for the active one, whose tail may be torn. */
   readonly nextBaseOffset: Offset | null
-  /** Everything below was flushed. */
+  /** All records below this offset were flushed. */
   readonly recoveryPoint: Offset
-  /** The leader epoch of the last batch before the segment; -1 without one. */
+  /** The leader epoch of the last batch before this segment; -1 if there is none. */
   readonly leaderEpoch: LeaderEpoch
-  /** The stored leader epochs; null when the file is missing or damaged. */
+  /** The stored leader epochs; null if the file is missing or corrupt. */
   readonly epochs: EpochView | null
   /** Whether a process uses the directory. */
   readonly isInUse: boolean
@@ -68,10 +68,10 @@ function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | n
   return null
 }
 
-/** Changes nothing, and goes on after damage. @throws errors of the file system. */
+/** Reports corruption as findings and continues after it. @throws file system errors. */
 export async function verifySegment(options: SegmentCheckOptions): Promise<CheckedSegment> {
   const { fileSystem, files, baseOffset } = options
-  // The indexes first: a running broker may add entries for batches beyond the end seen here.
+  // Read the indexes first: a running broker may add entries for batches beyond the file size read below.
   const offsetIndex = await readSmallFile(fileSystem, files.offsetIndex)
   const timeIndex = await readSmallFile(fileSystem, files.timeIndex)
   const handle = await fileSystem.open(files.log, 'read')
@@ -100,9 +100,9 @@ class SegmentCheck {
   readonly #input: SegmentInput
   readonly #runs: EpochRun[] = []
   #end: ScanPoint
-  /** After damage the indexes are not checked: entries that point to it would be reported twice. */
+  /** If set, index errors are not reported: entries that point into the corruption would be reported twice. */
   #isBroken = false
-  /** Whether garbage came before this batch: the gap in the offsets is reported already. */
+  /** Whether invalid bytes precede this batch, so that the offset gap is already reported. */
   #isBehindGarbage = false
 
   constructor(options: SegmentCheckOptions, input: SegmentInput) {
@@ -172,7 +172,7 @@ class SegmentCheck {
     onBatch(batch)
   }
 
-  /** Decides, as recovery does, whether the rest of the file is a torn tail, and reports that. */
+  /** Decides, as recovery does, whether the rest of the file is a torn tail, and if so reports it. */
   async #isTornFrom(problem: string): Promise<boolean> {
     const { nextBaseOffset, recoveryPoint, findings, files, isInUse } = this.#options
     const { handle, sizeBytes } = this.#input
@@ -232,7 +232,7 @@ class SegmentCheck {
     const { files, nextBaseOffset } = this.#options
     const { offsetIndex, timeIndex, sizeBytes } = this.#input
     if (offsetIndex === null || timeIndex === null) {
-      // The active segment has none before the first checkpoint.
+      // The active segment has no index files before the first checkpoint.
       if (nextBaseOffset === null || sizeBytes === 0) return
       if (offsetIndex === null) this.#addIndex(files.offsetIndex, null)
       if (timeIndex === null) this.#addIndex(files.timeIndex, null)

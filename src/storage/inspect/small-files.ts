@@ -1,4 +1,4 @@
-// Knows the small files of data directories and logs, and checks their content for the commands.
+// Reads and validates the JSON state files of data directories and logs, for `log dump` and `log verify`.
 import type { Cpu } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
@@ -14,9 +14,9 @@ import { decodeDamage } from '../upkeep/damaged-ranges.ts'
 interface SmallFileKind {
   readonly format: string
   readonly version: number
-  /** The cost of the damage, and the remedy. */
+  /** Advice for the operator if this file is corrupt. */
   readonly whenDamaged: string
-  /** Whether the node or a log refuses to start with a damaged file. */
+  /** Whether the node cannot start if this file is corrupt. */
   readonly isVital: boolean
   readonly isValid: (data: unknown) => boolean
 }
@@ -156,7 +156,7 @@ export function isSmallFile(name: string): boolean {
   return SMALL_FILES.has(name)
 }
 
-/** Reads a small file and checks its checksum and the shape of its content. */
+/** Reads a state file, and validates its checksum and schema. */
 export async function readSmallFileOf(
   { fileSystem, cpu }: { readonly fileSystem: FileSystem; readonly cpu: Cpu },
   place: { readonly directory: string; readonly name: string; readonly as?: string },
@@ -173,7 +173,7 @@ export async function readSmallFileOf(
   return content
 }
 
-/** The offsets of a checkpoint by the key of the log; none when it is absent or damaged. */
+/** The offsets in a checkpoint file by partition key; empty if the file is absent or corrupt. */
 export function offsetsOf(file: SmallFile): ReadonlyMap<string, Offset> {
   return new Map(file.status === 'ok' && isOffsets(file.data) ? file.data : [])
 }

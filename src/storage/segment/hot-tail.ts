@@ -1,17 +1,17 @@
-// Keeps the latest batches of each log in memory, so that followers and tailing consumers need no file read. All logs of a data
-// directory share one budget; the oldest part goes first, whichever log it belongs to. A large append stays in the buffer in which it
-// arrived. Small appends are copied into chunks, because the objects around a small batch take several times its size.
+// Caches the latest batches of each log, so that followers and tailing consumers need no file read. All logs of a data directory
+// share one budget, and the oldest entry of any log is evicted first. A large append stays in the buffer in which it arrived.
+// Small appends are copied into chunks, because the objects around a small batch take several times its size.
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 
-/** A view keeps its whole buffer in memory, so views of less than this share of their buffer are copied. */
+/** A view keeps its whole buffer alive, so views smaller than this fraction of their buffer are copied. */
 const SHARE_KEPT_MIN = 1 / 4
 /** Appends up to this size are copied into chunks. */
 const SMALL_APPEND_MAX_BYTES = 2 * 1024
-/** A read walks the batches of a chunk from its start, so chunks stay small. */
+/** A read scans a chunk from its start, so chunks stay small. */
 const CHUNK_MAX_BYTES = 16 * 1024
-/** The memory of a part besides its bytes: the part, its view, its ArrayBuffer with the native records of that, and list entries. */
+/** The memory of a cache entry besides its bytes: the object, its view, its ArrayBuffer, and list slots. */
 export const PART_OVERHEAD_BYTES = 512
 
 const NO_BYTES = new Uint8Array(0)
@@ -19,45 +19,45 @@ const NO_BYTES = new Uint8Array(0)
 /** The batches of one large append, or of consecutive small ones. */
 interface TailPart {
   readonly tail: HotTail
-  /** Empty once the part is dropped. */
+  /** Empty once the entry is evicted. */
   bytes: Uint8Array
-  /** Unused bytes of a chunk after `bytes`. Bytes that were used never change, since responses may still view them. */
+  /** Free bytes in the chunk after `bytes`. Used bytes never change, because responses may still reference them. */
   spareBytes: number
   readonly baseOffset: Offset
   /** Exclusive. */
   endOffset: Offset
-  /** Its neighbours among the parts of all logs, in the order of their creation. */
+  /** Links in the list of the entries of all logs, in creation order. */
   older: TailPart | null
   newer: TailPart | null
 }
 
-/** The whole batches that a read may return. */
+/** Selects the whole batches that a read may return. */
 export interface ReadRange {
   /** The first batch contains this offset. */
   readonly offset: Offset
-  /** Exclusive: no batch reaches beyond it. */
+  /** Exclusive: no returned batch extends beyond it. */
   readonly endOffset: Offset
   readonly maxBytes: number
   /** Whether the first batch may be larger than `maxBytes`. */
   readonly atLeastOneBatch: boolean
 }
 
-/** The memory that the hot tails of one data directory share. */
+/** The memory budget that the tail caches of one data directory share. */
 export class TailBudget {
   readonly limitBytes: number
-  /** A linked list, so that a part that its log drops leaves nothing behind. */
+  /** A linked list, so that any entry can be removed in constant time. */
   #oldest: TailPart | null = null
   #newest: TailPart | null = null
   #usedBytes = 0
-  /** The number of parts that view each buffer. */
+  /** The number of entries that reference each buffer. */
   readonly #views = new Map<ArrayBufferLike, number>()
 
-  /** @param maxBytes 0 keeps nothing. */
+  /** @param maxBytes 0 disables the cache. */
   constructor(maxBytes: number) {
     this.limitBytes = maxBytes
   }
 
-  /** The size of all buffers in memory, each counted once and as a whole, and the overhead of each part. */
+  /** The full size of each referenced buffer, counted once, plus the overhead of each entry. */
   get usedBytes(): number {
     return this.#usedBytes
   }
@@ -77,7 +77,7 @@ export class TailBudget {
     }
   }
 
-  /** To be called when the hot tail of a log drops a part. */
+  /** Called when a TailCache drops an entry. */
   release(part: TailPart): void {
     const { older, newer } = part
     if (older === null) this.#oldest = newer
@@ -85,7 +85,7 @@ export class TailBudget {
     if (newer === null) this.#newest = older
     else newer.older = older
     const { buffer } = part.bytes
-    // The list of its log keeps a dropped part for a while, which must not keep its buffer or other parts.
+    // The TailCache keeps a dropped entry in its array for a while, so release its references.
     part.bytes = NO_BYTES
     part.older = null
     part.newer = null
@@ -96,10 +96,10 @@ export class TailBudget {
   }
 }
 
-/** The latest batches of one log, without a gap. After a truncation inside a part they end before the log does. */
+/** The latest batches of one log, without gaps. After a truncation inside an entry they end before the log end offset. */
 export class HotTail {
   readonly #budget: TailBudget
-  /** In offset order; the parts before index `#first` are dropped. */
+  /** In offset order; entries before index `#first` have been evicted. */
   #parts: TailPart[] = []
   #first = 0
 
@@ -107,14 +107,14 @@ export class HotTail {
     this.#budget = budget
   }
 
-  /** Adds an append that was written. Its bytes must not change any more. */
+  /** Caches a written append. Its bytes must not change afterwards. */
   add(appended: {
     readonly bytes: Uint8Array
     readonly baseOffset: Offset
     readonly endOffset: Offset
   }): void {
     const { bytes, baseOffset, endOffset } = appended
-    // After a truncation inside a part, which dropped the whole part, the tail has a gap.
+    // A truncation inside an entry drops the whole entry, which would leave a gap here.
     const last = this.#parts.at(-1)
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)
     const previous = this.#parts.at(-1)
@@ -138,7 +138,7 @@ export class HotTail {
     this.#budget.add(part)
   }
 
-  /** @returns the batches of the range; null when the first one is not in memory. */
+  /** @returns the batches of the range; null on a cache miss. */
   read(range: ReadRange): Uint8Array[] | null {
     const first = this.#parts[this.#first]
     if (first === undefined || range.offset < first.baseOffset) return null
@@ -160,7 +160,7 @@ export class HotTail {
     return views
   }
 
-  /** Drops the parts that reach beyond an offset. */
+  /** Drops the entries that extend beyond `offset`. */
   truncate(offset: Offset): void {
     while (this.#parts.length > this.#first && this.#parts.at(-1)!.endOffset > offset) {
       this.#budget.release(this.#parts.pop()!)
@@ -170,7 +170,7 @@ export class HotTail {
     this.#first = 0
   }
 
-  /** Drops the parts that begin below an offset, after compaction has removed records there. */
+  /** Drops the entries that start below `offset`, after compaction has removed records there. */
   dropBelow(offset: Offset): void {
     for (let part = this.#parts[this.#first]; part !== undefined; part = this.#parts[this.#first]) {
       if (part.baseOffset >= offset) return
@@ -178,18 +178,18 @@ export class HotTail {
     }
   }
 
-  /** Drops the first part. The budget calls it too: its oldest part is always the first one of its log. */
+  /** Evicts the first entry. The budget's oldest entry is always the first one of its log. */
   dropFirst(part: TailPart): void {
     assert(this.#parts[this.#first] === part, 'the hot tail drops its parts in order')
     this.#budget.release(part)
     this.#first++
-    // Compacts the list when half of it is dropped, so each part moves once on average and an empty tail keeps nothing.
+    // Shrink the array once half of it is evicted, which keeps eviction amortized O(1) and an empty cache free.
     if (this.#first < this.#parts.length / 2) return
     this.#parts = this.#parts.slice(this.#first)
     this.#first = 0
   }
 
-  /** The index of the part that contains the offset. */
+  /** Binary search for the entry that contains the offset. */
   #indexOf(offset: Offset): number {
     let low = this.#first
     let high = this.#parts.length
@@ -224,7 +224,7 @@ function withoutLargeBuffer(bytes: Uint8Array): Uint8Array {
   return bytes.length < bytes.buffer.byteLength * SHARE_KEPT_MIN ? new Uint8Array(bytes) : bytes
 }
 
-/** Whether a view reaches the end of its part, so that the next part continues it. */
+/** Whether a view reaches the end of its entry, so that the next entry continues it. */
 function endsAt(part: TailPart, view: Uint8Array): boolean {
   return view.byteOffset + view.length === part.bytes.byteOffset + part.bytes.length
 }

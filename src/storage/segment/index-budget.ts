@@ -1,14 +1,14 @@
-// Limits the memory of the indexes of all open segments of a data directory. With small batches an index takes 20 bytes for every
-// 4 KiB of its segment: 5 MiB for a full one.
+// Limits the memory of the indexes of all open segments of a data directory. With small batches the indexes take 20 bytes per 4
+// KiB of segment: 5 MiB for a full one.
 //
-// Active segments get one half. Their indexes are the source of the index files and must stay complete, so a segment whose index is too
-// large is rolled early, as Kafka does at segment.index.bytes. Sealed segments get the other half, and their indexes are thinned out
-// in memory, which makes a read scan more of the file. Closing them instead would load a whole index again for every read.
+// Active segments get half of the budget. Their indexes are the source of the index files and must stay complete, so a segment
+// with too large an index is rolled early, as Kafka does at segment.index.bytes. Sealed segments get the other half; their
+// indexes are downsampled in memory, so reads scan more of the file. Closing them instead would reload a whole index per read.
 import type { OpenSegment } from './open-segment.ts'
 
-/** An active segment may always have this much, so that it grows to at least 4 MiB with the default index interval. */
+/** An active segment's indexes may always use this much: enough for 4 MiB of batches at the default index interval. */
 const ACTIVE_INDEX_MIN_BYTES = 32 * 1024
-/** Thinning stops here. */
+/** Indexes this small are not downsampled further. */
 const SEALED_INDEX_MIN_BYTES = 1024
 /** Segments from this size on load their indexes one at a time, since a load needs memory for the complete files. */
 const LARGE_SEGMENT_BYTES = 64 * 1024 * 1024
@@ -17,7 +17,7 @@ export class IndexBudget {
   readonly limitBytes: number
   readonly #active = new Set<OpenSegment>()
   readonly #sealed = new Set<OpenSegment>()
-  /** The active segments with large indexes, and the size of those at the last look. */
+  /** The active segments with indexes above ACTIVE_INDEX_MIN_BYTES, and their index bytes when last measured. */
   readonly #large = new Map<OpenSegment, number>()
   #largeBytes = 0
   #lastLoad: Promise<unknown> = Promise.resolve()
@@ -52,7 +52,7 @@ export class IndexBudget {
     this.#large.delete(segment)
   }
 
-  /** Whether an active segment must be rolled: the large indexes exceed their half, and this one exceeds its share of it. */
+  /** Whether an active segment must be rolled: the large indexes exceed half the budget, and this one exceeds its fair share. */
   isFull(segment: OpenSegment): boolean {
     const { indexBytes } = segment
     if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false
@@ -64,7 +64,7 @@ export class IndexBudget {
   load(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
     if (segment.sizeBytes < LARGE_SEGMENT_BYTES) return load()
     const loaded = this.#lastLoad.then(load)
-    // The caller gets the error.
+    // The caller handles the error; it must not fail the next load.
     this.#lastLoad = loaded.catch(() => {})
     return loaded
   }

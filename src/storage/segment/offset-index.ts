@@ -10,13 +10,13 @@ import type { Offset } from '../../model/ids.ts'
 
 export const OFFSET_INDEX_ENTRY_BYTES = 8
 
-/** The start of a batch. */
+/** The base offset of a batch and its byte position in the log file. */
 export interface OffsetPosition {
   readonly offset: Offset
   readonly position: number
 }
 
-/** Both fields are below 2^32, but an offset relative to its segment must stay below 2^31 (Kafka's int32). */
+/** An offset relative to its segment must fit Kafka's int32. */
 export const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
 
 const FIRST_CAPACITY = 16
@@ -32,7 +32,7 @@ export class OffsetIndex {
     this.#entries = new Uint32Array(2 * Math.max(capacity, FIRST_CAPACITY))
   }
 
-  /** Reads the entries of a file up to the first impossible one: they ascend in both fields and lie inside the log file. */
+  /** Parses an index file up to the first entry that does not ascend in both fields or lies beyond the log file. */
   static fromBytes(bytes: Uint8Array, segment: { baseOffset: Offset; sizeBytes: number }): OffsetIndex {
     const index = new OffsetIndex(segment.baseOffset, Math.floor(bytes.length / OFFSET_INDEX_ENTRY_BYTES))
     const view = viewOf(bytes)
@@ -60,7 +60,7 @@ export class OffsetIndex {
     return this.#entries.byteLength
   }
 
-  /** The last entry; the start of the segment without one. */
+  /** The last entry, or the start of the segment if the index is empty. */
   get last(): OffsetPosition {
     return this.#at(this.#count - 1)
   }
@@ -78,7 +78,7 @@ export class OffsetIndex {
     this.#count++
   }
 
-  /** The last entry at or below the offset; the start of the segment without one. */
+  /** The last entry at or below the offset, or the start of the segment if there is none. */
   floor(offset: Offset): OffsetPosition {
     return this.#at(this.#countBelow(offset + 1) - 1)
   }
@@ -88,7 +88,7 @@ export class OffsetIndex {
     this.#count = this.#countBelow(offset)
   }
 
-  /** An index with the last entry and every second one before it. */
+  /** A copy with every second entry, including the last. */
   thinned(): OffsetIndex {
     const index = new OffsetIndex(this.#baseOffset, Math.ceil(this.#count / 2))
     for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) {
@@ -98,7 +98,7 @@ export class OffsetIndex {
     return index
   }
 
-  /** The entries from an index on, in the format of the file. */
+  /** Serializes the entries from index `fromEntry` on. */
   toBytes(fromEntry: number): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * OFFSET_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)

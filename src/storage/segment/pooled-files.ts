@@ -1,9 +1,8 @@
-// Limits the open files of a data directory, whatever number of partitions it has. Users see files that stay open; an idle file
-// may lose its descriptor to another one, and its next call opens it again. PostgreSQL does the same with its "virtual file
-// descriptors".
+// Limits the open descriptors of a data directory, however many partitions it has. Callers see files that stay open, but an idle
+// file may lose its descriptor and is reopened on its next use, like PostgreSQL's virtual file descriptors.
 //
-// A file is synced before it loses its descriptor, because the kernel reports a failed write only to descriptors that were open
-// at that time (STO-12). So a file without a descriptor has nothing to sync.
+// A file is fsynced before it loses its descriptor, because the kernel reports a failed writeback only to descriptors that were
+// open at the time (STO-12). So a file without a descriptor has nothing to sync.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Log } from '../../base/log.ts'
 import { isOutOfDescriptors, type OpenMode } from '../files/file-system.ts'
@@ -11,9 +10,9 @@ import type { GuardedFileHandle, GuardedFileSystem } from '../files/guarded-file
 import { type Descriptors, type FileOwner, PooledFile } from './pooled-file.ts'
 
 export interface PooledFileSystem extends GuardedFileSystem {
-  /** @param owner needed for a file that can be renamed, removed or replaced before it is closed. */
+  /** @param owner required for a file that may be renamed, removed or replaced before it is closed. */
   open(path: string, mode: OpenMode, owner?: FileOwner): Promise<PooledFile>
-  /** Closes the files that were idle since the last call. */
+  /** Closes the descriptors that have been idle since the previous call. */
   closeUnused(): Promise<void>
 }
 
@@ -26,12 +25,12 @@ interface FilePoolOptions {
 
 export class FilePool implements PooledFileSystem, Descriptors {
   readonly #options: FilePoolOptions
-  /** Idle files with a descriptor, the least recently used one first. */
+  /** Idle files that have a descriptor, least recently used first. */
   readonly #unused = new Set<PooledFile>()
-  /** Files that wait for a descriptor. */
+  /** Callers that wait for a free descriptor. */
   readonly #waiting: Deferred<void>[] = []
   #openFiles = 0
-  /** Calls of `closeUnused`. */
+  /** The number of `closeUnused` calls so far; the clock by which idle time is measured. */
   #rounds = 0
 
   constructor(options: FilePoolOptions) {
@@ -49,7 +48,7 @@ export class FilePool implements PooledFileSystem, Descriptors {
     let closed = 0
     for (const file of this.#unused) {
       if (file.unusedSince >= this.#rounds) break
-      // The writer decides when a file is synced.
+      // Closing would force an fsync, and that decision belongs to the writer.
       if (!file.isSynced) continue
       await file.shut()
       closed++
@@ -128,7 +127,7 @@ export class FilePool implements PooledFileSystem, Descriptors {
     this.#waiting.shift()?.resolve()
   }
 
-  /** Closes an idle file, or waits until one becomes idle or is closed. Every call on a file ends, so the wait ends too. */
+  /** Closes an idle file, or waits until one becomes idle or is closed. Every file operation ends, so this cannot deadlock. */
   async #makeRoom(): Promise<void> {
     const [oldest] = this.#unused
     if (oldest !== undefined) return oldest.shut()
@@ -137,7 +136,7 @@ export class FilePool implements PooledFileSystem, Descriptors {
     return turn.promise
   }
 
-  /** Closes idle files and tries again while the process or the machine has no descriptor left. */
+  /** Retries the call after EMFILE or ENFILE, closing one idle file each time. */
   async #withDescriptor<T>(call: () => Promise<T>): Promise<T> {
     for (;;) {
       try {

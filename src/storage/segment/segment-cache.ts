@@ -1,20 +1,19 @@
 import type { Log } from '../../base/log.ts'
 import { IndexBudget } from './index-budget.ts'
 
-/** A segment as the cache sees it. */
 export interface Cached {
   readonly path: string
-  /** Whether no read uses it. */
+  /** Whether no read is in flight. */
   readonly isUnused: boolean
   close(): Promise<void>
 }
 
-/** Keeps the most recently used sealed segments of a data directory open. */
+/** An LRU cache of the open sealed segments of a data directory. */
 export class SegmentCache {
   readonly indexes: IndexBudget
   readonly #openMax: number
   readonly #log: Log
-  /** The least recently used one first. */
+  /** Least recently used first. */
   readonly #open = new Set<Cached>()
 
   /**
@@ -27,19 +26,19 @@ export class SegmentCache {
     this.#log = log
   }
 
-  /** Notes a use of an open segment, and closes the least recently used ones beyond the limit. */
+  /** Marks a segment as recently used, and closes the least recently used ones beyond the limit. */
   used(segment: Cached): void {
     this.#open.delete(segment)
     this.#open.add(segment)
     this.#closeBeyondMax(segment)
   }
 
-  /** To be called when the last read of a segment has ended: it may be closed now. */
+  /** Call when the last read of a segment ends, which may allow an eviction. */
   released(): void {
     this.#closeBeyondMax(null)
   }
 
-  /** To be called when the segment is closed or becomes the active one. */
+  /** Call when the segment is closed or becomes active. */
   forget(segment: Cached): void {
     this.#open.delete(segment)
   }

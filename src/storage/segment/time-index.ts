@@ -2,10 +2,9 @@
 //
 //   i64 milliseconds since 1970 | u32 offset relative to the base offset of the segment
 //
-// An entry says: no record below this offset is later than this time. Each entry holds the largest time so far, so the times
-// ascend even when those of the records do not. The index can be rebuilt from the log. But the log does not show when the index
-// is wrong, and a wrong time would hide records from lookups and delete them too early. So the file ends with a checksum, in an
-// entry with an impossible time:
+// An entry means that no record below this offset has a larger timestamp. It holds the max timestamp so far, so entries ascend
+// even if record timestamps do not. Reads cannot detect a wrong entry, which would hide records from lookups and let retention
+// delete them too early. So the file ends with a checksum, in an entry with an impossible timestamp:
 //
 //   i64 -2 | u32 CRC-32C of all entries before
 import { viewOf } from '../../base/bytes.ts'
@@ -14,7 +13,7 @@ import type { Offset } from '../../model/ids.ts'
 
 export const TIME_INDEX_ENTRY_BYTES = 12
 
-/** Below every possible time; -1 is the time of a batch without records. */
+/** Below every valid timestamp; -1 is the timestamp of a batch without records. */
 const BEFORE_ALL_MS = -2
 
 interface TimeIndexEntry {
@@ -22,12 +21,12 @@ interface TimeIndexEntry {
   readonly offset: Offset
 }
 
-/** Arrays of up to 64 bytes need no buffer of their own, which suits the many idle partitions of a broker. */
+/** V8 stores typed arrays of up to 64 bytes inline, which suits the many idle partitions of a broker. */
 const FIRST_CAPACITY = 8
 
 export class TimeIndex {
   readonly #baseOffset: Offset
-  /** Both are doubled when full. An object for each entry would take five times the memory, on the heap. */
+  /** Both arrays double when full. An object per entry would take five times the memory. */
   #timestampsMs: Float64Array
   #relativeOffsets: Uint32Array
   #count = 0
@@ -39,8 +38,8 @@ export class TimeIndex {
   }
 
   /**
-   * Reads the entries of a file up to the first impossible one: they ascend and stay below the end of the segment.
-   * @returns null when the checksum is missing or wrong: the index must be rebuilt.
+   * Parses an index file up to the first entry that does not ascend or lies beyond the segment.
+   * @returns null if the checksum is missing or wrong; the index must then be rebuilt.
    */
   static fromBytes(file: Uint8Array, segment: { baseOffset: Offset; endOffset: Offset }): TimeIndex | null {
     const bytes = checkedEntries(file)
@@ -71,7 +70,7 @@ export class TimeIndex {
     return this.#count === 0 ? undefined : this.#at(this.#count - 1)
   }
 
-  /** Adds the largest time below an offset, unless an earlier entry says the same. */
+  /** Adds the max timestamp below an offset, unless an earlier entry already implies it. */
   append(entry: TimeIndexEntry): void {
     const { last } = this
     if (entry.timestampMs <= (last?.timestampMs ?? BEFORE_ALL_MS)) return
@@ -79,7 +78,7 @@ export class TimeIndex {
     this.#push(entry)
   }
 
-  /** Adds or changes the last entry, so that it tells the largest time of the whole segment. The file must be written anew. */
+  /** Makes the last entry hold the max timestamp of the whole segment. The file must then be rewritten. */
   seal(entry: TimeIndexEntry): void {
     const { last } = this
     if (last !== undefined && last.timestampMs >= entry.timestampMs) {
@@ -87,7 +86,7 @@ export class TimeIndex {
     } else this.append(entry)
   }
 
-  /** Where a search for a time begins: no record below this offset is that late. */
+  /** The offset at which to start a search: all records below it have smaller timestamps. */
   searchStart(timestampMs: number): Offset {
     let low = 0
     let high = this.#count
@@ -104,14 +103,14 @@ export class TimeIndex {
     while (this.#count > 0 && this.#at(this.#count - 1).offset > offset) this.#count--
   }
 
-  /** An index with the last entry and every second one before it. */
+  /** A copy with every second entry, including the last. */
   thinned(): TimeIndex {
     const index = new TimeIndex(this.#baseOffset, Math.ceil(this.#count / 2))
     for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) index.#push(this.#at(i))
     return index
   }
 
-  /** The entries from an index on, in the format of the file. */
+  /** Serializes the entries from index `fromEntry` on. */
   toBytes(fromEntry: number): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * TIME_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)
@@ -147,7 +146,7 @@ export class TimeIndex {
   }
 }
 
-/** The last entry of a file, with the checksum of all others. */
+/** The last entry of the file, which holds the checksum of all others. */
 export function timeIndexTrailer(crc: number): Uint8Array {
   const bytes = new Uint8Array(TIME_INDEX_ENTRY_BYTES)
   const view = viewOf(bytes)
@@ -157,12 +156,12 @@ export function timeIndexTrailer(crc: number): Uint8Array {
   return bytes
 }
 
-/** Whether an entry with this time holds the checksum. */
+/** Whether an entry with this timestamp is the checksum trailer. */
 export function isTrailer(timestampMs: number): boolean {
   return timestampMs === BEFORE_ALL_MS
 }
 
-/** The bytes of a file before its checksum; null when that is missing or wrong. */
+/** The entry bytes of an index file; null if its checksum is missing or wrong. */
 export function checkedEntries(file: Uint8Array): Uint8Array | null {
   const end = file.length - TIME_INDEX_ENTRY_BYTES
   if (end < 0 || file.length % TIME_INDEX_ENTRY_BYTES !== 0) return null
