@@ -1,6 +1,7 @@
 // State that every replica derives from the batches of its log, such as idempotent producers. One rule applies: the state equals
-// its snapshot plus the batches after it (state-replay.ts). Appends never wait for a snapshot, so a crash can leave one that is
-// ahead of the log, or predates a truncation; startup uses it only as far as the leader epochs confirm it.
+// its snapshot plus a replay of the batches after it (state-replay.ts). A snapshot is taken at each roll, before batches are
+// deleted, and periodically. Appends never wait for one, so a crash can leave a snapshot that is ahead of the log or predates a
+// truncation; startup uses it only as far as the leader epochs confirm it.
 //
 // Leader epochs are not derived state. They are written ahead of their batches, because both batches and snapshots are validated
 // against them (leader-epochs-file.ts).
@@ -62,6 +63,7 @@ export class DerivedStateManager {
   /** Replaying from the snapshot file would not reproduce the current state. */
   #isStale = false
   #hasFile: boolean
+  #savesInFlight = 0
   #isClosed = false
   /** Serializes changes of the file. Never rejects. */
   #saving: Promise<unknown> = Promise.resolve()
@@ -116,6 +118,11 @@ export class DerivedStateManager {
     await this.#saving
   }
 
+  /** Saves a snapshot at a segment roll. Skipped while one is in flight, so that tiny segments cannot queue up copies of the state. */
+  onRoll(): void {
+    if (this.#savesInFlight === 0 && this.#isUnsavedBelow(this.#endOffset)) this.#save()
+  }
+
   truncateTo(endOffset: Offset): void {
     this.#state.truncateTo(endOffset)
     this.#endOffset = endOffset
@@ -131,8 +138,7 @@ export class DerivedStateManager {
 
   /** Await this before the log start offset advances, because deleted batches cannot be replayed. Works on a full disk. */
   async beforeTrim(startOffset: Offset): Promise<void> {
-    const isNeeded = this.#savedOffset < startOffset && (this.#hasFile || !this.#state.isEmpty)
-    if (isNeeded || this.#isStale) this.#save()
+    if (this.#isUnsavedBelow(startOffset) || this.#isStale) this.#save()
     await this.#saving
     if (this.#isStale) await this.#remove()
   }
@@ -156,11 +162,16 @@ export class DerivedStateManager {
     await this.#saving
   }
 
-  /** Whether a replay would read many bytes, or open sealed segments. */
+  /** An empty state without a snapshot file has nothing to save. */
+  #isUnsavedBelow(offset: Offset): boolean {
+    return this.#savedOffset < offset && (this.#hasFile || !this.#state.isEmpty)
+  }
+
+  /** Whether a replay would read many bytes, or start no later than the last roll. */
   get #isWorthSaving(): boolean {
     if (this.#unsavedBytes >= SNAPSHOT_MIN_BYTES) return true
     const { first, active } = this.#options.segments
-    return first !== active && this.#savedOffset < active.baseOffset
+    return first !== active && this.#savedOffset <= active.baseOffset && this.#savedOffset < this.#endOffset
   }
 
   /**
@@ -188,8 +199,9 @@ export class DerivedStateManager {
     this.#savedOffset = endOffset
     this.#isStale = false
     this.#hasFile = true
+    this.#savesInFlight++
     this.#saving = this.#saving
-      .then(() => file.write(encode()))
+      .then(() => file.write(encode()).finally(() => this.#savesInFlight--))
       .catch((error: unknown) => {
         this.#isStale = true
         segments.context.log.warn('producer-state-not-saved', { path: file.path, error })

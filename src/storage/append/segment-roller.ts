@@ -7,12 +7,14 @@ import { readRange } from '../files/file-io.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { Round } from './append-queue.ts'
+import type { DerivedStateManager } from './derived-state.ts'
 import type { Flusher } from './flusher.ts'
 import type { LogSettings } from './log-settings.ts'
 
 interface SegmentRollerOptions {
   readonly segments: LocalLog
   readonly flusher: Flusher
+  readonly derived: DerivedStateManager
   readonly clock: Clock
 }
 
@@ -68,11 +70,12 @@ export class SegmentRoller {
 
   /** Flushes the active segment, then starts a new one at the log end offset. */
   async roll(baseOffset: Offset): Promise<void> {
-    const { segments, flusher } = this.#options
+    const { segments, flusher, derived } = this.#options
     await flusher.flush()
     await flusher.hold()
     try {
       await segments.roll(baseOffset)
+      derived.onRoll()
     } finally {
       flusher.release()
     }

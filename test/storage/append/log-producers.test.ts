@@ -2,7 +2,11 @@
 import { describe, expect, it } from 'vitest'
 import { ProducerBudget } from '../../../src/log/producer-budget.ts'
 import { decodeProducers } from '../../../src/storage/append/producer-snapshot.ts'
-import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
+import {
+  type FileOperation,
+  MemoryFileSystem,
+  posixError,
+} from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import {
@@ -18,6 +22,7 @@ import {
   textsOf,
   writeFile,
 } from '../fixtures.ts'
+import { settled } from './gated-disk.ts'
 
 const SNAPSHOT = `${LOG_PATH}/producer-state`
 
@@ -112,6 +117,33 @@ describe('the producers of a log', () => {
     },
   )
 
+  it('a segment is rolled -> a snapshot at its end, and a startup replays only the batches after it', async () => {
+    const disk = new MemoryFileSystem()
+    const log = await open(disk)
+    for (let sequence = 0; sequence < 5; sequence++) {
+      await send(log, sequence)
+      await settled()
+    }
+    expect(JSON.parse(new TextDecoder().decode(disk.peek(SNAPSHOT)!)).data.endOffset).toBe(4)
+    const read = new Set<string>()
+    const onOperation = ({ kind, path }: FileOperation): undefined => {
+      if (kind === 'read' && path.endsWith('.log')) read.add(path)
+    }
+    const reopened = await open(disk.afterPowerLoss({}, { onOperation }))
+    expect([...read]).toEqual([segmentPath(4)])
+    expect([await send(reopened, 0), await send(reopened, 4)]).toEqual([
+      'duplicate of 0 in 1',
+      'duplicate of 4 in 1',
+    ])
+  })
+
+  it('a truncation below the only snapshot -> batches that retention has deleted stay known, which no replay could achieve', async () => {
+    const log = await fiveBatches(new MemoryFileSystem())
+    await log.trimTo(2)
+    await log.truncateTo(3)
+    expect([await send(log, 1), await send(log, 3)]).toEqual(['duplicate of 1 in 1', 'new at 3'])
+  })
+
   it('TXN-03: a truncated batch is sent again -> it is appended; the one before it is not', async () => {
     const log = await fiveBatches(new MemoryFileSystem())
     await log.truncateTo(3)
@@ -167,6 +199,7 @@ describe('the producers of a log', () => {
     const disk = new MemoryFileSystem()
     await fiveBatches(disk)
     const after = disk.afterKill()
+    await after.remove(SNAPSHOT)
     after.flip(segmentPath(2), 65, 1)
     await (await open(after)).close()
     const log = await open(after)
