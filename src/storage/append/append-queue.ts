@@ -1,5 +1,5 @@
-// The appends of one log that wait for the disk. Appends that come while a write is under way join one round: one writev, whose
-// appends succeed or fail together and share one promise.
+// The appends of one log that wait to be written. Appends that arrive during a write are coalesced into one WriteGroup: a single
+// writev, whose appends succeed or fail together and share one promise.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { EpochEntry } from '../../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -11,29 +11,29 @@ export interface Append {
   readonly baseOffset: Offset
   /** Exclusive. */
   readonly endOffset: Offset
-  /** The leader epochs that begin with one of the batches. */
+  /** The leader epochs that start in these batches. */
   readonly newEpochs: readonly EpochEntry[]
 }
 
-/** The offsets that an append got. */
+/** The offsets assigned to an append. */
 export interface Appended {
   readonly baseOffset: Offset
   /** Exclusive. */
   readonly endOffset: Offset
   /**
-   * Resolves when the batches are written and can be read; they may not be flushed yet. Rejects with STORAGE_ERROR; when that is
-   * definite, the batches are not in the log and other batches get their offsets.
+   * Resolves when the batches are written and readable, but perhaps not yet flushed. Rejects with STORAGE_ERROR; if that error is
+   * definite, the batches are not in the log and their offsets are reused.
    */
   readonly written: Promise<void>
 }
 
-/** The place of a leader's append, or of its original when the log holds the batch already. */
+/** The result of a leader append. For a duplicate, the offsets and epoch are those of the original batch. */
 export interface LeaderAppended extends Appended {
   readonly leaderEpoch: LeaderEpoch
   readonly isDuplicate: boolean
 }
 
-/** Appends that one writev puts into one segment. */
+/** Appends that are written to one segment with one writev. */
 export interface Round {
   readonly kind: 'round'
   readonly appends: Append[]
@@ -44,27 +44,27 @@ export interface Round {
   readonly written: Deferred<void>
 }
 
-/** Work that must not overlap with a write. It runs after everything queued before it, and never rejects. */
+/** A task that must not overlap with a write. It runs after everything queued before it, and never rejects. */
 interface QueuedTask {
   readonly kind: 'task'
   readonly run: () => Promise<void>
 }
 
-/** The size of a round, unless a single append is larger. A write of 8 MiB takes a few milliseconds. */
+/** The size limit of a write group, unless a single append is larger. Writing 8 MiB takes a few milliseconds. */
 const ROUND_MAX_BYTES = 8 * 1024 * 1024
 
 export class AppendQueue {
   readonly #items: (Round | QueuedTask)[] = []
   #queuedBytes = 0
 
-  /** Bytes of the appends that wait or are being written. */
+  /** Bytes of the appends that are queued or being written. */
   get queuedBytes(): number {
     return this.#queuedBytes
   }
 
   /**
-   * @param segmentBytes `segment.bytes`: a round fits into one segment.
-   * @returns the promise of the round that the append joined.
+   * @param segmentBytes `segment.bytes`: a write group must fit into one segment.
+   * @returns the promise of the write group that the append joined.
    */
   push(append: Append, segmentBytes: number): Promise<void> {
     this.#queuedBytes += append.bytes.length
@@ -93,17 +93,17 @@ export class AppendQueue {
     this.#items.push({ kind: 'task', run })
   }
 
-  /** Removes the next round or task. No append joins the round from now on, but its bytes count until `done`. */
+  /** Dequeues the next write group or task. No more appends join the group, but its bytes stay counted until `done`. */
   take(): Round | QueuedTask | undefined {
     return this.#items.shift()
   }
 
-  /** Stops counting the bytes of a round that was taken. */
+  /** Subtracts a dequeued write group from `queuedBytes`. */
   done(round: Round): void {
     this.#queuedBytes -= round.sizeBytes
   }
 
-  /** Removes all rounds and leaves the tasks. */
+  /** Dequeues all write groups, and leaves the tasks. */
   takeRounds(): Round[] {
     const rounds: Round[] = []
     const items = this.#items.splice(0)
@@ -115,7 +115,7 @@ export class AppendQueue {
   }
 }
 
-/** A whole round goes into one segment, so its offsets must lie within the reach of one index. */
+/** A write group goes into one segment, so its offsets must fit the 31-bit relative offsets of the index. */
 function canJoin(round: Round, append: Append, segmentBytes: number): boolean {
   return (
     round.sizeBytes + append.bytes.length <= Math.min(ROUND_MAX_BYTES, segmentBytes) &&

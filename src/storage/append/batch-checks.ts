@@ -1,4 +1,4 @@
-// Prepares batches for an append: a leader stamps them, a follower checks that they continue its log.
+// Prepares batches for an append: a leader assigns their offsets, a follower checks that they continue its log.
 import { assert } from '../../base/assert.ts'
 import type { EpochEntry } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -44,11 +44,9 @@ export function stampBatches(
 }
 
 /**
- * Checks that the batches of a leader continue a log at its end.
- * @param bytes validated batches.
- * @returns the append. Batches beyond the reach of one segment index, 2^31 offsets, are left out.
- * @throws VltavaError CORRUPT_MESSAGE when offsets do not continue, when an epoch goes backwards, or when the bytes are
- *   not whole batches.
+ * Checks that validated batches from the leader are contiguous with the end of the follower's log.
+ * @returns the append, without batches more than 2^31 offsets after the first, which one segment could not index.
+ * @throws VltavaError CORRUPT_MESSAGE on an offset gap, a decreasing leader epoch, or an incomplete batch.
  */
 export function checkContinues(
   bytes: Uint8Array,

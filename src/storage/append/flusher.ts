@@ -1,5 +1,5 @@
-// Fsyncs the active segment of one log. At most one fdatasync runs at a time; requests that come meanwhile share the next one,
-// which is group commit. An fsync covers what was written before it started, and nothing written while it ran (STO-31).
+// Fsyncs the active segment of one log with group commit: at most one fdatasync runs at a time, and requests that arrive
+// meanwhile share the next one. An fsync covers only what was written before it started (STO-31).
 
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -16,19 +16,19 @@ interface FlusherOptions {
   readonly observer: LogObserver
 }
 
-/** `flushedOffset` never exceeds `writtenOffset`, the log end offset. A truncation holds the flusher before it lowers them. */
+/** Invariant: flushed offset <= written offset. A truncation must `pause` the flusher before it lowers them. */
 export class Flusher {
   readonly #options: FlusherOptions
-  /** Calls of `flush`, by ascending offset. */
+  /** Pending `flush` calls, by ascending offset. */
   readonly #waiters: { readonly offset: Offset; readonly done: Deferred<void> }[] = []
   #writtenOffset: Offset
   #flushedOffset: Offset
-  /** A request came after the last fsync had started. */
+  /** A flush was requested after the last fsync started. */
   #isWanted = false
   #isHeld = false
   #isRunning = false
   #run: Promise<void> = Promise.resolve()
-  /** Runs while written records wait for `flush.ms`. */
+  /** The `flush.ms` timer. */
   #timer: Timer | null = null
 
   constructor(options: FlusherOptions) {
@@ -43,18 +43,18 @@ export class Flusher {
     return this.#flushedOffset
   }
 
-  /** To be called when a write has returned. */
+  /** Call when a write has returned. */
   written(endOffset: Offset): void {
     this.#writtenOffset = endOffset
   }
 
-  /** Asks for an fsync that covers everything written by now. Does nothing when all of it is flushed. */
+  /** Requests an fsync of everything written so far, unless it is already flushed. */
   request(): void {
     this.#isWanted = true
     this.#start()
   }
 
-  /** As `request`, at most `flush.ms` from now. An earlier call that still waits sets the time. */
+  /** Schedules a `request` in `flushMs`, unless one is already scheduled. */
   requestWithin(flushMs: number): void {
     this.#timer ??= this.#options.clock.setTimer(flushMs, () => {
       this.#timer = null
@@ -62,16 +62,13 @@ export class Flusher {
     })
   }
 
-  /** Forgets the calls of `requestWithin`. */
+  /** Cancels the flush scheduled by `requestWithin`. */
   stopTimer(): void {
     this.#timer?.cancel()
     this.#timer = null
   }
 
-  /**
-   * Resolves when everything written by now is flushed.
-   * @throws VltavaError STORAGE_ERROR when the directory fails before.
-   */
+  /** Resolves when everything written so far is flushed. @throws VltavaError STORAGE_ERROR if the directory fails first. */
   flush(): Promise<void> {
     const { failure } = this.#options
     if (this.#flushedOffset === this.#writtenOffset) return Promise.resolve()
@@ -82,7 +79,7 @@ export class Flusher {
     return waiter.done.promise
   }
 
-  /** Starts no more fsyncs and resolves when none runs: the files may be rolled or cut now. */
+  /** Starts no more fsyncs and waits for the running one, so that segments can be rolled or truncated. */
   async hold(): Promise<void> {
     this.#isHeld = true
     await this.#run
@@ -93,19 +90,19 @@ export class Flusher {
     if (this.#isWanted) this.#start()
   }
 
-  /** While held, before the log is cut at this offset. */
+  /** Lowers both offsets before a truncation. Call while paused. */
   lower(endOffset: Offset): void {
     this.#writtenOffset = Math.min(this.#writtenOffset, endOffset)
     this.#flushedOffset = Math.min(this.#flushedOffset, endOffset)
   }
 
-  /** While held: takes `lower` back, because the log was not cut. */
+  /** Undoes `lower` if the truncation was abandoned. Call while paused. */
   restore(before: { readonly writtenOffset: Offset; readonly flushedOffset: Offset }): void {
     this.#writtenOffset = before.writtenOffset
     this.#flushedOffset = before.flushedOffset
   }
 
-  /** While held: the log was cut, durably, and ends here. */
+  /** Sets both offsets to the new log end offset after a durable truncation. Call while paused. */
   reset(endOffset: Offset): void {
     const isProgress = endOffset > this.#flushedOffset
     this.#writtenOffset = endOffset
@@ -115,7 +112,7 @@ export class Flusher {
     this.#resolveWaiters(Number.POSITIVE_INFINITY)
   }
 
-  /** Rejects all calls of `flush`; to be called when the directory has failed. */
+  /** Rejects all pending `flush` calls. Call when the directory has failed. */
   fail(): void {
     this.stopTimer()
     for (const { done } of this.#waiters.splice(0)) done.reject(this.#options.failure.indefiniteError())
@@ -149,7 +146,7 @@ export class Flusher {
     } catch (error) {
       failure.trip(error)
     } finally {
-      // In the same turn as the last check of `#mayFlush`, or a request in between would be lost.
+      // No await may separate this from the last `#mayFlush` check, or a request in between would be lost.
       this.#isRunning = false
     }
   }

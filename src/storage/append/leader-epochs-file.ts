@@ -1,6 +1,6 @@
 // The leader epochs of one log and their file (Kafka: LeaderEpochFileCache). An epoch is durable before its first record is
 // written, so two replicas can always find where their logs diverge (KIP-101). An epoch without records need not be durable:
-// opening the log drops it.
+// recovery drops it.
 import { type EpochEntry, EpochHistory, type EpochView } from '../../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { type AtomicFile, isCount } from '../files/atomic-file.ts'
@@ -8,10 +8,9 @@ import { type AtomicFile, isCount } from '../files/atomic-file.ts'
 export class LeaderEpochsFile {
   readonly #file: AtomicFile
   readonly #history: EpochHistory
-  /** The entries in the file. The same array as that of the history, unless memory is ahead of the file. */
+  /** The entries in the file. Identical to the history's array unless there are unsaved changes. */
   #saved: readonly EpochEntry[]
 
-  /** @param entries the content of the file. */
   constructor(file: AtomicFile, entries: readonly EpochEntry[]) {
     this.#file = file
     this.#history = new EpochHistory(entries)
@@ -22,25 +21,25 @@ export class LeaderEpochsFile {
     return this.#history
   }
 
-  /** Whether the file has all epochs. `save` makes that true before a record of the latest epoch is written. */
+  /** Whether the file has all epochs. This must be true before a record of the latest epoch is written. */
   get isSaved(): boolean {
     return this.#saved === this.#history.entries
   }
 
   /**
-   * Begins an epoch at the log end, in memory only: a broker that becomes leader of a thousand partitions would otherwise have to
-   * write a thousand files before it could serve any.
+   * Starts an epoch at the log end offset, in memory only: a broker that becomes leader of a thousand partitions would otherwise
+   * have to write a thousand files before it could serve any.
    */
   begin(entry: EpochEntry): void {
     this.#history.assign(entry.epoch, entry.startOffset)
   }
 
-  /** Makes the epochs of `begin` durable. */
+  /** Persists the epochs added by `begin`. */
   async save(): Promise<void> {
     if (!this.isSaved) await this.#write(this.#history.entries)
   }
 
-  /** Begins epochs, durably when it resolves. Writes nothing when all of them are known. */
+  /** Adds epochs durably. Writes nothing if all of them are known. */
   assign(entries: readonly EpochEntry[]): Promise<void> {
     return this.#change((history) => {
       let changed = false
@@ -52,21 +51,21 @@ export class LeaderEpochsFile {
   }
 
   /**
-   * Drops, in memory only, epochs that begin beyond the log end, because their first records could not be written. The file may
-   * have them until the next `save`; opening the log drops them.
+   * Drops, in memory only, the epochs beyond the log end offset after a failed write. The file may keep them until the next
+   * `save`; recovery drops them.
    */
   forgetBeyond(endOffset: Offset): void {
     this.#history.truncateFromEnd(endOffset + 1)
   }
 
-  /** Drops the epochs that begin at or beyond the log end. */
+  /** Durably drops the epochs that start at or beyond the new log end offset. */
   truncateFromEnd(endOffset: Offset): Promise<void> {
     return this.#change((history) => history.truncateFromEnd(endOffset))
   }
 
   /**
-   * Drops the epochs that end at or below the log start. The first remaining epoch then begins there. That change alone does not
-   * write the file, because opening the log makes it again.
+   * Drops the epochs entirely below the new log start offset. If only the start of the first epoch moves, the file is not
+   * rewritten, because recovery repeats that change.
    */
   async truncateFromStart(startOffset: Offset): Promise<void> {
     const copy = new EpochHistory(this.#history.entries)
@@ -78,7 +77,7 @@ export class LeaderEpochsFile {
     if (mustWrite || isSaved) this.#saved = this.#history.entries
   }
 
-  /** Writes a changed copy first: memory must not lose an epoch before the file does. */
+  /** Persists a changed copy first: memory must not lose an epoch before the file does. */
   async #change(change: (history: EpochHistory) => boolean): Promise<void> {
     const copy = new EpochHistory(this.#history.entries)
     if (!change(copy)) return
@@ -93,12 +92,11 @@ export class LeaderEpochsFile {
   }
 }
 
-/** As pairs of epoch and start offset. */
 export function encodeEpochs(entries: readonly EpochEntry[]): unknown {
   return entries.map(({ epoch, startOffset }) => [epoch, startOffset])
 }
 
-/** @returns null when the data is not a list of ascending epochs. */
+/** @returns null if the data is not a list of ascending [epoch, start offset] pairs. */
 export function decodeEpochs(data: unknown): EpochEntry[] | null {
   if (!Array.isArray(data)) return null
   const entries: EpochEntry[] = []

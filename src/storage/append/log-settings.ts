@@ -1,4 +1,4 @@
-// The settings of a log, with Kafka's names where Kafka has them, and its observer. Both come from the owner of the log.
+// The config of a log (Kafka: LogConfig), and the callbacks through which it notifies its owner.
 import type { Offset } from '../../model/ids.ts'
 
 export interface LogSettings {
@@ -9,23 +9,23 @@ export interface LogSettings {
   /** `flush.messages`: the number of unflushed records that starts an fsync. 1 or more, default 1. */
   readonly flushMessages: number
   /**
-   * Bytes of appends that may wait for the disk; further ones fail with SERVER_BUSY. 1 or more, default 32 MiB. A single larger
-   * append is taken when no other waits.
+   * Bytes of appends that may be queued for the disk; further ones fail with SERVER_BUSY. 1 or more, default 32 MiB. A single
+   * larger append is accepted if the queue is empty.
    */
   readonly appendQueueBytes: number
   /** `flush.ms`: the longest time a written record waits for an fsync when `flushMessages` is above 1. null, the default: no limit. */
   readonly flushMs: number | null
-  /** `segment.ms`: age of its first record at which the active segment is rolled. 1 or more, default 7 days. */
+  /** `segment.ms`: the active segment is rolled when its first record is this old. 1 or more, default 7 days. */
   readonly segmentMs: number
-  /** `cleanup.policy` names `delete`: retention by time and size applies. */
+  /** `cleanup.policy` includes `delete`: retention by time and size applies. */
   readonly cleanupDeletes: boolean
-  /** `cleanup.policy` names `compact`. */
+  /** `cleanup.policy` includes `compact`. */
   readonly cleanupCompacts: boolean
   /** `retention.ms`; null: no limit. Default 7 days. */
   readonly retentionMs: number | null
   /** `retention.bytes`; null, the default: no limit. */
   readonly retentionBytes: number | null
-  /** `file.delete.delay.ms`: how long the files of a removed segment stay. 0 or more, default 60 s. */
+  /** `file.delete.delay.ms`: how long the files of a deleted segment stay on disk. 0 or more, default 60 s. */
   readonly fileDeleteDelayMs: number
   /** `min.cleanable.dirty.ratio`, 0 to 1, default 0.5. */
   readonly minCleanableDirtyRatio: number
@@ -57,14 +57,13 @@ export const LOG_SETTINGS_DEFAULT: LogSettings = {
   deleteRetentionMs: DAY_MS,
 }
 
-/** The log calls it synchronously, once its own state shows the change. Its methods must not throw. */
+/** Called synchronously, after the log's own state reflects the change. The callbacks must not throw. */
 export interface LogObserver {
-  /** @param endOffset exclusive: the log end offset. */
+  /** The log end offset has advanced. */
   onWritten?(endOffset: Offset): void
-  /** @param flushedOffset exclusive. */
   onFlushed?(flushedOffset: Offset): void
-  /** @param startOffset the log start offset, durable. */
+  /** The log start offset has advanced durably. */
   onStartMoved?(startOffset: Offset): void
-  /** The damaged ranges have changed; `health` has them. */
+  /** The set of corrupt ranges in `PartitionLog.health` has changed. */
   onDamaged?(): void
 }

@@ -1,6 +1,5 @@
-// This room has the way of an append: queue, write (here), roll and fsync.
-// Writes the appends of one log to its active segment: one writev at a time for everything that waits, while an fsync of earlier
-// writes may still run. Reads see a batch only after its write has returned.
+// Writes the appends of one log to its active segment: one writev at a time for everything queued, while an fsync of earlier
+// writes may still be running. A batch becomes readable only after its write has returned.
 
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -39,12 +38,11 @@ export class LogWriter {
   readonly #queue = new AppendQueue()
   readonly #roller: SegmentRoller
   #settings: LogSettings
-  /** The log end offset once all queued appends are written; equal to `#endOffset` while none waits. */
+  /** The log end offset once all queued appends are written; equal to `#endOffset` while the queue is empty. */
   #assignedEndOffset: Offset
   #assignedEpoch: LeaderEpoch
-  /** The log end offset. */
   #endOffset: Offset
-  /** The write of the newest append. */
+  /** The promise of the most recent append. */
   #lastWritten: Promise<void> | null = null
   #isDraining = false
 
@@ -57,7 +55,7 @@ export class LogWriter {
     this.#assignedEpoch = options.epochs.view.latestEpoch
   }
 
-  /** Exclusive: the end of what is written. */
+  /** The log end offset. */
   get endOffset(): Offset {
     return this.#endOffset
   }
@@ -77,16 +75,15 @@ export class LogWriter {
   }
 
   set settings(settings: LogSettings) {
-    // A running timer counts the old flush.ms.
+    // A running timer was set for the old flush.ms.
     if (settings.flushMs !== this.#settings.flushMs) this.#options.flusher.stopTimer()
     this.#settings = settings
     this.#flushIfDue()
   }
 
   /**
-   * Reserves disk space for an append.
-   * @throws VltavaError SERVER_BUSY when too many bytes wait, DISK_FULL when the disk is too full, STORAGE_ERROR when the
-   *   directory has failed.
+   * Admits an append and reserves disk space for it.
+   * @throws VltavaError SERVER_BUSY if the queue is full, DISK_FULL, or STORAGE_ERROR if the directory has failed.
    */
   reserve(bytes: number): void {
     this.#options.failure.check()
@@ -106,8 +103,8 @@ export class LogWriter {
   }
 
   /**
-   * Queues an append that begins at `assignedEndOffset`.
-   * @returns the promise of its write. It rejects with STORAGE_ERROR, and so do the promises of all appends queued after it.
+   * Queues an append that starts at `assignedEndOffset`.
+   * @returns a promise for the write. If it rejects, so do those of all appends queued after it.
    */
   append(append: Append): Promise<void> {
     this.#assignedEndOffset = append.endOffset
@@ -118,12 +115,12 @@ export class LogWriter {
     return written
   }
 
-  /** Resolves when the appended records below the offset are written, and rejects if they never will be. */
+  /** Resolves when the queued records below `endOffset` are written; rejects if their write fails. */
   async whenWritten(endOffset: Offset): Promise<void> {
     if (endOffset > this.#endOffset) await this.#lastWritten
   }
 
-  /** Runs work that must not overlap with a write, once all earlier appends are written or refused. */
+  /** Queues a task that runs exclusively of writes, after all earlier appends are written or rejected. */
   run<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#queue.pushTask(() => work().then(resolve, reject))
@@ -131,39 +128,39 @@ export class LogWriter {
     })
   }
 
-  /** Makes an idle writer wait until the sockets are read, so that the appends in them share one write. */
+  /** Makes an idle writer wait until pending socket reads are handled, so that their appends share one write. */
   gather(): void {
     if (this.#isDraining) return
     this.#queue.pushTask(() => new Promise((resolve) => this.#options.clock.afterPendingIo(resolve)))
     this.#start()
   }
 
-  /** Moves the log end after a truncation. To be called while no append waits. */
+  /** Sets the log end offset after a truncation. No append may be queued. */
   rebase(endOffset: Offset): void {
     assert(this.#assignedEndOffset === this.#endOffset, 'a log is cut while appends wait')
     this.#endOffset = endOffset
     this.#assignedEndOffset = endOffset
   }
 
-  /** Rolls the active segment unless it is empty. To be called inside `run`. */
+  /** Rolls the active segment unless it is empty. Call inside `run`. */
   async roll(): Promise<void> {
     if (this.#options.segments.activeView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
   }
 
-  /** Rolls the active segment when it is older than `segment.ms`. To be called inside `run`. */
+  /** Rolls the active segment if it is older than `segment.ms`. Call inside `run`. */
   async rollIfOld(): Promise<void> {
     await this.#roller.learnAge()
     if (this.#roller.isOlderThan(this.#settings.segmentMs)) await this.roll()
   }
 
-  /** To be called after the leader epochs changed in another way than by an append. */
+  /** Call after the leader epochs have changed other than through an append. */
   epochsChanged(): void {
     const { latestEpoch } = this.#options.epochs.view
     const isIdle = this.#assignedEndOffset === this.#endOffset
     this.#assignedEpoch = isIdle ? latestEpoch : Math.max(this.#assignedEpoch, latestEpoch)
   }
 
-  /** Refuses the queued appends; to be called when the directory has failed. */
+  /** Rejects the queued appends. Call when the directory has failed. */
   fail(): void {
     this.#refuseQueued(this.#options.failure.indefiniteError())
   }
@@ -181,12 +178,12 @@ export class LogWriter {
         else await this.#writeRound(next)
       }
     } finally {
-      // In the same turn as the last look into the queue, or an append in between would wait for ever.
+      // No await may separate this from the last queue check, or an append in between would never be written.
       this.#isDraining = false
     }
   }
 
-  /** The leader epochs of a round are durable before its batches are written (KIP-101). */
+  /** New leader epochs are made durable before their batches are written (KIP-101). */
   async #writeRound(round: Round): Promise<void> {
     const { failure, epochs, room, segments } = this.#options
     try {
@@ -197,17 +194,17 @@ export class LogWriter {
       await segments.write(round.appends.map((append) => append.bytes))
     } catch (error) {
       room.writeFailed(error)
-      // A bug, not a failed disk: nothing may go on with this state.
+      // An assertion means a bug, not a disk error, so stop all writes to the directory.
       if (error instanceof AssertionError) failure.trip(error)
       this.#refuse(round, error)
       return
     }
-    // While the write ran, an fsync of earlier writes may have failed.
+    // An fsync of earlier writes may have failed during this write.
     if (failure.isTripped) this.#refuse(round, null)
     else this.#complete(round)
   }
 
-  /** Makes a written round readable and requests its fsync. */
+  /** Makes a written group readable and requests its fsync. */
   #complete(round: Round): void {
     const { segments, derived, tail, flusher, observer } = this.#options
     if (segments.activeView.sizeBytes === 0) this.#roller.began()
@@ -241,13 +238,13 @@ export class LogWriter {
     round.written.reject(error)
   }
 
-  /** Other records get the offsets of a failed round, so every append queued after it fails too. */
+  /** The offsets of a failed write are reused, so every append queued after it must fail too. */
   #refuseQueued(error: VltavaError): void {
     const rounds = this.#queue.takeRounds()
     const { epochs, onQueueFailed } = this.#options
     onQueueFailed()
     this.#assignedEndOffset = this.#endOffset
-    // An epoch is noted before its first record, which may never come: records of another leader may continue the log here.
+    // The epochs of the failed appends must go: records of another leader may continue the log here.
     epochs.forgetBeyond(this.#endOffset)
     this.#assignedEpoch = epochs.view.latestEpoch
     for (const round of rounds) {
@@ -257,7 +254,7 @@ export class LogWriter {
   }
 }
 
-/** Clients see the message, so it names the problem but no paths. */
+/** Clients see this message, so it must not contain file paths. */
 function notWritten(cause: unknown): VltavaError {
   const reason = fileErrorCodeOf(cause) ?? (isError(cause) ? cause.name : String(cause))
   const message = `The records could not be written, nothing was appended: ${reason}`

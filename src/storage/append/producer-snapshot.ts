@@ -1,4 +1,4 @@
-// The content of the file `producer-state`: the idempotent producers of a log as of one offset.
+// The format of the `producer-state` file: the idempotent producers of a log as of one offset.
 
 import type { EvictedRange } from '../../log/evicted-producers.ts'
 import type { SavedProducers } from '../../log/producer-state.ts'
@@ -12,7 +12,7 @@ export const PRODUCER_STATE_VERSION = 1
 
 type ProducerSnapshot = SnapshotId & SavedProducers
 
-/** Monotonic times mean nothing to the next process, so the file says how long each producer was idle. */
+/** Stores idle durations rather than monotonic times, which mean nothing to the next process. */
 export function encodeProducers(
   { endOffset, leaderEpoch, entries, evicted }: ProducerSnapshot,
   nowMs: number,
@@ -30,15 +30,15 @@ export function encodeProducers(
     endOffset,
     leaderEpoch,
     producers,
-    // Fields of their own, which release 0.2.0 ignores; it would refuse longer rows.
+    // Separate fields, which release 0.2.0 ignores; it would reject longer rows.
     ...(producers.length > 0 && { maxTimestamps }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => evictedRow(range, nowMs)) }),
   }
 }
 
 /**
- * @param wallMs stands in for the timestamps that release 0.2.0 did not save.
- * @returns null when the data is no snapshot.
+ * @param wallMs the fallback for the max timestamps, which release 0.2.0 did not save.
+ * @returns null if the data is malformed.
  */
 export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): ProducerSnapshot | null {
   const id = decodeSnapshotId(data)

@@ -1,4 +1,4 @@
-// Rolls the active segment: decides when it is full or old enough, seals it and begins the next one (Kafka: LocalLog.roll).
+// Decides when the active segment is full or old enough to be rolled, and rolls it.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -18,12 +18,12 @@ interface SegmentRollerOptions {
   readonly clock: Clock
 }
 
-/** All methods are called between writes of the log. */
+/** Its methods must not overlap with a write to the log. */
 export class SegmentRoller {
   readonly #options: SegmentRollerOptions
   /**
-   * Monotonic milliseconds at which the first record of the active segment was appended; null while unknown. `segment.ms`
-   * counts from here, so neither a jump of the wall clock nor the timestamps of producers roll segments.
+   * The monotonic time of the first append to the active segment; null while unknown. `segment.ms` counts from here, so neither
+   * wall clock jumps nor producer timestamps can cause a roll.
    */
   #firstAppendMs: number | null = null
 
@@ -31,12 +31,12 @@ export class SegmentRoller {
     this.#options = options
   }
 
-  /** To be called when the first record of the active segment was appended. */
+  /** Call when the first record is appended to the active segment. */
   began(): void {
     this.#firstAppendMs = this.#options.clock.monotonicMs()
   }
 
-  /** Whether the round needs a new segment. An empty segment takes any round. */
+  /** Whether the write group needs a new segment. An empty segment accepts any group. */
   mustRollBefore(round: Round, { segmentBytes, segmentMs }: LogSettings): boolean {
     const { segments } = this.#options
     const { sizeBytes, baseOffset } = segments.activeView
@@ -55,8 +55,8 @@ export class SegmentRoller {
   }
 
   /**
-   * Reads the age of an active segment from before this start out of its first batch, once. A wall clock that is behind makes the
-   * segment new.
+   * After a restart, estimates the age of the active segment from the timestamp of its first batch, once. A timestamp in the
+   * future counts as age 0.
    */
   async learnAge(): Promise<void> {
     const { segments, clock } = this.#options

@@ -1,4 +1,4 @@
-// Finds the first record with a timestamp or a later one (ListOffsets).
+// Finds the first record at or after a timestamp (ListOffsets).
 
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -16,20 +16,18 @@ export interface TimestampAndOffset {
 }
 
 export interface TimestampSearch {
-  /** Milliseconds since 1970. */
   readonly timestampMs: number
-  /** Exclusive: a batch that reaches beyond it does not count. */
+  /** Exclusive: a batch that extends beyond it is ignored. */
   readonly endOffset: Offset
 }
 
-/** `startOffset` is the log start: records before it are deleted, even if their segment or batch is still there. */
+/** `startOffset` is the log start offset: records below it are ignored, even if their segment or batch still exists. */
 type KeptSearch = TimestampSearch & { readonly startOffset: Offset }
 
 /**
- * The first record with this timestamp or a later one. The first record of a batch that does not expand stands for all of it,
- * with its own timestamp, which may be earlier.
- * @param noteDamage called with a segment that turns out to be damaged, before the search fails.
- * @returns null when no record below the end offset is that late.
+ * For a batch that cannot be decompressed, returns its first offset and base timestamp, which may be earlier than requested.
+ * @param onCorrupt called with a corrupt segment before the search fails.
+ * @returns null if no record below the end offset matches.
  * @throws VltavaError CORRUPT_MESSAGE
  */
 export async function findTimestamp(
@@ -65,13 +63,13 @@ async function findInSegment(
   if (batch === null || batch === 'index-wrong') return null
   const { position, sizeBytes } = batch
   const bytes = await readRange(open.handle, { position, endPosition: position + sizeBytes })
-  // The latest record of the batch may be deleted.
+  // The matching records of this batch may all be below the log start offset; then continue after it.
   return (
     firstRecord(bytes, search, cpu) ?? findInSegment(open, { ...search, startOffset: batch.nextOffset }, cpu)
   )
 }
 
-/** The first batch from a position on that may hold such a record. */
+/** Scans from a position for the first batch whose max timestamp and offsets match. */
 async function findBatch(
   open: SegmentView,
   search: KeptSearch & { readonly position: number; readonly offset: Offset },

@@ -1,5 +1,5 @@
-// Loads a log from its directory (Kafka: LogLoader): finishes what a crash interrupted, recovers the active segment and makes the
-// small files fit the segments.
+// Loads a log from its directory (Kafka: LogLoader): finishes operations that a crash interrupted, recovers the active segment,
+// and reconciles the state files with the segments.
 
 import type { Log } from '../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
@@ -22,27 +22,24 @@ import { type LogEnvironment, PartitionLog, type PartitionLogOptions } from './p
 import { replayState } from './state-replay.ts'
 
 export interface OpenLogOptions extends PartitionLogOptions {
-  /** The directory of the log, which exists. Unknown files in it stay untouched. */
+  /** The log directory, which must exist. Unknown files in it are left alone. */
   readonly path: string
-  /** Exclusive: everything below was flushed; 0 when nothing is known. */
+  /** All records below this offset were flushed; 0 if unknown. */
   readonly recoveryPoint: Offset
-  /**
-   * Whether a damaged log is opened: reads go around the damage, and another replica repairs it. The metadata log has no
-   * such repair, so it is not opened.
-   */
+  /** Whether to open a corrupt log, to be repaired from another replica. False for the metadata log, which has no repair. */
   readonly toleratesDamage: boolean
-  /** Whether idempotent producers write to the log. Default true; none writes to the metadata log. */
+  /** Whether to track idempotent producers. Default true; false for the metadata log. */
   readonly hasProducers?: boolean
-  /** Whether the log ended at the recovery point, because it was closed cleanly. */
+  /** Whether the log was closed cleanly, so that it ends at the recovery point. */
   readonly endIsKnown: boolean
 }
 
 const EPOCHS_VERSION = 1
 
 /**
- * Opens a log, or makes an empty one in a directory without segments. Its `health` knows the damage.
- * @throws CorruptLogError when records that may have been acknowledged are damaged, and that is not tolerated or leaves nothing
- *   to open. Nothing has changed then. VltavaError UNSUPPORTED_VERSION when a later release wrote the directory.
+ * Opens a log, or creates an empty one if the directory has no segments. Corruption is reported through its `health`.
+ * @throws CorruptLogError, with nothing changed, if possibly acknowledged records are corrupt and that is not tolerated or leaves
+ * nothing to open. VltavaError UNSUPPORTED_VERSION if a newer release wrote the directory.
  */
 export async function openLog(environment: LogEnvironment, options: OpenLogOptions): Promise<PartitionLog> {
   return new LogLoader(environment, options).load()
@@ -97,7 +94,7 @@ class LogLoader {
         beforeCut: async () => {
           if (!this.#reportsCuts) return
           tailDropped = true
-          // Before the cut, which leaves no trace.
+          // Persist this first, because the truncation leaves no trace.
           await this.#damageFile.write({ ...known, tailDropped })
         },
       })
@@ -134,12 +131,12 @@ class LogLoader {
     }
   }
 
-  /** A log that was closed cleanly lost nothing, and the metadata log has no replicas that could help. */
+  /** Not after a clean shutdown, which loses nothing, nor for the metadata log, which has no ISR. */
   get #reportsCuts(): boolean {
     return this.#options.toleratesDamage && !this.#options.endIsKnown
   }
 
-  /** Finds the damage in the active segment, and checks again the segments that were damaged before. */
+  /** Collects the corruption found by recovery, and re-verifies the segments that were corrupt before. */
   async #settleDamage(
     segments: LocalLog,
     opened: {
@@ -160,7 +157,7 @@ class LogLoader {
       if (!isKnown || (segment === active && found.length > 0)) continue
       found.push(...(await findDamage(segment, { cpu, epochs: epochs.view })))
     }
-    // Damage below the log start but in its segment stays known: reads have to go around it.
+    // Keep ranges below the log start offset if they are in its segment: reads must still skip them.
     const firstBase = segments.floor(startOffset)?.baseOffset ?? startOffset
     const ranges = found.filter(({ endOffset }) => endOffset > firstBase)
     ranges.sort((a, b) => a.offset - b.offset)
@@ -174,7 +171,7 @@ class LogLoader {
     return new AtomicFile({ fileSystem, cpu, path: joinPath(this.#options.path, format), format, version })
   }
 
-  /** The files of the directory, after an interrupted compaction was finished or undone. */
+  /** Lists the log directory, after completing or rolling back an interrupted compaction. */
   async #fileNames(): Promise<readonly string[]> {
     const { fileSystem } = this.#environment
     const { path } = this.#options
@@ -187,7 +184,7 @@ class LogLoader {
 
   async #readCompaction(names: readonly string[]): Promise<CompactionState> {
     const file = this.#atomicFile(COMPACTION_FILE, COMPACTION_VERSION)
-    // Most logs have no such file, and a start that opens ten thousand logs should not try to read it.
+    // Most logs have no such file; skipping the read speeds up a startup with thousands of logs.
     return names.includes(COMPACTION_FILE)
       ? CompactionState.load(file, this.#log)
       : CompactionState.none(file)
@@ -212,13 +209,13 @@ class LogLoader {
       log: this.#log,
       indexIntervalBytes,
     }
-    // Without segments the log is new, or a crash interrupted its restart at another offset.
+    // Without segments the log is new, or a crash interrupted a full truncation.
     const segments = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)
     segments.removeFilesLater(leftovers, 0)
     return segments
   }
 
-  /** @returns null when the file is absent or damaged: the batches have the epochs too. */
+  /** @returns null if the file is absent or corrupt; the epochs can be rebuilt from the batches. */
   async #readEpochs(): Promise<EpochEntry[] | null> {
     const content = await this.#epochsFile.read()
     const { path } = this.#epochsFile
@@ -250,7 +247,7 @@ class LogLoader {
     })
   }
 
-  /** Makes the epochs fit the segments: rebuilds them when their file is lost, and drops epochs outside the log. */
+  /** Rebuilds the epochs if their file is lost, and drops those outside the log. */
   async #settleEpochs(
     segments: LocalLog,
     stored: EpochEntry[] | null,
@@ -267,7 +264,7 @@ class LogLoader {
     return new LeaderEpochsFile(this.#epochsFile, history.entries)
   }
 
-  /** Rebuilds the epochs from the headers of all batches. */
+  /** Rebuilds the leader epochs from the headers of all batches. */
   async #epochsOfBatches(segments: LocalLog): Promise<EpochEntry[]> {
     const entries: EpochEntry[] = []
     for (const segment of segments.all) {

@@ -1,5 +1,5 @@
-// Reads one log: from the hot tail where it has the batches, else from the segment files. Reads of files go around damaged
-// ranges, and start again when a truncation, deletion or compaction changed the files meanwhile.
+// Reads one log, from the tail cache or else from the segments. Segment reads stop before corrupt ranges, and are retried if a
+// truncation, deletion or compaction changed the files meanwhile.
 
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -13,7 +13,7 @@ import { readFromSegment } from '../segment/segment-reader.ts'
 import type { LogHealth } from '../upkeep/log-health.ts'
 import type { LogTrim } from '../upkeep/log-trim.ts'
 
-/** A read that finds damage notes it and tries again; each attempt can find one more damaged range. */
+/** A read that hits corruption records it and retries; each attempt can find one more corrupt range. */
 const READ_ATTEMPTS_MAX = 3
 
 interface LogReaderOptions {
@@ -33,7 +33,7 @@ export class LogReader {
     this.#options = options
   }
 
-  /** @param range not empty. */
+  /** @param range must not be empty. */
   read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]> {
     return this.#options.tail.read(range) ?? this.#readFiles(range)
   }
@@ -63,7 +63,7 @@ export class LogReader {
     })
   }
 
-  /** Reads up to the end of the segment or to the next damaged range. */
+  /** Reads up to the end of the segment or the next corrupt range. */
   async #readSegment(range: ReadRange): Promise<Uint8Array[]> {
     const { segments, health } = this.#options
     for (let attempt = 1; ; attempt++) {
@@ -86,7 +86,7 @@ export class LogReader {
     }
   }
 
-  /** Repeats a read of the files until none of them changed meanwhile. */
+  /** Repeats a read until no segment changed while it ran. */
   async #retrying<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
     const { segments, writer } = this.#options
     for (;;) {
@@ -96,14 +96,14 @@ export class LogReader {
         if (generation === segments.generation) return found
       } catch (error) {
         if (generation !== segments.generation) continue
-        // In the same generation only the end of the log retires segments.
+        // If the generation is unchanged, a retired segment means that the log was closed.
         throw error instanceof SegmentRetiredError ? logClosedError(this.#options) : storageError(error)
       }
     }
   }
 }
 
-/** The answer of a closed log: its topic was deleted, the replica moved away, or the broker stops. */
+/** The error of a closed log: its topic was deleted, the replica was reassigned, or the broker is stopping. */
 export function logClosedError(log: {
   readonly topicId: TopicId
   readonly partition: PartitionIndex

@@ -1,11 +1,11 @@
-// Truncates a log at its end, when a follower has records that its leader does not have. The order of the steps makes a crash
-// between any two of them harmless:
+// Truncates a log when a follower has records that its leader does not have. The order of the steps makes a crash between any two
+// of them harmless:
 //
-//   1. The stored recovery point goes down, or the shorter log would look damaged.
-//   2. Whole segments go, the last one first, so that the rest is always the beginning of the log.
-//   3. The segment of the new log end is cut.
-//   4. The leader epochs are cut; recovery drops epochs beyond the log end.
-//   5. An empty log loses the mark that it was compacted.
+//   1. Lower the stored recovery point, or the shorter log would look corrupt.
+//   2. Delete whole segments, newest first, so that the rest is always a prefix of the log.
+//   3. Truncate the segment that holds the new log end offset.
+//   4. Truncate the leader epochs; recovery drops epochs beyond the log end offset.
+//   5. If the log was emptied, remove its compaction state.
 
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -46,15 +46,15 @@ export class LogTruncation {
     this.#options = options
   }
 
-  /** No append may come meanwhile. */
+  /** No append is allowed while this is true. */
   get isRunning(): boolean {
     return this.#isRunning
   }
 
   /**
-   * Drops every batch with an offset at or beyond this one; a batch that spans the offset goes as a whole. The log becomes empty
-   * when its start lies in that batch, because a log does not end before it starts, or when it was compacted beyond the offset:
-   * records below it may have gone in favour of later ones, which would go now.
+   * Removes every batch with an offset at or beyond `offset`, including one that spans it. Empties the log if the log start
+   * offset lies inside that batch, because a log cannot end before it starts. Also empties it if it was compacted beyond
+   * `offset`: earlier records may have been removed in favour of ones that would be truncated now.
    */
   truncateTo(offset: Offset): Promise<void> {
     return this.#run(async () => {
@@ -73,8 +73,8 @@ export class LogTruncation {
   }
 
   /**
-   * Drops everything; the log is empty and ends at the offset.
-   * @param options `keepsStart`: the log start stays beyond the offset, durably, even if no record ever follows.
+   * Empties the log; its end offset becomes `offset`.
+   * @param options `keepsStart`: durably keep the current log start offset, even though it is above `offset`.
    */
   truncateFully(offset: Offset, { keepsStart }: { readonly keepsStart: boolean }): Promise<void> {
     return this.#run(async () => {
@@ -84,7 +84,7 @@ export class LogTruncation {
     })
   }
 
-  /** Runs a truncation while the log neither writes nor flushes. */
+  /** Runs a truncation with writes and fsyncs paused. */
   async #run(truncate: () => Promise<void>): Promise<void> {
     const { failure, flusher, writer } = this.#options
     assert(!this.#isRunning, 'a truncation during another')
@@ -106,7 +106,7 @@ export class LogTruncation {
     }
   }
 
-  /** @param offset the one asked for; `cut` is the start of the batch that contains it. */
+  /** @param cut the start of the batch that contains the requested `offset`. */
   async #cutAt(cut: OffsetPosition, offset: Offset): Promise<void> {
     const { segments, derived, health, flusher } = this.#options
     const kept = segments.floor(offset)!
@@ -142,11 +142,11 @@ export class LogTruncation {
     await marks.reset()
   }
 
-  /** When it fails, say on a full disk, the log is unchanged and the truncation can be tried again. */
+  /** If this fails, such as on a full disk, the log is unchanged and the truncation can be retried. */
   async #lowerRecoveryPoint(offset: Offset): Promise<void> {
     const { flusher, writer, lowerRecoveryPoint } = this.#options
     const before = { writtenOffset: writer.endOffset, flushedOffset: flusher.flushedOffset }
-    // Every checkpoint stores the offset of the flusher, also one that another log saves at the same time.
+    // Lower the flushed offset first: every checkpoint stores it, including one that another log triggers concurrently.
     flusher.lower(offset)
     try {
       await lowerRecoveryPoint(offset)
@@ -163,7 +163,7 @@ export class LogTruncation {
     tail.truncate(endOffset)
   }
 
-  /** Where the batch that contains the offset starts. A damaged range counts as one batch. */
+  /** Finds the start of the batch that contains the offset. A corrupt range counts as one batch. */
   async #findCut(offset: Offset): Promise<OffsetPosition> {
     const { segments, health } = this.#options
     const segment = segments.floor(offset)
@@ -174,7 +174,7 @@ export class LogTruncation {
       const resume = health.resumeBefore(segment, offset)
       try {
         const cut = await segment.use((open) => findBatchStart(open, offset, resume))
-        // Leaders cut between batches, so a batch that spans the offset most likely has a damaged header.
+        // Leaders truncate at batch boundaries, so a batch that spans the offset probably has a corrupt header: verify once.
         if (cut.offset === offset || isChecked) return cut
       } catch (error) {
         if (isChecked || !(error instanceof CorruptLogError)) throw error
@@ -184,7 +184,7 @@ export class LogTruncation {
   }
 }
 
-/** @param resume where the segment goes on after damage below the offset. */
+/** @param resume the first valid batch after the last corrupt range below `offset`, if any. */
 async function findBatchStart(
   open: SegmentView,
   offset: Offset,
@@ -202,7 +202,7 @@ async function findBatchStart(
   const start = resume !== null && resume.offset > floor.offset ? resume : floor
   let { end, damage } = await walk(start)
   if (damage !== null && end.position === start.position && start === floor) {
-    // The index is wrong.
+    // The index entry does not point at a batch; scan again without the index.
     await open.dropOffsetIndex()
     ;({ end, damage } = await walk(resume ?? { position: 0, offset: open.baseOffset }))
   }

@@ -1,11 +1,12 @@
-// This room puts one log together from the lower rooms, and loads, reads and truncates it.
-// The log of one partition (Kafka: UnifiedLog): all appends, reads and deletions come through here. This class only wires its
-// parts and routes between them:
+// The log of one partition (Kafka: UnifiedLog): all appends, reads and deletions go through here. This class only wires up and
+// delegates to its components:
 //
-//   appends       LogWriter, Flusher, HotTail, LogProducers
-//   reads         LogReader: from the hot tail or the segments
-//   deletions     LogTrim at the start of the log, LogTruncation at its end
-//   upkeep        LogCompaction, RetainedSegments, LogHealth, LogRepair
+//   - segments: LocalLog
+//   - appends: LogWriter, Flusher, TailCache
+//   - derived state: DerivedStateManager, LogProducers
+//   - reads: LogReader
+//   - deletions: LogTrim at the start of the log, LogTruncation at its end
+//   - maintenance: LogCompaction, RetainedSegments, LogHealth, LogRepair
 
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -41,9 +42,9 @@ import { RetainedSegments } from '../upkeep/retained-segments.ts'
 import { LogReader, logClosedError } from './log-reader.ts'
 import { LogTruncation } from './log-truncation.ts'
 
-/** The parts that all logs of a data directory share. */
+/** The dependencies that all logs of a data directory share. */
 export interface LogEnvironment {
-  /** Its syncs trip `failure`. */
+  /** A failed fsync through it trips `failure`. */
   readonly fileSystem: PooledFileSystem
   readonly cpu: Cpu
   readonly clock: Clock
@@ -55,7 +56,6 @@ export interface LogEnvironment {
   readonly removals: DelayedRemovals
 }
 
-/** The facts about one log that the data directory keeps. */
 export interface PartitionLogOptions {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
@@ -64,11 +64,11 @@ export interface PartitionLogOptions {
   readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
   readonly logStart: LogStartCheckpoint
   readonly observer?: LogObserver
-  /** Default: the log may fill the disk. */
+  /** Default: no disk space limit. */
   readonly room?: RecordRoom
 }
 
-/** The state that the loader found in the directory of the log. */
+/** The state recovered by the LogLoader. */
 interface LoadedLog {
   readonly segments: LocalLog
   readonly epochs: LeaderEpochsFile
@@ -82,7 +82,7 @@ interface LoadedLog {
 export class PartitionLog {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
-  /** The tail that recovery cut off when the log was opened; null when the log was whole. */
+  /** The torn tail that recovery truncated when the log was opened, if any. */
   readonly droppedTail: DroppedTail | null
   readonly producers: LogProducers
   readonly compaction: LogCompaction
@@ -101,7 +101,7 @@ export class PartitionLog {
   readonly #unsubscribe: () => void
   #isClosed = false
 
-  /** Only `openLog` calls it. The literals below keep a log small: spreads would give each object a hidden class. */
+  /** Use `openLog` instead. The option objects below avoid spreads, which would give each its own V8 hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, budget } = environment
     const { topicId, partition, settings, lowerRecoveryPoint, observer = {}, room = ALL_ROOM } = options
@@ -169,12 +169,12 @@ export class PartitionLog {
     })
   }
 
-  /** The first offset that is kept; durable. */
+  /** Always durable. */
   get logStartOffset(): Offset {
     return this.#trim.startOffset
   }
 
-  /** The first offset that can be read. While a deletion is made durable, it lies beyond the log start offset. */
+  /** The first readable offset. It is above `logStartOffset` while a deletion is not yet durable. */
   get readableFrom(): Offset {
     return this.#trim.readableFrom
   }
@@ -192,12 +192,12 @@ export class PartitionLog {
     return this.#writer.settings
   }
 
-  /** Exclusive: the end of what is written and can be read. It may not be flushed yet. */
+  /** The end of the written, readable records, which may not be flushed yet. */
   get logEndOffset(): Offset {
     return this.#writer.endOffset
   }
 
-  /** Exclusive: an fsync that began after their write covers all records below. */
+  /** All records below this offset are fsynced. */
   get flushedOffset(): Offset {
     return this.#flusher.flushedOffset
   }
@@ -207,20 +207,19 @@ export class PartitionLog {
     return this.#epochs.view
   }
 
-  /** Lets the next append wait for those that have already arrived at this process. */
+  /** Delays the next write until pending socket reads are handled, so that their appends share it. */
   gatherAppends(): void {
     this.#writer.gather()
   }
 
   /**
-   * Appends as the leader. The batches get their offsets and leader epoch now, in the order of the calls, and are written soon.
-   * A batch that its idempotent producer has sent before is not appended again.
-   * @param batches whole validated batches of 1 byte or more. The log takes the buffer over: it stamps, writes and serves it, so
-   *   it must not change from now on.
-   * @param leaderEpoch the latest epoch, or a later one, which then begins with these batches.
+   * Assigns offsets and the leader epoch synchronously, in call order, and queues the batches for writing. A duplicate from an
+   * idempotent producer is not appended again.
+   * @param batches one or more whole validated batches. The log takes ownership of the buffer: do not modify it afterwards.
+   * @param leaderEpoch the latest epoch, or a newer one, which then starts with these batches.
    * @param isPipelined as for `ProducerState.check`.
-   * @throws VltavaError SERVER_BUSY when too much waits for the disk, DISK_FULL when the disk is too full, STORAGE_ERROR when the
-   *   directory has failed, and the errors of `ProducerState.check`. Nothing has changed then.
+   * @throws VltavaError, with nothing changed: SERVER_BUSY if the append queue is full, DISK_FULL, STORAGE_ERROR if the directory
+   * has failed, and the errors of `ProducerState.check`.
    */
   appendAsLeader(batches: Uint8Array, leaderEpoch: LeaderEpoch, isPipelined = false): LeaderAppended {
     const original = this.producers.state.check(batches, isPipelined)
@@ -245,10 +244,10 @@ export class PartitionLog {
   }
 
   /**
-   * Appends as a follower. The batches keep their offsets and leader epochs and must continue the log. Batches more than 2^31
-   * offsets after the first one are left out; the follower fetches them again.
-   * @param batches whole validated batches; the log takes the buffer over as in `appendAsLeader`.
-   * @throws VltavaError as `appendAsLeader`; CORRUPT_MESSAGE when the batches do not continue the log. Nothing has changed then.
+   * Appends batches that keep their offsets and leader epochs; they must continue the log. Batches more than 2^31 offsets after
+   * the first one are left out, and the follower fetches them again.
+   * @param batches whole validated batches; the log takes ownership of the buffer.
+   * @throws VltavaError, with nothing changed: as `appendAsLeader`; CORRUPT_MESSAGE if the batches do not continue the log.
    */
   appendAsFollower(batches: Uint8Array): Appended {
     this.#checkAppend(batches)
@@ -257,9 +256,9 @@ export class PartitionLog {
   }
 
   /**
-   * Notes that a leader epoch begins at the log end. A new leader calls it before it serves anything. The first append makes the
-   * epoch durable, before its records.
-   * @throws VltavaError STORAGE_ERROR when the directory has failed.
+   * Starts a leader epoch at the log end offset. A new leader calls this before it serves anything. The epoch becomes durable
+   * with the first append, before its records.
+   * @throws VltavaError STORAGE_ERROR if the directory has failed.
    */
   async beginEpoch(leaderEpoch: LeaderEpoch): Promise<void> {
     this.#failure.check()
@@ -270,12 +269,11 @@ export class PartitionLog {
   }
 
   /**
-   * Reads whole batches: the first contains `offset`, none reaches beyond `endOffset`. The caller must not change the views.
-   * @param range `endOffset` at most the log end offset.
-   * @returns the batches at once when they are in memory, else a promise. It rejects with CORRUPT_MESSAGE where the files are
-   *   damaged, STORAGE_ERROR where they cannot be read, and NOT_LEADER_OR_FOLLOWER when the log was closed. Empty when no batch
-   *   fits the range.
-   * @throws VltavaError OFFSET_OUT_OF_RANGE below the log start or above the log end.
+   * Reads whole batches: the first contains `offset`, none extends beyond `endOffset`. The caller must not modify the result.
+   * @param range `endOffset` must not exceed the log end offset.
+   * @returns the batches (none if no batch fits), synchronously if they are cached. A promise rejects with CORRUPT_MESSAGE,
+   * STORAGE_ERROR on an I/O error, or NOT_LEADER_OR_FOLLOWER if the log was closed.
+   * @throws VltavaError OFFSET_OUT_OF_RANGE
    */
   read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]> {
     this.#reader.checkOffset(range.offset)
@@ -285,29 +283,25 @@ export class PartitionLog {
   }
 
   /**
-   * The first record with this timestamp or a later one.
-   * @param search `endOffset` at most the log end offset; records at or beyond it do not count.
-   * @returns null when no record is that late.
+   * Finds the first record at or after a timestamp.
+   * @param search `endOffset` must not exceed the log end offset; records at or beyond it are ignored.
+   * @returns null if there is none.
    * @throws VltavaError CORRUPT_MESSAGE, STORAGE_ERROR
    */
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
     return this.#reader.offsetForTimestamp(search)
   }
 
-  /**
-   * Resolves when all earlier appends are flushed, also with `flush.messages` above 1.
-   * @throws VltavaError STORAGE_ERROR
-   */
+  /** Resolves when all earlier appends are fsynced, regardless of `flush.messages`. @throws VltavaError STORAGE_ERROR */
   async flush(): Promise<void> {
     await this.#writer.run(async () => {})
     await this.#flusher.flush()
   }
 
   /**
-   * Drops every batch with an offset at or beyond this one, and the leader epochs that begin there. A batch that spans the offset
-   * goes as a whole; everything goes when the log was compacted beyond the offset. Durable when it resolves. No append may come
-   * meanwhile.
-   * @param offset the log start offset or more; beyond the log end only epochs go.
+   * Durably removes the batches and leader epochs at or beyond `offset`, including a batch that spans it. Empties the log if it
+   * was compacted beyond `offset`. No append is allowed meanwhile.
+   * @param offset at least the log start offset; beyond the log end offset only epochs are removed.
    */
   truncateTo(offset: Offset): Promise<void> {
     assert(offset >= this.logStartOffset, `a truncation to ${offset}, below the log start`)
@@ -315,24 +309,22 @@ export class PartitionLog {
   }
 
   /**
-   * Drops everything; the log ends at the offset. Durable when it resolves. No append may come meanwhile.
-   * @param options `keepsStart`: the log start stays, inside the batch that will come at the offset. By default the log starts at
-   *   the offset too.
+   * Durably empties the log, which then starts and ends at `offset`. No append is allowed meanwhile.
+   * @param options `keepsStart`: keep the current log start offset, which lies inside the batch to be fetched at `offset`.
    */
   truncateFullyAndStartAt(offset: Offset, { keepsStart = false } = {}): Promise<void> {
     return this.#truncation.truncateFully(offset, { keepsStart })
   }
 
   /**
-   * Deletes the records below an offset and moves the log start there, at most to the log end. Durable when it resolves. Whole
-   * segments go even when the disk is full.
-   * @param offset at most the high watermark, which the caller knows.
+   * Durably advances the log start offset, at most to the log end offset. Whole segments are deleted even on a full disk.
+   * @param offset the caller must keep it at or below the high watermark.
    */
   trimTo(offset: Offset): Promise<void> {
     return this.#exclusively(() => this.#moveStart(offset))
   }
 
-  /** As `trimTo`, but deletes whole segments only, so the log may start before the offset. */
+  /** Like `trimTo`, but deletes whole segments only, so the log may start below `offset`. */
   trimSegmentsTo(offset: Offset): Promise<void> {
     return this.#exclusively(() => this.#moveStart(this.#segments.floor(offset)?.baseOffset ?? 0))
   }
@@ -342,23 +334,23 @@ export class PartitionLog {
     return this.#exclusively(() => this.#writer.rollIfOld())
   }
 
-  /** Takes effect at once, except for `indexIntervalBytes`, which counts from the next start. */
+  /** Takes effect immediately, except for `indexIntervalBytes`, which applies when the log is next opened. */
   updateSettings(settings: LogSettings): void {
     this.#writer.settings = settings
   }
 
-  /** Brings the index files up to date, so that recovery after an unclean stop has less to scan. */
+  /** Updates the index files, so that recovery after an unclean shutdown has less to scan. */
   writeIndexes(): Promise<void> {
     return this.#writer.run(async () => {
-      // A checkpoint may ask while the log closes; no segment is open for writing then.
+      // A checkpoint may call this while the log is closing, when no segment is open for writing.
       if (!this.#isClosed) await this.#segments.writeIndexes()
     })
   }
 
   /**
-   * Writes and flushes what was appended, then closes the files. Later calls do nothing.
-   * @param options `flush` false skips the flush, for a log that is deleted or whose directory has failed.
-   * @throws VltavaError STORAGE_ERROR when not everything could be flushed; the files are closed nevertheless.
+   * Writes and flushes all appends, then closes the files. Idempotent.
+   * @param options `flush`: false for a log that is being deleted or whose directory has failed.
+   * @throws VltavaError STORAGE_ERROR if not everything could be flushed; the files are still closed.
    */
   async close(options: { readonly flush: boolean } = { flush: true }): Promise<void> {
     if (this.#isClosed) return
@@ -400,7 +392,7 @@ export class PartitionLog {
 
   #append(append: Append): Appended {
     const { baseOffset, endOffset } = append
-    // One segment could not index more.
+    // An append goes into one segment, whose index has 31-bit relative offsets.
     assert(endOffset - baseOffset <= RELATIVE_OFFSET_MAX, 'an append spans too many offsets')
     return { baseOffset, endOffset, written: this.#writer.append(append) }
   }
@@ -418,7 +410,7 @@ export class PartitionLog {
     }
   }
 
-  /** Changes the segments while nothing is written. Does nothing once the log is closed. */
+  /** Runs a change to the segments exclusively of writes. Does nothing once the log is closed. */
   async #exclusively(change: () => Promise<void>): Promise<void> {
     await this.#writer.run(async () => {
       if (this.#isClosed) return

@@ -1,4 +1,4 @@
-// Rebuilds the producer state of a log that was just opened: from its snapshot and the batches behind it (STO-35).
+// Rebuilds derived state when a log is opened, from its snapshot and the batches after it (STO-35).
 
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -12,12 +12,12 @@ import type { PartitionLog } from './partition-log.ts'
 const READ_BYTES = 1024 * 1024
 
 /**
- * A log without a snapshot is read only this far back. A log of this release has a snapshot before it is that long; one of
- * release 0.1.0 can have terabytes, and no idempotent producer but those of the upgrade.
+ * How far back a log without a snapshot is replayed. A log of this release has a snapshot before it is this long; one of release
+ * 0.1.0 can have terabytes, but no idempotent batches from before the upgrade.
  */
 const WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 
-/** Goes around damage; its repair brings the missing batches. @throws errors of the file system. */
+/** Skips corrupt ranges; LogRepair applies their batches later. @throws file system errors. */
 export async function replayState(
   derived: DerivedStateManager,
   log: PartitionLog,
@@ -42,7 +42,7 @@ export async function replayState(
   }
 }
 
-/** @returns none where the log is damaged. */
+/** @returns no batches if the offset is in a corrupt range. */
 async function soundBatchesAt(log: PartitionLog, offset: Offset): Promise<readonly Uint8Array[]> {
   try {
     return await log.read({
@@ -54,7 +54,7 @@ async function soundBatchesAt(log: PartitionLog, offset: Offset): Promise<readon
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
     if (error.code === 'CORRUPT_MESSAGE') return []
-    // The owner of the log tells a passing error from a lost log by the error of the file system.
+    // The caller needs the file system error to distinguish a transient failure from a lost log.
     throw error.cause ?? error
   }
 }

@@ -1,5 +1,5 @@
-// Scans the batches of a log file in order and stops at the first bytes that cannot be a batch. It trusts nothing in the file: no
-// allocation is larger than a batch may be, whatever a length field says (STO-03).
+// Scans the batches of a log file in order, and stops at the first invalid bytes. The file is untrusted: no allocation exceeds
+// the maximum batch size, whatever a length field says (STO-03).
 import type { Cpu } from '../../base/cpu.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -21,18 +21,18 @@ import {
 import { readFully } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
 
-/** Where the next batch must begin, and what it must continue. */
+/** The expected position and base offset of the next batch. */
 export interface ScanPoint {
   readonly position: number
   readonly offset: Offset
-  /** The leader epoch of the batch before; a later batch has the same or a higher one. -1: any. */
+  /** The leader epoch of the previous batch, which is the minimum for the next one; -1 accepts any. */
   readonly leaderEpoch: LeaderEpoch
 }
 
-/** A batch in the buffer of the scan. `bytes` are valid only during the call of `visit`. */
+/** A batch in the scan buffer. `bytes` is valid only during the `visit` call. */
 export interface ScannedBatch {
   readonly bytes: Uint8Array
-  /** Where it starts in `bytes`. */
+  /** The start of the batch in `bytes`. */
   readonly at: number
   readonly sizeBytes: number
   readonly position: number
@@ -45,27 +45,26 @@ export interface ScannedBatch {
 interface ScanOptions {
   readonly handle: ReadableFile
   readonly start: ScanPoint
-  /** Where the file, or the part to scan, ends. */
   readonly endPosition: number
-  /** Bytes to read at once; the default is fast. */
+  /** The read buffer size. */
   readonly chunkBytes?: number
-  /** Whether `visit` needs the records too. Without them a scan of large batches reads little more than their headers. */
+  /** Whether `visit` needs the records too. If not, a scan of large batches reads little more than their headers. */
   readonly wholeBatches: boolean
   /** Whether each batch must continue the offsets and leader epochs of the previous one. Default true. */
   readonly checksContinuity?: boolean
-  /** Returns undefined to go on, 'stop' to end the scan before this batch, or why the batch is damaged. */
+  /** Returns undefined to continue, 'stop' to end the scan before this batch, or the reason why the batch is corrupt. */
   readonly visit: (batch: ScannedBatch) => 'stop' | { readonly damage: string } | undefined
 }
 
 export interface ScanResult {
-  /** After the last scanned batch. */
+  /** The point after the last accepted batch. */
   readonly end: ScanPoint
-  /** Why no batch continues the log at `end`; null when the file ends there or `visit` stopped. */
+  /** Why the bytes at `end` are invalid; null if the file ends there or `visit` stopped the scan. */
   readonly damage: string | null
 }
 
 const WHOLE_CHUNK_BYTES = 1024 * 1024
-/** Costs little more than a read of 61 bytes, and holds many headers of small batches. */
+/** Reading this much costs little more than reading one header, and covers many small batches. */
 const HEADER_CHUNK_BYTES = 64 * 1024
 
 export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
@@ -76,7 +75,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   let filledBytes = 0
   let end = options.start
 
-  /** Reads until the buffer has this many bytes from `end` on; false when the file ends before. */
+  /** Ensures that the buffer holds this many bytes from `end` on; false if the file is too short. */
   const fill = async (wantedBytes: number): Promise<boolean> => {
     const at = end.position - bytesPosition
     if (at >= 0 && at + wantedBytes <= filledBytes) return true
@@ -111,7 +110,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   return { end, damage: null }
 }
 
-/** Reads a header from bytes that may be anything. @returns why they are no header, if so. */
+/** Parses a batch header from untrusted bytes. @returns the reason if they are not a valid header. */
 export function readScanned(place: {
   readonly bytes: Uint8Array
   readonly at: number
@@ -134,15 +133,15 @@ export function readScanned(place: {
     const leaderEpoch = leaderEpochOf(bytes, at)
     return { bytes, at, sizeBytes, position, baseOffset, nextOffset, leaderEpoch, maxTimestampMs }
   } catch (error) {
-    // An integer beyond 2^53.
+    // A 64-bit field is not a safe integer.
     if (error instanceof VltavaError) return error.message
     throw error
   }
 }
 
 /**
- * Stale bytes after a torn tail can hold valid batches of an earlier time. They do not continue the log: their offset is not the
- * next one, or their leader epoch is older than that of the batch before (STO-04).
+ * Stale bytes after a torn tail can hold valid batches from an earlier time. They are recognised by a base offset that is not the
+ * next one, or a leader epoch below that of the previous batch (STO-04).
  */
 function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | null {
   if (batch.baseOffset !== expected.offset) {
@@ -154,14 +153,14 @@ function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | n
   return null
 }
 
-/** The facts that tell an intact batch from a damaged one. */
+/** What is needed to validate the checksum and leader epoch of a batch. */
 export interface Soundness {
   readonly cpu: Cpu
-  /** The leader epochs of the log; null when their file is lost: then nothing is compared with them. */
+  /** The leader epochs of the log; null if their file is lost, which skips the epoch check. */
   readonly epochs: EpochView | null
 }
 
-/** Checks what framing and offsets do not show: the checksum and the leader epoch. @returns null when both are right. */
+/** Validates the checksum and the leader epoch. @returns the reason if either is wrong, else null. */
 export function problemOf(
   batch: Pick<ScannedBatch, 'bytes' | 'at' | 'sizeBytes' | 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
   { cpu, epochs }: Soundness,
@@ -177,19 +176,17 @@ export function hasValidCrc(
   return cpu.crc32c(bytes.subarray(at + ATTRIBUTES_POSITION, at + sizeBytes)) === crcOf(bytes, at)
 }
 
-/**
- * The checksum does not cover the leader epoch. The epoch file does, because an epoch is durable there before its first record.
- */
+/** The checksum does not cover the leader epoch, so compare it with the epochs file, which is written before the records. */
 function epochProblemOf(
   batch: Pick<ScannedBatch, 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
   epochs: EpochView,
 ): string | null {
   const { baseOffset, nextOffset, leaderEpoch } = batch
   const first = epochs.entries[0]
-  // The log holds only deleted records, which wait for their segment to go.
+  // Without any epoch, all records are below the log start offset and only await deletion.
   if (first === undefined) return null
   if (baseOffset < first.startOffset) {
-    // The epochs of deleted records are forgotten. None was later, and the epoch of the batch with the log start is known.
+    // Epochs below the log start offset are unknown, but cannot be newer than the first known one.
     const isRight = nextOffset > first.startOffset ? leaderEpoch === first.epoch : leaderEpoch <= first.epoch
     return isRight
       ? null
@@ -199,15 +196,12 @@ function epochProblemOf(
   return leaderEpoch === epoch ? null : `its leader epoch is ${leaderEpoch} instead of ${epoch}`
 }
 
-/**
- * Records are damaged that were acknowledged, or may have been. The log was left unchanged: the replica
- * needs a repair from another one before it may be elected.
- */
+/** Possibly acknowledged records are corrupt. The log is left unchanged; the replica must be repaired before it may lead. */
 export class CorruptLogError extends Error {
   override readonly name = 'CorruptLogError'
   readonly damage: { readonly path: string; readonly position: number; readonly offset: Offset }
 
-  /** @param start where the damage begins in the log file, and the first offset that cannot be read. */
+  /** @param start the file position of the corruption, and the first unreadable offset. */
   constructor(path: string, start: { readonly position: number; readonly offset: Offset }, reason: string) {
     const { position, offset } = start
     super(

@@ -1,4 +1,4 @@
-// Finds the batch with which a log goes on after damage.
+// Finds the next valid batch after corrupt bytes in a log file.
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import {
@@ -23,7 +23,7 @@ import {
 import { RELATIVE_OFFSET_MAX } from './offset-index.ts'
 
 const CHUNK_BYTES = 1024 * 1024
-/** A record can hold any number of copied headers, and each candidate costs a checksum of all bytes before it. */
+/** A record value can contain any number of fake batch headers, and each candidate costs a checksum of all bytes before it. */
 const CHECKSUM_TRIES_MAX = 16
 
 export interface BatchSearch {
@@ -31,16 +31,18 @@ export interface BatchSearch {
   readonly sizeBytes: number
   /** The base offset of the segment. */
   readonly segmentOffset: Offset
-  /** After the last sound batch. */
+  /** Where the corruption starts: the end of the last valid batch. */
   readonly damage: ScanPoint
   readonly soundness: Soundness
-  /** Sound batches that reach this offset belong to the log, whatever follows. Default: they must reach the end of the file. */
+  /**
+   * A chain of valid batches that reaches this offset is accepted, whatever follows. Default: it must reach the end of the file.
+   */
   readonly untilOffset?: Offset
 }
 
 /**
- * The first batch after the damage from which sound batches reach exactly to the end of the file. Batches copied into a record do
- * not: the record goes on after them.
+ * The first batch after the corruption from which valid batches chain exactly to the end of the file. A batch embedded in a
+ * record value does not qualify, because the rest of the record follows it.
  */
 export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch | null> {
   for await (const batch of headersBehind(search)) if (await reachesEnd(search, batch)) return batch
@@ -48,8 +50,8 @@ export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch 
 }
 
 /**
- * The sound batch exactly where the damaged one should end by its length. That is no accident, so the bytes after it do not
- * matter.
+ * The valid batch exactly where the corrupt one ends according to its length field. That is strong enough evidence to ignore the
+ * bytes after it.
  */
 export async function findFramedBatch(search: BatchSearch): Promise<ScannedBatch | null> {
   const { handle, sizeBytes, damage, soundness } = search
@@ -64,7 +66,7 @@ export async function findFramedBatch(search: BatchSearch): Promise<ScannedBatch
   const bytes = await readRange(handle, { position: next.position, endPosition })
   const batch = { ...next, bytes, at: 0 }
   if (bytes.length !== next.sizeBytes || problemOf(batch, soundness) !== null) return null
-  // The checksum does not cover the base offset. If the damaged header does not confirm it, the following batch must.
+  // The checksum does not cover the base offset. If the corrupt header does not confirm it, the following batch must.
   if (next.baseOffset === damage.offset + lastOffsetDeltaOf(header, 0) + 1) return batch
   const behind = await readHeaderAt(search, endPosition)
   if (behind !== null) return behind.baseOffset === next.nextOffset ? batch : null
@@ -72,7 +74,7 @@ export async function findFramedBatch(search: BatchSearch): Promise<ScannedBatch
   return next.baseOffset < damage.offset + damagedBytes ? batch : null
 }
 
-/** The header at a position; null when there is none, or one that does not fit into this segment. */
+/** The header at a position; null if it is invalid or cannot belong to this segment. */
 async function readHeaderAt(
   { handle, sizeBytes, segmentOffset }: BatchSearch,
   position: number,
@@ -83,14 +85,14 @@ async function readHeaderAt(
   return batch === null || typeof batch === 'string' || !isWithinReach(batch, segmentOffset) ? null : batch
 }
 
-/** Whether the index of a segment with this base offset reaches the batch. */
+/** Whether the offsets of the batch fit the 31-bit relative offsets of this segment's index. */
 function isWithinReach({ nextOffset }: ScannedBatch, segmentOffset: Offset): boolean {
   return nextOffset - segmentOffset <= RELATIVE_OFFSET_MAX
 }
 
 /**
- * The batch after a damaged one whose checksum is right up to there: only its length or fields outside the checksum are damaged.
- * The returned batch need not be sound.
+ * Finds the end of a corrupt batch by its checksum, which works if only its length or other fields outside the checksum are
+ * corrupt. @returns the following batch, which need not be valid.
  */
 export async function findBehindChecksum(search: BatchSearch): Promise<ScannedBatch | null> {
   const { handle, damage, soundness } = search
@@ -142,11 +144,11 @@ async function readHeader(handle: ReadableFile, position: number): Promise<Uint8
   return header.length === HEADER_BYTES ? header : null
 }
 
-/** Checks the framing up to the end first, because checksums of other bytes could cost much. */
+/** Whether valid batches chain from `first` to the end. Checks the framing first, because checksums are expensive. */
 async function reachesEnd(search: BatchSearch, first: ScannedBatch): Promise<boolean> {
   const { handle, sizeBytes, soundness, untilOffset = Number.POSITIVE_INFINITY } = search
   const start = { position: first.position, offset: first.baseOffset, leaderEpoch: first.leaderEpoch }
-  // The first batch alone proves nothing: its base offset may be damaged.
+  // The first batch alone proves nothing: its base offset may be corrupt.
   const isEnough = ({ baseOffset, position }: ScannedBatch): boolean =>
     baseOffset === untilOffset || (baseOffset > untilOffset && position > first.position)
   const framing = { handle, start, endPosition: sizeBytes }

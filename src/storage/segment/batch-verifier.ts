@@ -1,5 +1,5 @@
-// Verifies every byte of a segment or of a part of it: framing, magic, offsets, leader epochs and checksums. After damage it goes
-// on with the next sound batch, so that one flipped bit costs one batch and not the rest of the segment.
+// Verifies the framing, magic, offsets, leader epochs and checksums of all or part of a segment. After corruption it resumes at
+// the next valid batch, so that one flipped bit costs one batch, not the rest of the segment.
 
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -15,14 +15,14 @@ import { problemOf, type ScannedBatch, type ScanPoint, type Soundness, scanBatch
 import { findFramedBatch, findLaterBatch } from './batch-search.ts'
 import type { SegmentView } from './log-segment.ts'
 
-/** A part of a log file that does not hold its batches. */
+/** A corrupt byte range of a log file, and the offsets that it should hold. */
 export interface Damage {
   readonly position: number
-  /** Exclusive; equal to `position` where bytes are missing. */
+  /** Exclusive; equal to `position` if bytes are missing. */
   readonly endPosition: number
   /** The first offset that cannot be read. */
   readonly offset: Offset
-  /** Exclusive; beyond the verified part when the log goes on only there. */
+  /** Exclusive; may exceed the verified range if the next valid batch lies beyond it. */
   readonly endOffset: Offset
   readonly reason: string
 }
@@ -30,19 +30,18 @@ export interface Damage {
 interface Verification extends Soundness {
   readonly open: SegmentView
   readonly start: ScanPoint
-  /** Exclusive: where the segment, or the part to verify, ends. */
+  /** Exclusive: the offset up to which to verify. */
   readonly endOffset: Offset
-  /** Whether a batch that reaches beyond `endOffset` is damage. */
+  /** Whether `endOffset` is the end of the segment, so that a batch that extends beyond it is corrupt. */
   readonly endsThere: boolean
-  /** Where the bytes to verify end in the file. */
   readonly endPosition: number
-  /** Called for each sound batch. */
+  /** Called for each valid batch. */
   readonly visit?: (batch: ScannedBatch) => void
 }
 
 interface Verified {
   readonly damages: readonly Damage[]
-  /** Where the end offset was reached; null when damage hides it. */
+  /** The point at which `endOffset` was reached; null if corruption hides it. */
   readonly end: ScanPoint | null
 }
 
@@ -82,7 +81,7 @@ export async function verifyBatches(verification: Verification): Promise<Verifie
   return { damages, end: start }
 }
 
-/** The first sound batch after a damaged one; null when none can be found. */
+/** The first valid batch after a corrupt one, or null. */
 async function findResume(verification: Verification, damage: ScanPoint): Promise<ScanPoint | null> {
   const { open, endPosition, endOffset } = verification
   const last = await endOfLast(verification, damage)
@@ -97,13 +96,13 @@ async function findResume(verification: Verification, damage: ScanPoint): Promis
   const later =
     (await findFramedBatch({ ...search, damage })) ??
     (await findLaterBatch({ ...search, damage: { ...damage, offset: damage.offset + 1 } }))
-  // `problemOf` compares the leader epoch with those of the log, so the scan only needs one that does not fall.
+  // `validateStoredBatch` checks the exact leader epoch, so the scan only needs a lower bound.
   return later === null
     ? null
     : { position: later.position, offset: later.baseOffset, leaderEpoch: damage.leaderEpoch }
 }
 
-/** The end of a last batch whose checksum is right although its base offset or leader epoch is wrong. */
+/** The end of the file, if the corrupt batch is the last one and only its base offset or leader epoch is wrong. */
 async function endOfLast(
   { open, cpu, endPosition }: Verification,
   damage: ScanPoint,

@@ -1,5 +1,4 @@
-// A segment whose log file is open, with its size and its two indexes in memory. The indexes follow what is written; their files
-// lag behind until `writeIndexes`.
+// A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`.
 
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
@@ -24,7 +23,7 @@ interface OpenSegmentOptions {
   readonly indexIntervalBytes: number
 }
 
-/** A batch in the log file, as the indexes need it. */
+/** The fields of a batch that the indexes need. */
 interface IndexedBatch {
   readonly baseOffset: Offset
   readonly nextOffset: Offset
@@ -45,10 +44,10 @@ export class OpenSegment implements SegmentView {
   #maxTimestampMs = -1
   /** The position of the last indexed batch. */
   #indexedPosition = 0
-  /** Entries that the index files hold. */
+  /** The number of entries already in each index file. */
   #offsetEntriesWritten = 0
   #timeEntriesWritten = 0
-  /** The checksum of the written time entries; null when it must be computed again. */
+  /** The checksum of the time entries already in the file; null if it must be recomputed. */
   #timeCrcWritten: number | null = 0
   #isThinned = false
 
@@ -79,17 +78,16 @@ export class OpenSegment implements SegmentView {
     return this.#timeIndex
   }
 
-  /** The memory of both indexes. */
+  /** The memory used by both indexes. */
   get indexBytes(): number {
     return this.#offsetIndex.memoryBytes + this.#timeIndex.memoryBytes
   }
 
-  /** The largest timestamp of a record; -1 without a record. */
   get maxTimestampMs(): number {
     return this.#maxTimestampMs
   }
 
-  /** Adds a batch that was written or scanned. To be called in the order of the file. */
+  /** Indexes a written or scanned batch. Must be called in file order. */
   noteBatch(batch: IndexedBatch): void {
     // Only the batch with the base offset of the segment may have an entry for position 0.
     const isIndexable = batch.position > 0 || batch.baseOffset === this.baseOffset
@@ -118,7 +116,7 @@ export class OpenSegment implements SegmentView {
   }
 
   /**
-   * Loads the index files. Without a valid one the indexes stay as they are.
+   * Loads the index files. If either is missing or the time index is invalid, the in-memory indexes stay unchanged.
    * @param endOffset an upper bound of the offsets in the segment.
    */
   async loadIndexes(endOffset: Offset): Promise<void> {
@@ -138,7 +136,7 @@ export class OpenSegment implements SegmentView {
 
   /**
    * Drops the index entries at or beyond an offset.
-   * @returns the last remaining entry. The caller notes the batches from there on again.
+   * @returns the last remaining entry. The caller must re-index the batches from there on.
    */
   cutIndexes(offset: Offset): OffsetPosition {
     assert(!this.#isThinned, 'a thinned time index does not know the largest time below each offset entry')
@@ -152,20 +150,19 @@ export class OpenSegment implements SegmentView {
     return last
   }
 
-  /** Halves the indexes in memory. They still serve reads and searches, but must not be cut or written any more. */
+  /** Halves the indexes in memory. They still serve reads and lookups, but must not be truncated or written any more. */
   thinIndexes(): void {
     this.#isThinned = true
     this.#offsetIndex = this.#offsetIndex.thinned()
     this.#timeIndex = this.#timeIndex.thinned()
   }
 
-  /** Drops an offset index that contradicts the log. Reads then scan from the start of the segment. */
   async dropOffsetIndex(): Promise<void> {
     this.#offsetIndex = new OffsetIndex(this.baseOffset)
     await this.removeIndexFiles()
   }
 
-  /** Cuts the log file, durably. The caller cuts the indexes before, and completes them afterwards. */
+  /** Truncates the log file durably. The caller truncates the indexes before, and rebuilds their end afterwards. */
   async truncate(position: number): Promise<void> {
     await this.handle.truncate(position)
     await this.handle.sync()
@@ -177,7 +174,7 @@ export class OpenSegment implements SegmentView {
     this.#sizeBytes = position
   }
 
-  /** Adds the new entries to the index files. No sync is needed, because `loadIndexes` checks them. */
+  /** Appends the new entries to the index files. No fsync is needed, because `loadIndexes` validates them. */
   async writeIndexes(): Promise<void> {
     assert(!this.#isThinned, 'thinned indexes do not match their files')
     const offsetEntries = this.#offsetIndex.count
@@ -203,7 +200,7 @@ export class OpenSegment implements SegmentView {
     this.#timeCrcWritten = crc
   }
 
-  /** Sets how many entries of the time index file still count; the next write replaces the others. */
+  /** Sets how many entries of the time index file are still valid; the next write overwrites the rest. */
   #keepTimeEntries(count: number): void {
     if (count !== this.#timeEntriesWritten) this.#timeCrcWritten = count === 0 ? 0 : null
     this.#timeEntriesWritten = count

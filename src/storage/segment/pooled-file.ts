@@ -1,46 +1,46 @@
-// A file that looks open to its users, although the pool may take its descriptor away while it is idle.
+// A file that appears open to its users, although the FilePool may close its descriptor while it is idle.
 import type { OpenMode } from '../files/file-system.ts'
 import type { GuardedFileHandle } from '../files/guarded-file-system.ts'
 
-/** The owner of a file whose name may pass to another file while it is open. */
+/** The owner of a file whose path may be reused for another file while it is open. */
 export interface FileOwner {
-  /** Once true, the file is not opened again: calls that would need a descriptor reject with SegmentRetiredError. */
+  /** Once true, the file is not reopened: calls that would need a descriptor reject with SegmentRetiredError. */
   readonly isRetired: boolean
 }
 
-/** The part of the pool that its files use. */
+/** The FilePool as seen by its files. */
 export interface Descriptors {
-  /** Opens a file, after a wait when too many are open. */
+  /** Opens a file, waiting if the pool is exhausted. */
   take(path: string, mode: OpenMode): Promise<GuardedFileHandle>
-  /** Closes what `take` returned. */
+  /** Closes a handle returned by `acquire`. */
   give(handle: GuardedFileHandle): Promise<void>
-  /** The file is in use or has no descriptor: the pool must not close it. */
+  /** Removes the file from the eviction candidates, because it is in use or has no descriptor. */
   used(file: PooledFile): void
-  /** The file is idle: the pool may close it. @returns the present round of the pool. */
+  /** Makes the file an eviction candidate. @returns the number of `closeUnused` calls so far. */
   released(file: PooledFile): number
 }
 
-/** It has a descriptor while a call runs (`#users` above 0), and keeps it afterwards until the pool needs it. */
+/** Holds a descriptor while any call is in flight, and keeps it afterwards until the pool reclaims it. */
 export class PooledFile implements GuardedFileHandle {
   readonly #pool: Descriptors
   readonly #path: string
   readonly #owner: FileOwner
-  /** The mode in which it is opened again. */
+  /** The mode for reopening the file. */
   #mode: OpenMode = 'read'
-  /** null without a descriptor. */
+  /** null while the file has no descriptor. */
   #handle: GuardedFileHandle | null = null
-  /** The opening or closing that is under way. */
+  /** The open or close in flight. */
   #change: Promise<void> | null = null
-  /** Calls under way. */
+  /** The number of calls in flight. */
   #users = 0
-  /** Writes and truncations that have returned. */
+  /** The number of completed writes and truncations. */
   #writes = 0
-  /** How many of them a sync covers. */
+  /** How many of `#writes` have been fsynced. */
   #synced = 0
-  /** The error of a failed sync: written bytes may be lost. Every later call gets it. */
+  /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
   #failure: { readonly error: unknown } | null = null
   #isClosed = false
-  /** The round of the pool in which it became idle. */
+  /** The pool's count of `closeUnused` calls when this file became idle. */
   unusedSince = 0
 
   constructor(pool: Descriptors, file: { readonly path: string; readonly owner: FileOwner }) {
@@ -53,17 +53,16 @@ export class PooledFile implements GuardedFileHandle {
     return this.#synced === this.#writes
   }
 
-  /** The first opening. */
   async open(mode: OpenMode): Promise<void> {
     this.#mode = mode
     await this.hold(async () => {})
-    // A later opening must not create a file that was removed meanwhile.
+    // Reopening must not recreate a file that was removed meanwhile.
     if (mode === 'create') this.#mode = 'read-write'
   }
 
   /**
-   * Keeps the descriptor until the work has ended, so the work cannot fail half way for want of one.
-   * @throws errors of opening the file; the work has not begun then.
+   * Pins the descriptor until `work` settles, so that it cannot fail midway for lack of one.
+   * @throws errors of opening the file, before `work` starts.
    */
   hold<T>(work: () => Promise<T>): Promise<T> {
     return this.#use(work)
@@ -113,7 +112,7 @@ export class PooledFile implements GuardedFileHandle {
     }
   }
 
-  /** Closes the descriptor of an idle file, after a sync. For the pool. Never rejects. */
+  /** Fsyncs an idle file and closes its descriptor. Called by the pool; never rejects. */
   shut(): Promise<void> {
     const handle = this.#handle!
     this.#handle = null
@@ -121,7 +120,7 @@ export class PooledFile implements GuardedFileHandle {
     return this.#changing(this.#shut(handle))
   }
 
-  /** Closes the file for good, without a sync. */
+  /** Closes the file permanently, without an fsync. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.settled()
@@ -194,8 +193,8 @@ export class PooledFile implements GuardedFileHandle {
 }
 
 /**
- * The segment has left the log: its records were deleted, truncated or compacted into another segment, or the log was closed. The
- * reader tries again with the present segments.
+ * The segment was deleted, truncated or replaced by compaction, or the log was closed. The reader retries with the current
+ * segments.
  */
 export class SegmentRetiredError extends Error {
   override readonly name = 'SegmentRetiredError'

@@ -1,5 +1,4 @@
-// The names of the files of a segment, and which files of a directory belong to a log. A name is the base offset in 20 digits,
-// so names sort as offsets do.
+// Segment file names: the base offset in 20 digits, so that names sort by offset.
 import type { Offset } from '../../model/ids.ts'
 import { removeIfPresent } from '../files/file-io.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
@@ -8,7 +7,7 @@ const DIGITS = 20
 const LOG_SUFFIX = '.log'
 const OFFSET_INDEX_SUFFIX = '.index'
 const TIME_INDEX_SUFFIX = '.timeindex'
-/** Follows the name of a log file that has left its log and waits for its removal. */
+/** Appended to the name of a deleted segment's log file until the file is removed. */
 export const DELETED_SUFFIX = '.deleted'
 
 export interface SegmentFiles {
@@ -35,19 +34,18 @@ export async function removeIndexFiles(fileSystem: FileSystem, files: SegmentFil
   await removeIfPresent(fileSystem, files.timeIndex)
 }
 
-/** The base offset in the name of a log file; null for every other name. */
+/** Parses the name of a `.log` file; null for any other name. */
 export function baseOffsetOfLogFile(name: string): Offset | null {
   if (name.length !== DIGITS + LOG_SUFFIX.length || !/^\d{20}\.log$/.test(name)) return null
   const baseOffset = Number(name.slice(0, DIGITS))
   return Number.isSafeInteger(baseOffset) ? baseOffset : null
 }
 
-/** Whether a file has left its log. */
 function isDeletedLogFile(name: string): boolean {
   return name.endsWith(DELETED_SUFFIX) && baseOffsetOfLogFile(name.slice(0, -DELETED_SUFFIX.length)) !== null
 }
 
-/** The base offset in the name of an index file; null for every other name. */
+/** Parses the name of an index file; null for any other name. */
 function baseOffsetOfIndexFile(name: string): Offset | null {
   for (const suffix of [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX]) {
     if (name.length === DIGITS + suffix.length && name.endsWith(suffix))
@@ -59,14 +57,13 @@ function baseOffsetOfIndexFile(name: string): Offset | null {
 interface LogFiles {
   /** Base offsets of the segments, ascending. */
   readonly baseOffsets: readonly Offset[]
-  /** Paths to remove: files that left the log before a crash, and segments below the log start. */
+  /** Paths to remove: `.deleted` files left by a crash, and segments and indexes below the log start offset. */
   readonly leftovers: readonly string[]
 }
 
 /**
- * Sorts the files of a log directory.
- * @param names all files in the directory.
- * @param log `startOffset`: a lower bound of the log start; segments that end at or below it are deleted ones.
+ * Classifies the files of a log directory into live segments and leftovers.
+ * @param log `startOffset`: a lower bound of the log start offset; segments that end at or below it count as deleted.
  */
 export function findLogFiles(
   names: readonly string[],

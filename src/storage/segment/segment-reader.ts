@@ -1,6 +1,6 @@
-// Reads batches from a segment file, through the offset index. Every returned batch is verified (framing, magic, offset, leader
-// epoch and checksum), so no wrong index, misplaced block or flipped bit reaches consumers and followers. Of the batches between
-// the index entry and the first returned one only the headers are read.
+// Reads batches from a segment through its offset index. Every returned batch is verified (framing, magic, offset, leader epoch
+// and checksum), so no wrong index, misplaced block or flipped bit reaches consumers and followers. Batches between the index
+// entry and the first returned one are skipped by their headers.
 
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -11,30 +11,27 @@ import type { ReadRange } from './hot-tail.ts'
 import type { LogSegment, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
 
-/** Costs hardly more than reading one header, and covers the distance between two index entries. */
+/** Reading this much costs little more than reading one header, and covers the distance between two index entries. */
 export const READ_MIN_BYTES = 16 * 1024
 
 interface SegmentReading {
-  /** Lies in the segment and holds no known damage. */
+  /** Must lie within the segment and contain no known corruption. */
   readonly range: ReadRange
   /** The base offset of the next segment; Infinity for the last one. */
   readonly segmentEndOffset: Offset
   readonly soundness: Soundness
-  /** Where the segment goes on after the last damage below the range; null without such damage. */
+  /** The first valid batch after the last corrupt range below `range`, if any. */
   readonly resume: OffsetPosition | null
 }
 
-/**
- * Reads the batches of a range.
- * @throws VltavaError CORRUPT_MESSAGE when the file does not hold the first batch.
- */
+/** @throws VltavaError CORRUPT_MESSAGE if the first batch of the range is corrupt or missing. */
 export function readFromSegment(segment: LogSegment, reading: SegmentReading): Promise<Uint8Array[]> {
   const { range, resume } = reading
   return segment.use(async (open) => {
     const indexed = startOf(open.offsetIndex.floor(range.offset), resume)
     const found = await new SegmentRead(open, indexed, reading).run(range)
     if (found !== null) return found
-    // The index was wrong. A scan from the start of the segment is slow, but right.
+    // The index entry was wrong. Scanning from the start of the segment is slow, but correct.
     await open.dropOffsetIndex()
     const start = startOf(open.offsetIndex.floor(range.offset), resume)
     return (await new SegmentRead(open, { ...start, isTrusted: true }, reading).run(range))!
@@ -42,7 +39,7 @@ export function readFromSegment(segment: LogSegment, reading: SegmentReading): P
 }
 
 interface StartPoint extends OffsetPosition {
-  /** The start of the segment or the end of damage, where a batch must begin. False for an index entry, which may be wrong. */
+  /** True for the start of the segment or the end of a corrupt range; false for an index entry, which may be wrong. */
   readonly isTrusted: boolean
 }
 
@@ -51,17 +48,17 @@ function startOf(indexed: OffsetPosition, resume: OffsetPosition | null): StartP
   return { ...indexed, isTrusted: indexed.position === 0 }
 }
 
-/** One read. It holds a buffer of the file and the position where the next batch must begin. */
+/** The state of one read: a buffered part of the file, and a cursor on the next batch. */
 class SegmentRead {
   readonly #open: SegmentView
   readonly #start: StartPoint
   readonly #reading: SegmentReading
-  /** Where the next batch must begin in the file. */
+  /** The file position of the next batch. */
   #position: number
-  /** The base offset that it must have. */
+  /** The expected base offset of the next batch. */
   #offset: Offset
   #bytes = new Uint8Array(0)
-  /** Where `#bytes` begin in the file. */
+  /** The file position of `#bytes[0]`. */
   #bytesPosition = 0
 
   constructor(open: SegmentView, start: StartPoint, reading: SegmentReading) {
@@ -72,7 +69,7 @@ class SegmentRead {
     this.#offset = start.offset
   }
 
-  /** @returns null when the index was wrong: no batch with this offset begins there. */
+  /** @returns null if the index entry was wrong: no batch with its offset starts at its position. */
   async run(range: ReadRange): Promise<Uint8Array[] | null> {
     const readBytes = Math.max(range.maxBytes, READ_MIN_BYTES)
     await this.#fill(readBytes)
@@ -95,13 +92,13 @@ class SegmentRead {
     return [this.#collect(first, range)]
   }
 
-  /** The first batch, which was verified, and the sound batches of the range that follow it in the buffer. */
+  /** Returns the verified first batch plus the valid batches of the range that follow it in the buffer. */
   #collect(first: ScannedBatch, range: ReadRange): Uint8Array {
     const startPosition = this.#position
     const bytes = this.#bytes.subarray(startPosition - this.#bytesPosition)
     let batch: ScannedBatch | string = first
     let endPosition = startPosition
-    // A damaged batch only ends the result. The read that begins at its offset reports it.
+    // A corrupt batch only ends the result. The read that starts at its offset reports it.
     while (typeof batch !== 'string' && batch.nextOffset <= range.endOffset) {
       const sizeBytes = endPosition - startPosition + batch.sizeBytes
       if (batch !== first && sizeBytes > range.maxBytes) break
@@ -115,7 +112,7 @@ class SegmentRead {
     return bytes.subarray(0, endPosition - startPosition)
   }
 
-  /** Verifies the next batch, which must be in the buffer as a whole. */
+  /** Verifies the next batch, which must be entirely in the buffer. */
   #problemOf(batch: ScannedBatch): string | null {
     return problemOf(
       { ...batch, bytes: this.#bytes, at: this.#position - this.#bytesPosition },
@@ -127,7 +124,7 @@ class SegmentRead {
     return this.#bytes.length - (this.#position - this.#bytesPosition)
   }
 
-  /** Reads from the next batch on, at most to the end of the file. */
+  /** Refills the buffer from the next batch on. */
   async #fill(wantedBytes: number): Promise<void> {
     const fileBytes = this.#open.sizeBytes - this.#position
     const bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, fileBytes)))
@@ -136,7 +133,7 @@ class SegmentRead {
     this.#bytesPosition = this.#position
   }
 
-  /** The header of the next batch, or why no batch with the expected offset begins here. */
+  /** The header of the next batch, or the reason why no batch with the expected offset starts here. */
   #next(): ScannedBatch | string {
     const at = this.#position - this.#bytesPosition
     if (this.#leftBytes() < HEADER_BYTES) return 'the file ends'

@@ -1,11 +1,9 @@
-// Recovers the active segment after any kind of stop, so that it holds whole batches only. Everything below the recovery point
-// was flushed; of the bytes above it any part may be on disk.
+// Recovers the active segment after any kind of shutdown, so that it holds whole batches only:
 //
-//   0 ............... recovery point ................ cut ............ size of the file
-//     was flushed:     sound batches: kept, written     torn tail, never acknowledged:
-//     bad bytes are    again and synced, because the    cut off
-//     damage           page cache may show bytes that
-//                      never reached the disk
+// - Below the recovery point everything was flushed, so invalid bytes are corruption.
+// - Above it, valid batches are kept. They are rewritten and fsynced, because the page cache may show bytes that never reached
+//   the disk.
+// - A torn tail after them was never acknowledged, and is truncated.
 import type { Cpu } from '../../base/cpu.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -18,23 +16,23 @@ import { findRecordsBehindDamage, wasNeverWritten } from './torn-tail.ts'
 
 export interface RecoveryOptions {
   readonly open: OpenSegment
-  /** Exclusive: everything below was certainly flushed. */
+  /** All records below this offset were flushed. */
   readonly recoveryPoint: Offset
-  /** The stored leader epochs; null when their file is lost. */
+  /** The stored leader epochs; null if their file is lost. */
   readonly epochs: EpochView | null
   readonly cpu: Cpu
-  /** Whether to return damage instead of throwing it. */
+  /** Whether to return corruption in the result instead of throwing CorruptLogError. */
   readonly toleratesDamage: boolean
-  /** Called before a cut of bytes that may have been acknowledged, to note the cut durably. */
+  /** Called before truncating bytes that may have been acknowledged, so that the caller can record that durably. */
   readonly beforeCut: () => Promise<void>
 }
 
-/** The tail that recovery cut off. */
+/** The torn tail that recovery truncated. */
 export interface DroppedTail {
-  /** The log end offset after the cut. */
+  /** The log end offset after the truncation. */
   readonly offset: Offset
   readonly bytes: number
-  /** Why the first cut bytes are no batch. */
+  /** Why the first truncated bytes were not a valid batch. */
   readonly reason: string
 }
 
@@ -43,13 +41,11 @@ export interface RecoveredSegment {
   readonly droppedTail: DroppedTail | null
   /** In offset order. */
   readonly damages: readonly Damage[]
-  /**
-   * Whether the damage reaches the end of the file. Then `endOffset` is the recovery point, and the log may have ended beyond it.
-   */
+  /** Whether the corruption extends to the end of the file. `endOffset` is then the recovery point; the real end is unknown. */
   readonly isEndLost: boolean
 }
 
-/** @throws CorruptLogError unless damage is tolerated; nothing was changed then. */
+/** @throws CorruptLogError, with nothing changed, unless corruption is tolerated. */
 export async function recoverSegment(options: RecoveryOptions): Promise<RecoveredSegment> {
   const { open, toleratesDamage } = options
   const recoveryPoint = Math.max(options.recoveryPoint, open.baseOffset)
@@ -73,7 +69,7 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   if (!(await wasNeverWritten(open.handle, { position: cut.position, sizeBytes: open.sizeBytes }))) {
     await options.beforeCut()
   }
-  // The index files may have entries for the cut records, whose offsets other records will get.
+  // The index files may have entries for the truncated records, whose offsets will be reused.
   await open.removeIndexFiles()
   await open.truncate(cut.position)
   return { ...recovered, droppedTail: { offset: cut.offset, bytes, reason: verified.torn! } }
@@ -81,23 +77,23 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
 
 interface Flushed {
   readonly damages: readonly Damage[]
-  /** The first batch boundary at or beyond the recovery point; null when damage hides it. */
+  /** The first batch boundary at or beyond the recovery point; null if corruption hides it. */
   readonly end: ScanPoint | null
 }
 
-/** Scans the headers from the last index entry to the recovery point. Verifies the checksums only when the headers do not fit. */
+/** Scans the headers from the last index entry to the recovery point. Verifies checksums only if the headers are inconsistent. */
 async function walkFlushed(options: RecoveryOptions, recoveryPoint: Offset): Promise<Flushed> {
   const { open } = options
   const start = { ...open.cutIndexes(recoveryPoint), leaderEpoch: -1 }
   const walked = await walkTo(open, start, recoveryPoint)
   if (walked.damage === null && walked.end.offset === recoveryPoint) return { damages: [], end: walked.end }
   if (walked.damage !== null && walked.end.position === start.position && start.offset > open.baseOffset) {
-    // The index is wrong, or the batch of its entry is damaged.
+    // The index entry is wrong, or the batch that it points to is corrupt.
     await open.dropOffsetIndex()
     const again = await walkTo(open, { ...open.cutIndexes(open.baseOffset), leaderEpoch: -1 }, recoveryPoint)
     if (again.damage === null && again.end.offset === recoveryPoint) return { damages: [], end: again.end }
   }
-  // A wrong header may show only at the next batch, so the checksums tell which one it is.
+  // A corrupt header may only be noticed at the next batch, so use the checksums to locate it.
   const { damages, end } = await verifyBatches({
     ...options,
     start: { ...open.cutIndexes(recoveryPoint), leaderEpoch: -1 },
@@ -128,7 +124,7 @@ interface VerifiedTail {
   readonly damages: readonly Damage[]
   /** The end of the log. */
   readonly end: ScanPoint
-  /** Why the torn tail after it is no batch; null when the file ends with the log. */
+  /** Why the bytes after `end` are not a valid batch; null if the file ends at `end`. */
   readonly torn: string | null
 }
 
@@ -169,7 +165,7 @@ async function verifyTail(options: RecoveryOptions, start: ScanPoint): Promise<V
   }
 }
 
-/** Writes the bytes again in place, so that the next sync covers them. */
+/** Rewrites the bytes in place to make their pages dirty, so that the next fsync really writes them. */
 async function writeAgain(
   open: OpenSegment,
   range: { readonly position: number; readonly endPosition: number },

@@ -1,12 +1,11 @@
-// Replaces old segments by the new one of a compaction, so that a crash leaves either of them. The file names tell how far it
-// came:
+// Atomically replaces old segments by the output of a compaction. The file names record the progress:
 //
-//   <base>.log.cleaned        the new segment while it is written; worthless until complete
-//   <base>-<end>.log.swap     the new segment, complete and durable; it replaces all segments that begin from base up to end
+//   <base>.log.cleaned        the new segment while it is being written; discarded after a crash
+//   <base>-<end>.log.swap     the new segment, complete and durable; it replaces all segments that start in [base, end)
 //   <base>.log.deleted        an old segment, which can be removed
 //
-// The rename to `.swap` decides: a crash before it leaves the old segments. After a later crash the next start finishes the
-// remaining steps. Each of these steps can be repeated.
+// The rename to `.swap` is the commit point: a crash before it leaves the old segments, and after it startup completes the
+// remaining steps, which are idempotent.
 import type { Offset } from '../../model/ids.ts'
 import { removeIfPresent } from '../files/file-io.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
@@ -23,18 +22,18 @@ const CLEANED_SUFFIX = '.cleaned'
 const LEFTOVER = /^\d{20}\.log\.cleaned$/
 const SWAP = /^(\d{20})-(\d{20})\.log\.swap$/
 
-/** The offsets of a new segment; `endOffset` is exclusive. */
+/** The offset range of the new segment; `endOffset` is exclusive. */
 export interface SwapRange {
   readonly baseOffset: Offset
   readonly endOffset: Offset
 }
 
-/** The path while the new segment is written. */
+/** The path of the new segment while compaction writes it. */
 export function cleanedPath(files: SegmentFiles): string {
   return `${files.log}${CLEANED_SUFFIX}`
 }
 
-/** Decides for the new segment, which is synced: from now on it counts, even after a crash. */
+/** The commit point of a swap: renames the fsynced new segment to `.swap`, so that it survives a crash. */
 export async function commitSwap(
   fileSystem: FileSystem,
   { directory, range }: { readonly directory: string; readonly range: SwapRange },
@@ -44,9 +43,9 @@ export async function commitSwap(
 }
 
 /**
- * Moves the old segments away and the new one into their place.
+ * Renames the old segments to `.deleted`, and the new one into place.
  * @param swap `replaced`: the base offsets of the old segments after the first.
- * @returns the files that can be removed; the next start removes them too.
+ * @returns the files that can be removed; the next startup would remove them too.
  */
 export async function finishSwap(
   fileSystem: FileSystem,
@@ -57,13 +56,13 @@ export async function finishSwap(
   for (const baseOffset of replaced) {
     const files = segmentFiles(directory, baseOffset)
     await removeIndexFiles(fileSystem, files)
-    // Only renamed: the removal of a large file takes long, and the log waits for this function.
+    // Only rename: unlinking a large file is slow, and appends wait for this function.
     await fileSystem.rename(files.log, `${files.log}${DELETED_SUFFIX}`)
     deleted.push(`${files.log}${DELETED_SUFFIX}`)
   }
   const files = segmentFiles(directory, range.baseOffset)
   await removeIndexFiles(fileSystem, files)
-  // The name `.swap` says which segments are replaced, so their renames are durable before it goes.
+  // The `.swap` name records which segments are replaced, so their renames must be durable before it disappears.
   await fileSystem.syncDirectory(directory)
   await fileSystem.rename(swapPath(directory, range), files.log)
   await fileSystem.syncDirectory(directory)
@@ -71,9 +70,8 @@ export async function finishSwap(
 }
 
 /**
- * Finishes or undoes interrupted compactions, before the segments of a log are listed. Replaced segments stay as `.deleted`.
- * @param log `names`: all files of the directory.
- * @returns whether files have changed.
+ * Completes or rolls back interrupted compactions, before the segments are listed. Replaced segments stay as `.deleted`.
+ * @returns whether any file has changed.
  */
 export async function recoverSwaps(
   fileSystem: FileSystem,
@@ -101,7 +99,7 @@ function replacedBy({ baseOffset, endOffset }: SwapRange, name: string): Offset[
   return other !== null && other > baseOffset && other < endOffset ? [other] : []
 }
 
-/** The offsets in the name of a `.swap` file; null for every other name. */
+/** Parses the name of a `.swap` file; null for any other name. */
 export function swapRangeOf(name: string): SwapRange | null {
   const [, base, end] = SWAP.exec(name) ?? []
   return base === undefined || end === undefined ? null : { baseOffset: Number(base), endOffset: Number(end) }

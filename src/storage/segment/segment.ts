@@ -1,6 +1,5 @@
-// This room holds the segments of a log: their files, indexes, recovery and reads.
-// One segment of a log: a log file with its two indexes (Kafka: LogSegment). This file says which segments are open, OpenSegment
-// what an open one can do.
+// One local segment: a log file with its two indexes (Kafka: LogSegment). This class manages when the files are open; OpenSegment
+// has the operations on them. Only LocalLog may call the methods beyond the LogSegment interface.
 
 import { assert } from '../../base/assert.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
@@ -17,7 +16,7 @@ import type { PooledFileSystem } from './pooled-files.ts'
 import type { Cached, SegmentCache } from './segment-cache.ts'
 import { removeIndexFiles, type SegmentFiles, segmentFiles } from './segment-files.ts'
 
-/** The parts that the segments of a log share. */
+/** The dependencies that all segments of a log share. */
 export interface SegmentContext {
   readonly fileSystem: PooledFileSystem
   readonly directory: string
@@ -30,26 +29,24 @@ export interface SegmentContext {
 /**
  * A segment is in one of three states:
  *
- * - active: the last one of the log, open for writing until `seal`
- * - sealed: never written again. The first read opens it, and the cache closes it when other segments were used more recently, so
- *   a long log has a bounded number of open files and indexes
- * - retired: it has left the log. Reads under way go on, new ones fail
+ * - active: the last segment of the log, open for writing until `seal`
+ * - sealed: immutable. The first read opens it and the SegmentCache closes it, which bounds open files and index memory
+ * - retired: removed from the log. Reads in flight continue; new ones fail
  */
 export class Segment implements LogSegment, Cached, FileOwner {
   readonly baseOffset: Offset
   readonly files: SegmentFiles
-  /** Exclusive: the log end offset while active, then the base offset of the next segment. */
   endOffset: Offset
   readonly #context: SegmentContext
   #open: OpenSegment | null = null
-  /** The opening for reads that is under way. */
+  /** Set while a read is opening the sealed segment. */
   #opening: Promise<OpenSegment> | null = null
   #isActive = false
-  /** Reads under way; the file stays open for them. */
+  /** The number of reads in flight, which keep the file open. */
   #users = 0
   /** Resolves when the last read has ended; `close` waits for it. */
   #unused: Deferred<void> | null = null
-  /** Reads wait until it settles. */
+  /** While set, reads wait for it to settle. */
   #activation: Promise<unknown> | null = null
   #isRetired = false
 
@@ -69,20 +66,20 @@ export class Segment implements LogSegment, Cached, FileOwner {
   }
 
   /**
-   * Makes this the active segment: opens the log file for writing and creates it when absent.
-   * @param options `emptied`: drops what an earlier attempt may have left under this name.
+   * Makes this the active segment: opens the log file for writing, creating it if absent.
+   * @param options `emptied`: discard any content that an earlier attempt left under this name.
    */
   activate({ emptied }: { readonly emptied: boolean }): Promise<OpenSegment> {
     return this.#hold(this.#activate(emptied))
   }
 
-  /** Makes reads wait until the files of the segment are in their place. */
+  /** Blocks reads until the promise settles, while the segment's files are being put in place. */
   holdUntil(inPlace: Promise<void>): void {
     this.#activation = this.#hold(inPlace)
   }
 
   /**
-   * Takes the segment out of use. To be called before its files change, because another segment may get the same names.
+   * Prevents the segment from being reopened. Call before its files change, because another segment may reuse their names.
    * @returns resolves when no read is opening the files any more.
    */
   async retire(): Promise<void> {
@@ -99,12 +96,11 @@ export class Segment implements LogSegment, Cached, FileOwner {
     return this.#isRetired
   }
 
-  /** Undoes `retire`: the segment stays in the log. */
+  /** Undoes `retire`. */
   reinstate(): void {
     this.#isRetired = false
   }
 
-  /** Whether the segment is open for writing. */
   get isActive(): boolean {
     return this.#isActive
   }
@@ -113,18 +109,18 @@ export class Segment implements LogSegment, Cached, FileOwner {
     return this.#isActive ? this.#open : null
   }
 
-  /** The open files; only the active segment has this. */
+  /** Asserts that the segment is active. */
   get writable(): OpenSegment {
     assert(this.#isActive && this.#open !== null, `the segment at ${this.baseOffset} is not open for writing`)
     return this.#open
   }
 
-  /** Whether the indexes of the active segment take so much memory that it must be rolled. */
+  /** Whether the active segment must be rolled because its indexes use too much memory. */
   get isIndexFull(): boolean {
     return this.#context.cache.indexes.isFull(this.writable)
   }
 
-  /** Ends the writing. The cache may close the file from now on when no read uses it. */
+  /** Ends writing. From now on the cache may close the file while no read uses it. */
   seal(endOffset: Offset): void {
     this.endOffset = endOffset
     this.#isActive = false
@@ -132,10 +128,6 @@ export class Segment implements LogSegment, Cached, FileOwner {
     this.#context.cache.used(this)
   }
 
-  /**
-   * Opens the segment if necessary and keeps it open while the work runs.
-   * @throws SegmentRetiredError when the segment is retired and not open any more, and errors of the work.
-   */
   async use<T>(work: (open: OpenSegment) => Promise<T>): Promise<T> {
     // A read must not open a second file while the file for writing is being opened.
     while (this.#activation !== null) await this.#activation
@@ -154,7 +146,7 @@ export class Segment implements LogSegment, Cached, FileOwner {
     }
   }
 
-  /** Closes the file after the reads under way. Does nothing when it is not open. */
+  /** Closes the file once the reads in flight have ended. Does nothing if it is not open. */
   async close(): Promise<void> {
     this.#context.cache.forget(this)
     while (this.#users > 0) {
@@ -177,7 +169,7 @@ export class Segment implements LogSegment, Cached, FileOwner {
     await removeIfPresent(fileSystem, this.files.log)
   }
 
-  /** Makes reads wait for the promise. */
+  /** Blocks reads until the promise settles. */
   #hold<T>(until: Promise<T>): Promise<T> {
     const activation = until.finally(() => {
       if (this.#activation === activation) this.#activation = null
@@ -231,13 +223,13 @@ export class Segment implements LogSegment, Cached, FileOwner {
     }
   }
 
-  /** Rebuilds the indexes from the batch headers, up to the first damage; reads report that when they get there. */
+  /** Rebuilds the indexes from the batch headers, up to the first corruption, which reads report when they reach it. */
   async #rebuildIndexes(open: OpenSegment): Promise<void> {
     const start = open.cutIndexes(this.baseOffset)
     await noteBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRetired)
-    // `retire` waits for this, and another segment may need the names of the index files.
+    // Stop early: `retire` is waiting, and another segment may need the index file names.
     if (this.#isRetired) throw new SegmentRetiredError(this.path)
-    // A segment that is too small for an entry has no offset index file, so nothing was lost.
+    // A segment too small for an index entry has no offset index file, so that is no reason to warn.
     const entries = open.offsetIndex.count
     if (entries > 0) this.#context.log.warn('index-rebuilt', { path: this.files.offsetIndex, entries })
     try {
@@ -254,7 +246,7 @@ export class Segment implements LogSegment, Cached, FileOwner {
   }
 }
 
-/** Indexes the batches from a position on, up to the first damage or until `isStopped`. */
+/** Indexes the batches from `start` on, up to the first corruption or until `isStopped`. */
 export async function noteBatches(
   open: OpenSegment,
   start: ScanPoint,

@@ -1,10 +1,9 @@
-// Tells a torn tail from damage, when recovery finds bytes that are no batch in the active segment.
+// Distinguishes a torn tail from corruption when recovery finds invalid bytes in the active segment.
 //
-// After power loss any part of an unsynced write may be on disk, even its end without its beginning. None of it was acknowledged.
-// Acknowledged records may be there too, with a flipped bit. So sound batches after the bad bytes prove nothing by themselves.
-// But a lost sector of a file that grew reads as zeros (see file-system.ts), and a flipped bit leaves no sector of zeros. etcd
-// makes the same test. A torn tail can follow a flipped bit, so only the sectors of the damaged batch count where its end is
-// known.
+// After power loss any part of an unsynced write may be on disk, even its end without its start; none of it was acknowledged. But
+// the invalid bytes could also be acknowledged records with a flipped bit, so valid batches after them prove nothing alone. The
+// test, as in etcd: a lost sector of a growing file reads as zeros (see file-system.ts), which a flipped bit cannot cause. A torn
+// tail can follow a flipped bit, so if the end of the corrupt batch is known, only its own sectors are examined.
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
@@ -15,10 +14,10 @@ import { type BatchSearch, findBehindChecksum, findFramedBatch, findLaterBatch }
 const SECTOR_BYTES = 512
 const CHUNK_BYTES = 1024 * 1024
 
-/** @returns the batch with which the log goes on after the damage; null when the tail is torn. */
+/** @returns the batch at which the log continues after corruption; null if the invalid bytes are a torn tail. */
 export async function findRecordsBehindDamage(search: BatchSearch): Promise<ScannedBatch | null> {
   const { handle, damage } = search
-  // When the checksum shows the end of the batch, a length that says otherwise is the damage.
+  // If the checksum locates the end of the batch, a length field that disagrees is the corrupt part.
   const behind = await findBehindChecksum(search)
   const later = behind ?? (await findFramedBatch(search)) ?? (await findLaterBatch(search))
   if (later === null) return null
@@ -32,9 +31,9 @@ export async function findRecordsBehindDamage(search: BatchSearch): Promise<Scan
 }
 
 /**
- * Whether the bytes at a position were certainly never flushed: they are zeros up to the end of their sector, so the sector was
- * lost. No header begins with that number of zeros, and no flipped bit makes them. The bytes after them were not flushed either, because
- * a flush covers everything before. False means unknown.
+ * Whether the bytes at a position were certainly never flushed: they are zeros up to the end of their sector, which neither a
+ * valid header nor a flipped bit produces. Later bytes were not flushed either, because an fsync covers everything before it.
+ * False means unknown.
  */
 export async function wasNeverWritten(
   handle: ReadableFile,
@@ -45,7 +44,7 @@ export async function wasNeverWritten(
   return bytes.length >= ZERO_BY_RIGHT_BYTES && isZero(bytes, 0, bytes.length)
 }
 
-/** The end of the damaged batch by its own header; null when that is damaged too. */
+/** The end of the corrupt batch according to its own header; null if the header is corrupt too. */
 async function endOfDamagedBatch({ handle, sizeBytes, damage }: BatchSearch): Promise<number | null> {
   if (sizeBytes - damage.position < HEADER_BYTES) return null
   const { position } = damage
@@ -55,13 +54,13 @@ async function endOfDamagedBatch({ handle, sizeBytes, damage }: BatchSearch): Pr
   return Math.min(damage.position + batch.sizeBytes, sizeBytes)
 }
 
-/** Base offset and batch length. The length is never zero, so a sound header begins with fewer zeros than this. */
+/** The size of the base offset and length fields. The length is never zero, so a valid header starts with fewer zero bytes. */
 const ZERO_BY_RIGHT_BYTES = 12
 const OFFSET_BYTES = 8
 
 /**
- * Whether a sector in the range was lost, because its part of the range reads as zeros. A first sector that holds only bytes
- * which are zero in a sound header does not count.
+ * Whether a sector in the range was lost, that is, its part of the range reads as zeros. The first sector does not count if it
+ * holds only bytes that are zero in a valid header too.
  */
 async function hasLostSector(
   handle: ReadableFile,
@@ -75,7 +74,7 @@ async function hasLostSector(
   const chunk = new Uint8Array(CHUNK_BYTES)
   let { position } = damage
   while (position < endPosition) {
-    // Chunks end at the end of a sector.
+    // Keep chunks aligned to sectors.
     const chunkEnd = Math.min(endPosition, (Math.floor(position / CHUNK_BYTES) + 1) * CHUNK_BYTES)
     const bytes = chunk.subarray(0, chunkEnd - position)
     await readFully(handle, bytes, position)

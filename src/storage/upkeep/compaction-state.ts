@@ -1,13 +1,13 @@
-// The progress of compaction in one log, in the file `compaction` of its directory:
+// The compaction progress of one log, stored in its `compaction` file:
 //
-// - `compactedBelow`, exclusive: below it records may have been removed in favour of later ones. A truncation below it would lose
-//   the later ones too, so it empties the log, which is then copied anew. Durable before the first record goes.
-// - `cleanedBelow`, exclusive: the log is clean below it and dirty beyond (Kafka: cleaner-offset-checkpoint).
-// - `cleanings`: how far earlier compactions came and when they ended; this decides how long tombstones stay.
-// - `readsCompressed`: missing when release 0.1.0 wrote the file. That release left compressed batches out, so its log counts as
-//   dirty. Otherwise a tombstone could go while an older value stays in such a batch.
+// - `compactedBelow`: records below it may have been removed in favour of later ones. Truncating below it would lose those too,
+//   so such a truncation empties the log, which is then fetched again. Durable before the first record is removed.
+// - `cleanedBelow`: the first dirty offset (Kafka: cleaner-offset-checkpoint).
+// - `cleanings`: the end offsets and times of earlier compactions, which determine when tombstones expire.
+// - `readsCompressed`: missing if release 0.1.0 wrote the file. That release skipped compressed batches, so its log counts as
+//   dirty; otherwise a tombstone could be removed while an older value survives in such a batch.
 //
-// A log that was never compacted, nor copied from a compacted one, has no such file.
+// A log that was never compacted, nor replicated from a compacted one, has no such file.
 import type { Log } from '../../base/log.ts'
 import { type Cleaning, withCleaning } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -25,11 +25,11 @@ export interface Marks {
 
 const NONE: Marks = { compactedBelow: 0, cleanedBelow: 0, cleanings: [] }
 
-/** Changes run in tasks of the log's writer, so they never overlap. Each is durable when it resolves. */
+/** Changes run in the LogWriter's queue, so they never overlap. Each is durable when it resolves. */
 export class CompactionState {
   readonly #file: AtomicFile
   #marks: Marks
-  /** Whether the file was damaged and must be written anew. */
+  /** Whether the file was corrupt and must be rewritten. */
   #isLost: boolean
 
   private constructor(file: AtomicFile, { marks, isLost }: { marks: Marks; isLost: boolean }) {
@@ -38,14 +38,14 @@ export class CompactionState {
     this.#isLost = isLost
   }
 
-  /** The state of a log without the file. */
+  /** The state of a log that has no `compaction` file. */
   static none(file: AtomicFile): CompactionState {
     return new CompactionState(file, { marks: NONE, isLost: false })
   }
 
   /**
-   * Reads the file. A damaged file counts as compacted up to the present log end, which `settle` notes. That costs no record,
-   * only a copy of the whole log after a truncation.
+   * If the file is corrupt, the log counts as compacted up to its end offset (see `rewriteIfCorrupt`). That loses no record; it
+   * only makes a truncation fetch the whole log again.
    * @throws VltavaError UNSUPPORTED_VERSION
    */
   static async load(file: AtomicFile, log: Log): Promise<CompactionState> {
@@ -86,21 +86,18 @@ export class CompactionState {
     return this.#marks.cleanings
   }
 
-  /** Writes a damaged file anew, after recovery. */
+  /** Call after recovery, when the log end offset is known. */
   async settle(logEndOffset: Offset): Promise<void> {
     if (this.#isLost) await this.#write({ ...NONE, compactedBelow: logEndOffset })
     this.#isLost = false
   }
 
-  /** Notes that records below an offset may be missing. */
+  /** Records that compaction may have removed records below `offset`. */
   async noteCompactedBelow(offset: Offset): Promise<void> {
     if (offset > this.compactedBelow) await this.#write({ ...this.#marks, compactedBelow: offset })
   }
 
-  /**
-   * Notes that a compaction has replaced all segments up to an offset. Without a trusted time its tombstones count from the end
-   * of the next compaction.
-   */
+  /** Records a finished compaction. If `atMs` is null (untrusted clock), its tombstones age from the next compaction. */
   async cleaned(
     { below, atMs }: { readonly below: Offset; readonly atMs: number | null },
     deleteRetentionMs: number,
@@ -112,7 +109,7 @@ export class CompactionState {
     await this.#write({ ...this.#marks, cleanedBelow: below, cleanings })
   }
 
-  /** Forgets everything, once the log is durably empty. */
+  /** Removes the file. Call once the log is durably empty. */
   async reset(): Promise<void> {
     if (this.#marks === NONE) return
     await this.#file.remove()
@@ -127,7 +124,7 @@ export class CompactionState {
   }
 }
 
-/** @returns null when the data has another shape. */
+/** @returns null if the data is malformed. */
 export function decodeCompaction(data: unknown): Marks | null {
   if (!isObject(data)) return null
   const { compactedBelow, cleanedBelow } = data

@@ -1,4 +1,4 @@
-// Reads whole batches of sealed segments in small pieces, so that compaction never blocks the event loop or the disk for long.
+// Reads the batches of sealed segments in small chunks, so that compaction never blocks the event loop or the disk for long.
 
 import type { KeyMap } from '../../log/key-map.ts'
 import { hasCompactableKey, keyPlaceOf } from '../../log/record-survival.ts'
@@ -19,30 +19,28 @@ import type { LogSegment } from '../segment/log-segment.ts'
 
 export interface SegmentWalk {
   readonly soundness: Soundness
-  /** Called with the bytes of each piece after it. */
+  /** Awaited after each chunk, with its size, to throttle the compaction. */
   readonly pause: (bytes: number) => Promise<void>
-  /** Throws when the segment has left the log. */
+  /** Throws if the segment has been removed from the log. */
   readonly check: (segment: LogSegment) => void
 }
 
-/** The records of a visited batch. */
 interface WalkedRecords {
-  /** false for a control batch, which has no keys, and for one that does not expand. */
+  /** False for a control batch, which has no keys, and for a batch that cannot be decompressed. */
   readonly isReadable: boolean
   /** undefined unless the batch is compressed and readable. */
   readonly expanded: Uint8Array | undefined
 }
 
-/** Bytes that are read or expanded, and processed without a pause: a few milliseconds for small records. */
+/** Bytes read or decompressed between two pauses: a few milliseconds of work with small records. */
 const PIECE_BYTES = 256 * 1024
-/** The first piece of a segment; the next ones double. While code and memory are cold, a piece costs twenty times as much. */
+/** The size of the first chunk; later ones double. Before the JIT and caches are warm, a chunk costs twenty times as much. */
 const FIRST_PIECE_BYTES = 16 * 1024
 
 /**
- * Visits the batches of a segment and verifies each one as reads do: a key that a flipped bit changed would delete a sound
- * record.
- * @param options `visit` returns false to end the walk before this batch; the bytes are valid only during the call. `afterPiece`
- *   handles the batches visited so far; the log may change meanwhile.
+ * Visits the batches of a segment and verifies each one: a key changed by a flipped bit would delete a valid record.
+ * @param options `visit` returns false to stop before this batch; the bytes are valid only during the call. `afterChunk` handles
+ * the batches visited so far; the log may change meanwhile.
  * @throws CorruptLogError
  */
 export async function walkSegment(
@@ -93,9 +91,9 @@ export async function walkSegment(
 }
 
 /**
- * Puts the latest offset of each key into the map.
- * @param options `cleanedBelow`: batches that end at or below it are left out.
- * @returns the offset, exclusive, up to which the map is complete: the end of the segments, or less when the map is full.
+ * Fills the map with the latest offset of each key.
+ * @param options `cleanedBelow`: batches that end at or below it are skipped.
+ * @returns the exclusive offset up to which the map is complete: the end of the segments, or less if the map is full.
  */
 export async function mapKeys(
   keys: KeyMap,

@@ -1,9 +1,7 @@
-// The damaged ranges of one log, and the file `damaged-ranges` that remembers them over restarts. The log neither serves nor cuts
-// off a damaged range: another replica repairs it.
+// The corrupt ranges of one log, and the `damaged-ranges` file that keeps them across restarts. A corrupt range is neither served
+// nor truncated; it is repaired from another replica. The file exists only while it has a range or a flag set:
 //
 //   {"endLost": false, "tailDropped": false, "ranges": [[offset, end offset], ...]}
-//
-// The file exists only while it has something to say.
 
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
@@ -16,11 +14,11 @@ import type { Damage } from '../segment/batch-verifier.ts'
 export interface DamagedRange extends Damage {
   /** The base offset of its segment. */
   readonly segmentBase: Offset
-  /** The log file. */
+  /** The path of the segment's log file. */
   readonly path: string
 }
 
-/** In offset order. Few, and usually none. */
+/** Sorted by offset. Linear search suffices, because the list is short and usually empty. */
 export class DamagedRanges {
   #ranges: readonly DamagedRange[]
 
@@ -41,12 +39,12 @@ export class DamagedRanges {
     return this.#ranges.find((range) => range.offset <= offset && offset < range.endOffset)
   }
 
-  /** Where the next range after the offset begins; Infinity without one. */
+  /** The start offset of the first range after `offset`; Infinity if there is none. */
   nextAfter(offset: Offset): Offset {
     return this.#ranges.find((range) => range.offset > offset)?.offset ?? Number.POSITIVE_INFINITY
   }
 
-  /** Where the segment goes on after its last range at or below the offset; null without one. */
+  /** The first valid batch after the segment's last corrupt range below `offset`, if any. */
   resumeBefore(segmentBase: Offset, offset: Offset): ScanPoint | null {
     const range = this.#ranges.findLast((one) => one.segmentBase === segmentBase && one.endOffset <= offset)
     return range === undefined
@@ -55,9 +53,9 @@ export class DamagedRanges {
   }
 
   /**
-   * Replaces the ranges of a segment by those that a check has found. Unchanged ranges stay the same objects, so that a repair
-   * under way goes on.
-   * @returns the new ranges.
+   * Replaces the ranges of a segment by the result of a verification. Unchanged ranges keep their object identity, so that a
+   * repair in flight continues.
+   * @returns the added ranges.
    */
   replaceSegment(segmentBase: Offset, found: readonly DamagedRange[]): readonly DamagedRange[] {
     const before = this.#ranges.filter((range) => range.segmentBase === segmentBase)
@@ -66,7 +64,7 @@ export class DamagedRanges {
     return now.filter((range) => !before.includes(range))
   }
 
-  /** Drops the ranges at or beyond a new log end. @returns whether a range has changed. */
+  /** Drops the ranges at or beyond the new log end offset. @returns whether any was dropped. */
   cut(endOffset: Offset): boolean {
     return this.#set(this.#ranges.filter((range) => range.offset < endOffset))
   }
@@ -93,11 +91,11 @@ function isSame(a: DamagedRange, b: DamagedRange): boolean {
 }
 
 export interface StoredDamage {
-  /** Exclusive ends. */
+  /** End offsets are exclusive. */
   readonly ranges: readonly (readonly [offset: Offset, endOffset: Offset])[]
-  /** Whether the end of the log was lost and the controller may not know yet. */
+  /** The end of the log was lost to corruption, and the controller may not know yet. */
   readonly endLost: boolean
-  /** Whether recovery cut off bytes that may have been acknowledged and the controller may not know yet. */
+  /** Recovery truncated possibly acknowledged bytes, and the controller may not know yet. */
   readonly tailDropped: boolean
 }
 
@@ -121,8 +119,8 @@ export class DamageFile {
   }
 
   /**
-   * The damage that was known when the log was closed. After damage to the file itself the scrub finds the ranges again. But a
-   * cut tail leaves no trace, so it counts as cut then.
+   * If the file itself is corrupt, the scrub will find the ranges again. A truncated tail leaves no trace, so `tailDropped` is
+   * assumed then.
    */
   async read(): Promise<StoredDamage> {
     const content = await this.#file.read()
@@ -136,7 +134,7 @@ export class DamageFile {
     return damage
   }
 
-  /** Calls must not overlap. Does nothing when the file has the same content. */
+  /** Calls must not overlap. Does nothing if the content is unchanged. */
   async write(damage: StoredDamage): Promise<void> {
     const text = JSON.stringify(damage)
     const isEmpty = damage.ranges.length === 0 && !damage.endLost && !damage.tailDropped
@@ -147,7 +145,7 @@ export class DamageFile {
   }
 }
 
-/** @returns null when the data has another shape. */
+/** @returns null if the data is malformed. */
 export function decodeDamage(data: unknown): StoredDamage | null {
   if (!isObject(data)) return null
   const { ranges, endLost, tailDropped } = data

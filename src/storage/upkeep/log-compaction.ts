@@ -1,10 +1,9 @@
 // Compacts one log (Kafka: Cleaner): keeps the latest record of each key, with its offset, and removes older ones.
 //
-// The first pass notes the latest offset of each key in the dirty segments. The second copies the surviving records, from the log
+// The first pass maps each key in the dirty segments to its latest offset. The second copies the retained records, from the log
 // start on, and merges small segments. Each new segment replaces the old ones before the next is written, so the log always has
-// the latest record of each key, and maybe older ones. Only sealed segments below the high watermark are compacted. Appends go on
-// meanwhile: a new segment takes its place in a task of the writer, which overlaps with no append and no truncation, and only if
-// the old segments are still there.
+// the latest record of each key. Only sealed segments below the high watermark are compacted. Appends continue meanwhile: the
+// swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
 
 import {
   type CompactionPlan,
@@ -42,26 +41,26 @@ interface LogCompactionOptions {
 }
 
 export interface CompactionRun {
-  /** Exclusive: records at or beyond it stay untouched. */
+  /** Records at or beyond it are not compacted. */
   readonly highWatermark: Offset
-  /** Milliseconds since 1970; null while the clock cannot be trusted: then no record has an age. */
+  /** The wall time; null while the clock is not trusted, so that no record counts as old. */
   readonly nowMs: () => number | null
-  /** Bytes for the keys, 1 MiB or more. Keys that do not fit wait for the next run. */
+  /** Memory for the KeyMap, 1 MiB or more. Keys that do not fit are left for the next run. */
   readonly keyMapBytes: number
-  /** Two random int32; see KeyMap. */
+  /** The secret hash seed of the KeyMap. */
   readonly seed: readonly [number, number]
-  /** Called after each piece of work with the bytes read and written, to let other work run. */
+  /** Awaited after each chunk, with its size, to throttle the compaction. */
   readonly pause: (bytes: number) => Promise<void>
-  /** Whether to give up. Segments that were replaced by then stay. */
+  /** Returns true to abort. Segments that are already replaced stay replaced. */
   readonly isStopped: () => boolean
 }
 
 export interface CompactionOutcome {
-  /** Bytes of the segments before and after. */
+  /** The total size of the rewritten segments before compaction. */
   readonly bytesBefore: number
   readonly bytesAfter: number
   readonly keys: number
-  /** Exclusive: the log is clean below it. */
+  /** The new first dirty offset. */
   readonly cleanedBelow: Offset
 }
 
@@ -69,43 +68,43 @@ interface SealedSegment extends PlanSegment {
   readonly segment: LogSegment
 }
 
-/** Ends a run whose segments were truncated, deleted, repaired or closed meanwhile, or turned out to be damaged. */
+/** Aborts a compaction whose segments were truncated, deleted, repaired, closed or found corrupt meanwhile. */
 class AbandonedError extends Error {
   override readonly name = 'AbandonedError'
 }
 
 export class LogCompaction {
   readonly #options: LogCompactionOptions
-  /** Facts of sealed segments, which never change. */
+  /** Caches the size and timestamps of sealed segments, which never change. */
   readonly #known = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
-  /** `health.changes` when the run began: a repair moves batches to other positions. */
+  /** `health.changes` at the start of the run. A change aborts the run, because a repair can move batches. */
   #damageSeen = 0
 
   constructor(options: LogCompactionOptions) {
     this.#options = options
   }
 
-  /** Exclusive: records below it may have been removed, here or in the log that this one was copied from. */
+  /** Compaction may have removed records below this offset, here or on the leader that this log was replicated from. */
   get compactedBelow(): Offset {
     return this.#options.marks.compactedBelow
   }
 
-  /** Whether `cleanup.policy` names `compact`. */
+  /** Whether `cleanup.policy` includes `compact`. */
   get isWanted(): boolean {
     return this.#options.writer.settings.cleanupCompacts
   }
 
-  /** Raises `compactedBelow` durably. To be called before an append of batches that the leader has compacted. */
+  /** Raises `compactedBelow` durably. A follower calls this before it appends batches that the leader has compacted. */
   async noteCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
     await this.#options.writer.run(() => this.#options.marks.noteCompactedBelow(offset))
   }
 
   /**
-   * Plans what could be compacted now. The plan ends before the first damaged segment, which can be neither copied nor left out;
-   * a later tombstone may be all that hides an older record in it.
-   * @throws when a segment cannot be read.
+   * Plans the next compaction. The plan ends before the first corrupt segment, which can be neither copied nor skipped: a later
+   * tombstone may be all that hides an older record in it.
+   * @throws if a segment cannot be read.
    */
   async plan(at: {
     readonly highWatermark: Offset
@@ -117,11 +116,11 @@ export class LogCompaction {
       if (segment.endOffset > at.highWatermark || !segments.active.isActive) break
       if (health.isDamagedIn(segment)) break
       const known = this.#known.get(segment) ?? (await this.#look(segment))
-      // The segment has left the log just now; the next plan has the rest.
+      // The segment was just removed from the log; the next plan covers the rest.
       if (known === null) break
       sealed.push(known)
     }
-    // During the awaits above segments may have left the log.
+    // Segments may have been removed during the awaits above.
     const present = new Set(segments.all)
     return planCompaction({
       ...at,
@@ -132,9 +131,9 @@ export class LogCompaction {
   }
 
   /**
-   * Compacts everything that can be compacted, due or not.
-   * @returns null when there was nothing to do, another run goes on, or the log was cut or closed meanwhile.
-   * @throws CorruptLogError when a segment is damaged, VltavaError STORAGE_ERROR, errors of the file system.
+   * Compacts everything that can be compacted, whether due or not.
+   * @returns null if there was nothing to do, another run is in progress, or the log was truncated or closed meanwhile.
+   * @throws CorruptLogError, VltavaError STORAGE_ERROR, file system errors.
    */
   async run(run: CompactionRun): Promise<CompactionOutcome | null> {
     if (this.#isRunning) return null
@@ -145,7 +144,7 @@ export class LogCompaction {
       plan = await this.plan({ highWatermark: run.highWatermark, nowMs: run.nowMs() })
       return plan.dirtyBytes === 0 ? null : await this.#compact(plan, run)
     } catch (error) {
-      // Reading a segment that was removed meanwhile fails as an error of the file.
+      // Reading a segment that was removed meanwhile fails with a file system error.
       const isGone = plan?.segments.some(({ segment }) => !this.#isThere(segment)) ?? false
       if (error instanceof AbandonedError || error instanceof SegmentRetiredError || run.isStopped())
         return null
@@ -157,7 +156,7 @@ export class LogCompaction {
     }
   }
 
-  /** Tells `health` of the damage that the walk has found, so that it is repaired. */
+  /** Makes LogHealth verify the corrupt segment, so that it gets repaired. */
   async #noteDamage({ damage }: CorruptLogError): Promise<void> {
     const { segments, health } = this.#options
     const damaged = segments.all.find((segment) => segment.path === damage.path)
@@ -170,7 +169,7 @@ export class LogCompaction {
     const { deleteRetentionMs, segmentBytes } = writer.settings
     const keys = new KeyMap({
       maxBytes: run.keyMapBytes,
-      // Bytes do not bound the number of compressed records; offsets do.
+      // The offset range bounds the number of keys; the byte size does not, because of compression.
       keysMax: plan.dirty.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
       seed: run.seed,
     })
@@ -179,7 +178,7 @@ export class LogCompaction {
     const survival = new RecordSurvival({
       keys,
       mappedBelow,
-      // Earlier compactions have removed the older records of these keys.
+      // Only below `cleanedBelow` have earlier compactions removed the records that a tombstone deletes.
       tombstonesGoBelow: Math.min(goBelow, marks.cleanedBelow),
     })
     const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < mappedBelow)
@@ -218,7 +217,7 @@ export class LogCompaction {
         this.#checkThere(old, run)
         const deleteFiles = await segments.replace(old, cleaned)
         isSwapped = true
-        // The hot tail still has the removed records.
+        // The tail cache still has the removed records.
         this.#options.tail.dropBelow(old.at(-1)!.endOffset)
         return deleteFiles
       })
@@ -229,7 +228,7 @@ export class LogCompaction {
     }
   }
 
-  /** Changes the files between two writes of the log. @throws AbandonedError when the log is closed. */
+  /** Runs a file change exclusively of writes. @throws AbortedError if the log is closed. */
   async #inTurn<T>(run: CompactionRun, change: () => Promise<T>): Promise<T> {
     return await this.#options.writer.run(async () => {
       if (run.isStopped() || !this.#options.segments.active.isActive)
@@ -246,7 +245,7 @@ export class LogCompaction {
     }
   }
 
-  /** Whether the segment is a sealed one of a log that is open. */
+  /** Whether the log is still open and has this sealed segment. */
   #isThere(segment: LogSegment): boolean {
     const { all, active } = this.#options.segments
     return active.isActive && segment !== active && all.includes(segment)
@@ -260,7 +259,7 @@ export class LogCompaction {
     }
   }
 
-  /** @returns null when the segment has left the log. */
+  /** @returns null if the segment has been removed from the log. */
   async #look(segment: LogSegment): Promise<SealedSegment | null> {
     try {
       const { baseOffset, endOffset } = segment
@@ -283,7 +282,7 @@ export class LogCompaction {
         wholeBatches: false,
         visit(batch) {
           firstTimestampMs = batch.maxTimestampMs
-          // An empty batch, which an earlier compaction left, has no time.
+          // Skip empty batches left by an earlier compaction: they have no timestamp.
           return firstTimestampMs < 0 ? undefined : 'stop'
         },
       })

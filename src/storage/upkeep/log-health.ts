@@ -1,5 +1,5 @@
-// Knows the damaged ranges of one log, finds new ones and tells when they are repaired. Damage never closes a log: reads of a
-// damaged range fail with CORRUPT_MESSAGE, all other reads go on, and no offset is given out again.
+// Tracks the corrupt ranges of one log: finds new ones, and notices when they are repaired. Corruption never closes a log: reads
+// of a corrupt range fail with CORRUPT_MESSAGE, other reads continue, and no offset is assigned twice.
 
 import type { EpochView } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -12,20 +12,20 @@ import { SegmentRetiredError } from '../segment/pooled-file.ts'
 import { type DamagedRange, DamagedRanges, type DamageFile } from './damaged-ranges.ts'
 import type { LogTrim } from './log-trim.ts'
 
-/** The damage that was found when the log was opened. */
+/** The corruption found when the log was opened. */
 export interface FoundDamage {
   readonly file: DamageFile
   readonly ranges: readonly DamagedRange[]
-  /** Whether the end of the log was lost, now or in an earlier run, and the controller does not know yet. */
+  /** See `LogHealth.isEndLost`; may stem from an earlier run. */
   readonly endLost: boolean
-  /** Whether recovery cut off the end of the log, now or in an earlier run, and the controller does not know yet. */
+  /** See `LogHealth.isTailDropped`; may stem from an earlier run. */
   readonly tailDropped: boolean
 }
 
 interface LogHealthOptions {
   readonly segments: LogSegments
   readonly epochs: { readonly view: EpochView }
-  /** Damage below the log start does not matter any more. */
+  /** Provides the log start offset, below which corruption is ignored. */
   readonly trim: LogTrim
   readonly observer: LogObserver
   readonly found: FoundDamage
@@ -34,7 +34,7 @@ interface LogHealthOptions {
 export class LogHealth {
   readonly #options: LogHealthOptions
   readonly #ranges: DamagedRanges
-  /** Checks under way: a second call for the same segment shares the first one. */
+  /** Verifications in flight; concurrent calls for one segment share one. */
   readonly #checks = new Map<LogSegment, Promise<boolean>>()
   #changes = 0
   #endLost: boolean
@@ -51,41 +51,38 @@ export class LogHealth {
     for (const range of ranges) if (this.#matters(range)) this.#report(range)
   }
 
-  /** The first offset that is kept. */
+  /** The first readable offset of the log. */
   get startOffset(): Offset {
     return this.#options.trim.readableFrom
   }
 
-  /** Verifies the batches of reads. */
   get soundness(): Soundness {
     return { cpu: this.#options.segments.context.cpu, epochs: this.#options.epochs.view }
   }
 
-  /** The damaged ranges in offset order, without those that lie wholly below the log start. */
+  /** The corrupt ranges in offset order, except those entirely below the log start offset. */
   get damagedRanges(): readonly DamagedRange[] {
     const { all } = this.#ranges
     return all.every((range) => this.#matters(range)) ? all : all.filter((range) => this.#matters(range))
   }
 
-  /** Counts the changes of `damagedRanges`. */
+  /** Increases whenever the corrupt ranges change. */
   get changes(): number {
     return this.#changes
   }
 
-  /** Whether a segment has damage. */
   isDamagedIn({ baseOffset }: LogSegment): boolean {
     return this.#ranges.all.some((range) => range.segmentBase === baseOffset)
   }
 
   /**
-   * Whether flushed records may be missing from the end of the log. The replica must leave the ISR and come back before it may
-   * lead.
+   * Whether flushed records may be missing from the end of the log. The replica must leave and rejoin the ISR before it may lead.
    */
   get isEndLost(): boolean {
     return this.#endLost
   }
 
-  /** The replica has left the ISR, so it will copy from the leader what its end lacks. */
+  /** Clears `isEndLost`. Call once the replica has left the ISR, so that it refetches the missing records. */
   async endLossReported(): Promise<void> {
     this.#endLost = false
     this.#save()
@@ -93,33 +90,33 @@ export class LogHealth {
   }
 
   /**
-   * Whether recovery cut off bytes at the end of the log that may have been acknowledged: a flipped bit in the last batch looks
-   * like a torn write. The replica must not count as complete.
+   * Whether recovery truncated bytes that may have been acknowledged: a flipped bit in the last batch looks like a torn write.
+   * The replica must not count as having all committed records.
    */
   get isTailDropped(): boolean {
     return this.#tailDropped
   }
 
-  /** Committed metadata say that the tail was dropped. */
+  /** Clears `isTailDropped`. Call once the controller has committed the report of the dropped tail. */
   async tailReported(): Promise<void> {
     this.#tailDropped = false
     this.#save()
     await this.#saving
   }
 
-  /** Where the segment goes on after its last damage at or below an offset; null without such damage. */
+  /** The first valid batch after the segment's last corrupt range below `offset`, if any. */
   resumeBefore(segment: LogSegment, offset: Offset): ScanPoint | null {
     return this.#ranges.resumeBefore(segment.baseOffset, offset)
   }
 
-  /** Whether the range is still damaged, and the log still open. */
+  /** Whether the range is still corrupt and the log still open. */
   isDamaged(range: DamagedRange): boolean {
     return !this.#isClosed && this.#ranges.has(range) && this.#matters(range)
   }
 
   /**
-   * Exclusive: how far a read from an offset can go without damage that is known.
-   * @throws VltavaError CORRUPT_MESSAGE when the offset itself is damaged.
+   * The offset of the next known corruption after `offset`; Infinity if there is none.
+   * @throws VltavaError CORRUPT_MESSAGE if `offset` itself is in a corrupt range.
    */
   soundEndOffset(offset: Offset): Offset {
     const damaged = this.#ranges.at(offset)
@@ -128,8 +125,8 @@ export class LogHealth {
   }
 
   /**
-   * Verifies a whole segment and updates its damaged ranges. Of the active segment it verifies what is written now.
-   * @returns whether the segment has damage.
+   * Verifies a whole segment (of the active one, what is written so far) and updates its corrupt ranges.
+   * @returns whether the segment is corrupt.
    */
   check(segment: LogSegment): Promise<boolean> {
     let check = this.#checks.get(segment)
@@ -145,7 +142,7 @@ export class LogHealth {
     if (this.#ranges.cut(endOffset)) this.#changed()
   }
 
-  /** The log start has moved here. Damage stays known in the segment of the log start, where reads have to go around it. */
+  /** Drops the ranges of deleted segments. Those in the segment of the log start offset stay, because reads must skip them. */
   startMoved(startOffset: Offset): void {
     const before = this.#ranges.all
     this.#ranges.dropBelow(this.#options.segments.floor(startOffset)?.baseOffset ?? startOffset)
@@ -153,13 +150,13 @@ export class LogHealth {
   }
 
   /**
-   * Verifies all segments, step by step, and notes the damage.
-   * @param pace called with the bytes of each step; the next step begins when it resolves.
+   * Verifies all segments in small steps, and records any corruption.
+   * @param throttle awaited after each step, with the bytes read.
    */
   async scrub(pace: (bytes: number) => Promise<void>): Promise<void> {
     const { segments } = this.#options
     for (const segment of [...segments.all]) {
-      // Retention or compaction may have removed it meanwhile.
+      // Retention or compaction may have removed the segment meanwhile.
       if (!segments.all.includes(segment)) continue
       let start: ScanPoint = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
       const { generation } = segments
@@ -177,7 +174,7 @@ export class LogHealth {
     }
   }
 
-  /** The log no longer owns its files. Resolves when the damaged ranges are saved, if the disk takes them. */
+  /** Resolves when the last attempt to save the corrupt ranges has ended. */
   close(): Promise<void> {
     this.#isClosed = true
     return this.#saving
@@ -189,7 +186,7 @@ export class LogHealth {
     const found = await unlessRetired(findDamage(segment, this.soundness))
     if (found === null) return false
     if (generation !== segments.generation || segments.isTruncating || this.#isClosed) return false
-    // The segment may have left the log before the check began, or not be part of it yet.
+    // The segment may have been removed before the verification started, or not be part of the log yet.
     if (!segments.all.includes(segment)) return false
     const before = this.#ranges.all
     const added = this.#ranges.replaceSegment(segment.baseOffset, found)
@@ -205,7 +202,7 @@ export class LogHealth {
     return found.some((range) => this.#matters(range))
   }
 
-  /** Whether the range holds a record at or above the log start. */
+  /** Whether the range has a record at or above the log start offset. */
   #matters({ endOffset }: DamagedRange): boolean {
     return endOffset > this.startOffset
   }
@@ -237,14 +234,14 @@ export class LogHealth {
           tailDropped: this.#tailDropped,
         })
       } catch (error) {
-        // Without the file the next start has to find the damage again.
+        // Not fatal: after a restart the corruption just has to be found again.
         this.#options.segments.context.log.warn('damaged-ranges-not-saved', { error })
       }
     })
   }
 }
 
-/** Verifies a whole segment: up to its end offset, because the file may lack batches at its end. */
+/** Verifies a whole segment against its end offset, so that batches missing at the end of the file are detected too. */
 export async function findDamage(
   segment: LogSegment,
   soundness: Soundness,
@@ -254,7 +251,7 @@ export async function findDamage(
       ...soundness,
       open,
       start: { position: 0, offset: segment.baseOffset, leaderEpoch: -1 },
-      // Read in the same turn as the size: appends go on meanwhile.
+      // Read the end offset and the size together, without an await, because appends continue.
       endOffset: segment.endOffset,
       endPosition: open.sizeBytes,
       endsThere: true,
@@ -263,7 +260,7 @@ export async function findDamage(
   return damages.map((damage) => rangeOf(segment, damage))
 }
 
-/** @returns null when the segment has left the log. */
+/** @returns null if the segment has been removed from the log. */
 async function unlessRetired<T>(look: Promise<T>): Promise<T | null> {
   try {
     return await look
@@ -273,7 +270,7 @@ async function unlessRetired<T>(look: Promise<T>): Promise<T | null> {
   }
 }
 
-/** Bytes that the scrub verifies without a pause. */
+/** Bytes that the scrub verifies between two pauses. */
 const STEP_BYTES = 256 * 1024
 
 async function verifyStep(

@@ -1,6 +1,6 @@
-// Replaces damaged batches by sound ones from another replica. Batches as long as the damage, as after every flipped bit, are
-// written over it: a crash half way leaves damage, which it was before. Otherwise the segment is sealed and copied with the sound
-// batches to a new file, which replaces the old one by a rename.
+// Replaces corrupt batches by valid ones from another replica. If they have the same size, as after any bit flip, they are
+// written in place: a crash midway leaves the range corrupt, as it was before. Otherwise the segment is sealed and copied with
+// the valid batches to a new file, which is renamed over the old one.
 
 import { AssertionError } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -20,7 +20,7 @@ import type { DamagedRange } from './damaged-ranges.ts'
 import type { LogHealth } from './log-health.ts'
 
 const COPY_BYTES = 1024 * 1024
-/** More damage than this is repaired with a new file. A single batch always fits. */
+/** A larger corrupt range is repaired through a new file. A single batch always fits. */
 const IN_PLACE_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
 interface LogRepairOptions {
@@ -31,21 +31,21 @@ interface LogRepairOptions {
   readonly health: LogHealth
 }
 
-/** The batches of another replica from an offset on. */
+/** Batches fetched from another replica. */
 export interface RepairBatches {
-  /** Batches after the damage are ignored. */
+  /** Batches beyond the corrupt range are ignored. */
   readonly bytes: Uint8Array
-  /** Exclusive: compaction may have removed records below it in the log of that replica. */
+  /** Compaction may have removed records below this offset on that replica. */
   readonly compactedBelow: Offset
 }
 
-/** Reads from another replica. The first batch contains the offset. */
+/** Fetches from another replica. The first batch contains the offset. */
 export type RepairSource = (offset: Offset) => Promise<RepairBatches>
 
 interface RepairPlan {
   readonly range: DamagedRange
   readonly source: RepairSource
-  /** The base offset of the first new batch: that of the range, unless its first batches lie below the log start. */
+  /** The base offset of the first replacement batch: the start of the range, unless that lies below the log start offset. */
   readonly beginOffset: Offset
 }
 
@@ -63,17 +63,16 @@ export class LogRepair {
   }
 
   /**
-   * Repairs a range. The batches of the source must have the offsets and leader epochs of this log, and right checksums: all
-   * replicas have the same batch at an offset of a leader epoch. They differ only in the records that compaction removed, because
-   * each replica compacts by itself.
-   * @returns whether the range is sound now or has left the log; false when the file was damaged further meanwhile.
-   * @throws VltavaError CORRUPT_MESSAGE when the batches of the source do not fit, STORAGE_ERROR, and errors of the source.
+   * Repairs a range. The source's batches must have valid checksums and this log's offsets and leader epochs: all replicas have
+   * the same batch at an offset of a leader epoch, except for records that their independent compactions removed.
+   * @returns true if the range is now valid or no longer in the log; false if the file was corrupted further meanwhile.
+   * @throws VltavaError CORRUPT_MESSAGE if the source's batches do not match, STORAGE_ERROR, and errors of the source.
    */
   async repair(range: DamagedRange, source: RepairSource): Promise<boolean> {
     try {
       return await this.#repair(range, source)
     } catch (error) {
-      // An error does not matter once the segment has left the log, and the damage with it.
+      // Ignore errors once the corrupt range has been removed from the log.
       if (error instanceof AssertionError || this.#options.health.isDamaged(range)) throw error
       return true
     }
@@ -91,8 +90,8 @@ export class LogRepair {
   }
 
   /**
-   * Finds the first batch that other replicas can still have. Records below the log start are deleted there too, except in the
-   * batch of the log start itself. Damage before that batch does not matter any more.
+   * Finds the first batch that other replicas still have: the one that contains the log start offset. Corruption before it no
+   * longer matters.
    * @throws VltavaError CORRUPT_MESSAGE
    */
   async #beginOffset(range: DamagedRange, source: RepairSource): Promise<Offset> {
@@ -106,8 +105,8 @@ export class LogRepair {
   }
 
   /**
-   * The sound batches, when they fill the damaged bytes exactly up to their end; else null. After shorter batches the remaining
-   * bytes would look like more damage.
+   * Fetches the replacement batches; null unless they fill the corrupt bytes exactly. After shorter batches the remaining bytes
+   * would look like more corruption.
    */
   async #fitting(
     plan: RepairPlan,
@@ -123,12 +122,12 @@ export class LogRepair {
       offset = batches.endOffset
       if (sizeBytes > damagedBytes) return null
     }
-    // Damage below the log start may stay.
+    // If the range starts below the log start offset, its first bytes may stay corrupt.
     if (beginOffset === range.offset && sizeBytes !== damagedBytes) return null
     return { parts, position: range.endPosition - sizeBytes }
   }
 
-  /** Writes the sound batches over the damage. @returns false when they do not fit there, or need too much memory. */
+  /** Overwrites the corrupt bytes. @returns false if the replacement has another size, or needs too much memory. */
   async #writeOver(plan: RepairPlan): Promise<boolean> {
     const { range } = plan
     const damagedBytes = range.endPosition - range.position
@@ -137,7 +136,7 @@ export class LogRepair {
     try {
       const fitting = await this.#fitting(plan)
       if (fitting === null) return false
-      // Between appends and truncations, and only if no truncation has removed the range.
+      // Write exclusively of appends and truncations, and only if no truncation has removed the range.
       await this.#options.writer.run(async () => {
         if (this.#options.health.isDamaged(range)) await writeFully(handle, fitting.parts, fitting.position)
       })
@@ -148,7 +147,7 @@ export class LogRepair {
     }
   }
 
-  /** Copies the segment with the sound batches to a new file, which replaces the old one. */
+  /** Copies the segment with the replacement batches to a new file, which replaces the old one. */
   async #writeAnew(segment: LogSegment, plan: RepairPlan): Promise<void> {
     const { range } = plan
     const { fileSystem } = this.#options.segments.context
@@ -182,7 +181,7 @@ export class LogRepair {
     })
   }
 
-  /** Writes the batches before the damage, those of the other replica, and the bytes after the damage. */
+  /** Writes the bytes before the corrupt range, then the replacement batches, then the bytes after the range. */
   async #copyRepaired(
     files: { readonly damaged: ReadableFile; readonly sizeBytes: number; readonly handle: FileHandle },
     plan: RepairPlan,
@@ -200,14 +199,14 @@ export class LogRepair {
     await copy(damaged, { position: range.endPosition, endPosition: sizeBytes }, { handle, position })
   }
 
-  /** @throws VltavaError CORRUPT_MESSAGE */
+  /** Fetches and validates replacement batches. @throws VltavaError CORRUPT_MESSAGE */
   async #ask({ range, source }: RepairPlan, offset: Offset): Promise<SoundBatches> {
     const { marks, derived, writer, health } = this.#options
-    // Other replicas have nothing below the log start, but answer with the whole batch that contains it.
+    // Other replicas serve nothing below the log start offset, but return the whole batch that contains it.
     const got = await source(Math.max(offset, Math.min(health.startOffset, range.endOffset - 1)))
     const batches = this.#soundBatches(range, { bytes: got.bytes, offset })
     if (health.isDamaged(range)) await derived.applyRepaired(batches.parts)
-    // Durable before the batches with removed records are written.
+    // Persist `compactedBelow` before writing batches from which compaction has removed records.
     const compactedBelow = Math.min(got.compactedBelow, batches.endOffset)
     if (compactedBelow > marks.compactedBelow) {
       await writer.run(async () => {
@@ -218,8 +217,8 @@ export class LogRepair {
   }
 
   /**
-   * The first batches that belong into the range. An empty batch that reaches beyond the range is shortened.
-   * @throws VltavaError CORRUPT_MESSAGE when the first batch does not fit.
+   * The leading fetched batches that belong in the range. An empty batch that extends beyond the range is clipped.
+   * @throws VltavaError CORRUPT_MESSAGE if the first batch does not match.
    */
   #soundBatches(
     range: DamagedRange,
@@ -246,7 +245,7 @@ export class LogRepair {
     throw nothingThere(offset, problem ?? 'there is nothing')
   }
 
-  /** Why a batch cannot be the one at the offset; null when it can. */
+  /** Why a fetched batch cannot be the one at `offset`; null if it can. */
   #problemOf(
     batch: ScannedBatch,
     { range, offset }: { readonly range: DamagedRange; readonly offset: Offset },
@@ -268,7 +267,7 @@ function nothingThere(offset: Offset, problem: string): VltavaError {
   )
 }
 
-/** Copies a range of bytes. @returns where the copy ends in the target. */
+/** @returns the position in the target after the copied bytes. */
 async function copy(
   source: ReadableFile,
   range: { readonly position: number; readonly endPosition: number },

@@ -1,4 +1,4 @@
-// Verifies every log from end to end at intervals, slowly, to find damage while other replicas can still repair it and not only
+// Periodically verifies every log in full, throttled, to find corruption while other replicas can still repair it rather than
 // when a consumer reads the records (STO-10).
 import { Sleeper } from '../../base/async/sleeper.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -6,7 +6,7 @@ import type { Log } from '../../base/log.ts'
 import type { PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { LogHealth } from './log-health.ts'
 
-/** Leaves the disk to the start of the node. */
+/** Keeps the first pass from competing with the node's startup for the disk. */
 const FIRST_PASS_DELAY_MS = 60_000
 /** The pause after a pass that took longer than the interval. */
 const PAUSE_MIN_MS = 100
@@ -14,7 +14,7 @@ const PAUSE_MIN_MS = 100
 export interface LogScrubSettings {
   /** `log.scrub.interval.ms`: from the start of one pass over all logs to that of the next; 0 turns the scrub off. */
   readonly intervalMs: number
-  /** `log.scrub.bytes.per.second`: the most that it reads. 1 or more. */
+  /** `log.scrub.bytes.per.second`: the read rate limit. 1 or more. */
   readonly bytesPerSecond: number
 }
 
@@ -42,7 +42,7 @@ export class LogScrub {
     this.#sleeper = new Sleeper(options.clock)
   }
 
-  /** Complete passes over all logs. */
+  /** The number of completed passes over all logs. */
   get passes(): number {
     return this.#passes
   }
@@ -85,7 +85,6 @@ export class LogScrub {
     log.info('scrub-passed', { bytes, damagedLogs })
   }
 
-  /** Sleeps for as long as the setting allows for these bytes. */
   async #pace(bytes: number): Promise<void> {
     const pauseMs = (1_000 * bytes) / this.#options.settings.bytesPerSecond
     if (pauseMs > 0) await this.#sleeper.sleep(pauseMs)

@@ -1,13 +1,12 @@
-// This room looks after one log: retention, compaction, damage and its repair.
-// Moves the log start: deletes records for retention and for deleteRecords. The order of the steps makes a crash between any two
-// of them harmless, and lets retention work on a full disk:
+// Advances the log start offset, for retention and DeleteRecords. The order of the steps makes a crash between any two of them
+// harmless, and lets retention work on a full disk:
 //
-//   1. Whole segments below the new start are renamed to `.deleted`, the first one first, and the directory is synced. The
-//      remaining segments have no gap, and the name of the first one durably says where the log starts, without a byte written.
-//   2. A start inside a segment is written to the checkpoint of the data directory.
-//   3. Only then the observer learns of it. The files go after `file.delete.delay.ms`; the next start removes leftovers.
+//   1. Rename whole segments below the new start to `.deleted`, oldest first, and fsync the directory. The remaining segments
+//      have no gap, and the name of the first one durably records the log start offset, without writing a byte.
+//   2. If the new start lies inside a segment, write it to the checkpoint of the data directory.
+//   3. Only then notify the observer. The files are removed after `file.delete.delay.ms`, or at the next startup.
 //
-// From step 1 on a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
+// From step 1 on, a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
 
 import type { Offset } from '../../model/ids.ts'
 import type { DerivedStateManager } from '../append/derived-state.ts'
@@ -15,9 +14,9 @@ import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 
-/** The entry of one log in the file of log start offsets of its data directory. */
+/** One log's entry in the `log-start-offsets` checkpoint of its data directory. */
 export interface LogStartCheckpoint {
-  /** 0 without an entry: then the log starts with its first segment. */
+  /** 0 if there is no entry; the log then starts at its first segment. */
   readonly offset: Offset
   /** Durable when it resolves; unchanged when it rejects. */
   save(offset: Offset): Promise<void>
@@ -32,7 +31,7 @@ interface LogTrimOptions {
   readonly derived: DerivedStateManager
   readonly writer: LogWriter
   readonly checkpoint: LogStartCheckpoint
-  /** The log start when the log was opened. */
+  /** The log start offset when the log was opened. */
   readonly startOffset: Offset
 }
 
@@ -45,19 +44,19 @@ export class LogTrim {
     this.#startOffset = options.startOffset
   }
 
-  /** The first offset that is kept; durable. */
+  /** The log start offset; always durable. */
   get startOffset(): Offset {
     return this.#startOffset
   }
 
-  /** The first offset that can be read. While a deletion is made durable, it lies beyond `startOffset`. */
+  /** The first readable offset. It is above `startOffset` while a deletion is not yet durable. */
   get readableFrom(): Offset {
     return Math.max(this.#startOffset, this.#options.segments.first.baseOffset)
   }
 
   /**
-   * Moves the log start up to an offset, or to the log end if that is lower. To be called while nothing is written.
-   * @throws errors of the file system. Segments deleted before the error stay deleted, and `startOffset` says so.
+   * Advances the log start offset, at most to the log end offset. Must not overlap with a write.
+   * @throws file system errors. Segments deleted before the error stay deleted, and `startOffset` reflects that.
    */
   async trimTo(offset: Offset): Promise<void> {
     const { segments, derived, writer, checkpoint } = this.#options
@@ -81,8 +80,8 @@ export class LogTrim {
   }
 
   /**
-   * To be called before the log is emptied and begins again at an offset. A stored start beyond that offset must go first, or the
-   * new records would count as deleted.
+   * Call before the log is emptied and restarts at `offset`. A checkpointed start above it must be lowered first, or the new
+   * records would count as deleted.
    */
   async restartAt(offset: Offset): Promise<void> {
     const { checkpoint } = this.#options
@@ -90,10 +89,7 @@ export class LogTrim {
     this.#startOffset = offset
   }
 
-  /**
-   * Stores the log start. To be called before the log is emptied and gets a first segment that begins below it.
-   * @throws errors of the file system.
-   */
+  /** Checkpoints the log start offset. Call before the log is emptied and gets a first segment that starts below it. */
   async keepStart(): Promise<void> {
     const { checkpoint } = this.#options
     if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)
@@ -106,7 +102,7 @@ export class LogTrim {
     })
   }
 
-  /** Stale epochs are harmless, and opening the log drops them. */
+  /** A failure is only logged: stale epochs are harmless, and recovery drops them. */
   async #trimEpochs(): Promise<void> {
     const { epochs, segments } = this.#options
     try {

@@ -1,12 +1,12 @@
-// Sizes and times of the segments of one log, for retention. A sealed segment never changes, so each one is measured at
-// most once, and only as far as retention may reach: a long log is not opened as a whole.
+// Provides the sizes and timestamps of a log's segments for retention. Each sealed segment is opened at most once for this, and
+// only if retention needs it, so a long log is not opened as a whole.
 
 import type { Clock } from '../../base/clock.ts'
 import type { RetainedSegment } from '../../log/retention-plan.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 
-/** The size and times of a segment. They hold while it has this end offset. */
+/** Cached size and timestamps of a segment; valid while it has this end offset. */
 interface Facts {
   readonly endOffset: Offset
   sizeBytes: number | null
@@ -24,7 +24,7 @@ export class RetainedSegments {
     this.#clock = clock
   }
 
-  /** The largest timestamp of the active segment, or of the one before while it is empty; -1 without a record. */
+  /** The max timestamp of the active segment, or of the previous one if the active one is empty; -1 if there is no record. */
   async newestTimestampMs(): Promise<number> {
     const { active } = this.#segments
     const isEmpty = active.baseOffset === active.endOffset
@@ -33,9 +33,9 @@ export class RetainedSegments {
   }
 
   /**
-   * The segments in offset order.
-   * @param options `sizes`: whether the sizes are needed. `goesOn`: whether, after this segment, the time of the next one matters
-   *   too; later segments have the time null.
+   * Lists the segments in offset order.
+   * @param options `sizes`: whether sizes are needed. `needsNext`: whether the timestamp of the segment after this one is needed
+   * too; once it returns false, later timestamps may be null.
    */
   async list(options: {
     readonly sizes: boolean
@@ -52,8 +52,7 @@ export class RetainedSegments {
   }
 
   /**
-   * Bytes of the batches from an offset to the log end, without reading them: never too few, and at most `index.interval.bytes`
-   * and one batch too many.
+   * Estimates the bytes from `offset` to the log end from the index: too high by at most `index.interval.bytes` plus one batch.
    */
   async bytesFrom(offset: Offset): Promise<number> {
     let bytes = 0
@@ -96,7 +95,7 @@ export class RetainedSegments {
     }
   }
 
-  /** New records make the facts of a segment new, so it does not inherit the age of its older records. */
+  /** New records reset the stats of a segment, so that they do not inherit the age of its older records. */
   #factsOf(segment: LogSegment): Facts {
     const { endOffset } = segment
     let facts = this.#facts.get(segment)

@@ -1,3 +1,4 @@
+// Copies the retained records of adjacent segments into a new segment, which LocalLog then swaps in.
 import type { Cpu } from '../../base/cpu.ts'
 import type { RecordSurvival } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -25,7 +26,7 @@ const REWRITTEN_MAX_BYTES = 2 ** 32 - 1
 interface SegmentRewriteOptions {
   readonly context: SegmentContext
   readonly derived: Pick<DerivedState, 'dependsOn'>
-  /** Neighbouring sealed segments. */
+  /** The adjacent sealed segments to be replaced. */
   readonly old: readonly LogSegment[]
   readonly survival: RecordSurvival
   readonly walk: SegmentWalk
@@ -41,7 +42,7 @@ export class SegmentRewrite {
     this.#files = segmentFiles(options.context.directory, options.old[0]!.baseOffset)
   }
 
-  /** Writes the new segment and syncs it, beside the old ones. */
+  /** Writes and fsyncs the new segment as a `.cleaned` file. */
   async write(): Promise<OpenSegment> {
     const { context, old } = this.#options
     const { fileSystem, indexIntervalBytes, cpu } = context
@@ -81,10 +82,10 @@ export class SegmentRewrite {
         const kept = isReadable
           ? withoutRecords(batch, { cpu, expanded, keeps: (record) => survival.keeps(record) })
           : batch
-        // The walk reuses its buffer.
+        // Copy an unchanged batch, because the scan reuses its buffer.
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)
-        // A replica that copies this log must recognise a retry of the batch too.
+        // Keep the header, so that a replica that fetches this log can still deduplicate a retry of the batch.
         else if (derived.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
         else batches.drop(scanned)
         return true
@@ -97,7 +98,7 @@ export class SegmentRewrite {
 async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promise<void> {
   if (parts.length === 0) return
   const position = target.sizeBytes
-  // Records that are compressed anew may take more room than their producer needed.
+  // Recompressed records may be larger than the producer's original.
   if (parts.reduce((end, { length }) => end + length, position) > REWRITTEN_MAX_BYTES) {
     throw new VltavaError(
       'MESSAGE_TOO_LARGE',
@@ -109,20 +110,20 @@ async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promis
 }
 
 /**
- * The batches of the new segment in offset order. An empty batch takes the place of each run of removed batches, so the offsets
- * have no gap. A run has one leader epoch, because a batch has one.
+ * Collects the batches of the new segment in offset order. Each run of removed batches of one leader epoch becomes one empty
+ * batch, so that the offsets have no gap.
  */
 class CompactedBatches {
   readonly #cpu: Cpu
   #parts: Uint8Array[] = []
-  /** The run of removed batches that ends with the last batch; null when that one was kept. */
+  /** The current run of removed batches; null if the last batch was kept. */
   #removed: EmptyRange | null = null
 
   constructor(cpu: Cpu) {
     this.#cpu = cpu
   }
 
-  /** @param batch is not copied. */
+  /** Takes ownership of `batch` without copying it. */
   keep(batch: Uint8Array): void {
     this.finish()
     this.#parts.push(batch)
@@ -135,13 +136,13 @@ class CompactedBatches {
     this.#removed = { baseOffset: joins ? run.baseOffset : baseOffset, nextOffset, leaderEpoch }
   }
 
-  /** Ends a run of removed batches. */
+  /** Ends the current run of removed batches. */
   finish(): void {
     if (this.#removed !== null) this.#parts.push(emptyBatch(this.#removed, this.#cpu))
     this.#removed = null
   }
 
-  /** Returns the finished batches for writing. A run of removed batches that may still grow is not among them. */
+  /** Drains the finished batches for writing, except a run of removed batches that may still grow. */
   take(): readonly Uint8Array[] {
     const parts = this.#parts
     this.#parts = []
