@@ -5,11 +5,11 @@
 import type { NodeId } from '../model/ids.ts'
 
 /** How far the clock may be ahead of the newest record on this broker, which may have been down or idle. */
-export const AHEAD_MAX_MS = 30 * 24 * 60 * 60 * 1000
+export const AHEAD_OF_RECORDS_MAX_MS = 30 * 24 * 60 * 60 * 1000
 /** The largest drift between wall clock and monotonic clock, between two checks, that does not count as a jump. */
 export const JUMP_MAX_MS = 10 * 60 * 1000
 /** The allowed clock skew between a broker and a controller. */
-export const APART_MAX_MS = 60 * 1000
+export const CLOCK_SKEW_MAX_MS = 60 * 1000
 /** After a jump, a record timestamp this close to the clock makes the clock trusted again. */
 const CONFIRMED_WITHIN_MS = 60 * 60 * 1000
 
@@ -40,7 +40,7 @@ export type ClockDoubt =
   | 'no record is that new'
 
 export class ClockTrust {
-  #before: ClockReading | null = null
+  #previous: ClockReading | null = null
   #hasJumped = false
   /** Voters have reported a different time, and no majority has confirmed this clock since. */
   #isContradicted = false
@@ -53,37 +53,38 @@ export class ClockTrust {
   look(now: ClockReading, voters: readonly VoterTime[] = []): ClockDoubt | null {
     const aheadMs = now.wallMs - now.newestRecordMs
     const isCorrected = this.#isContradicted && isConfirmed(now, voters)
-    if (this.#jumpsTo(now)) this.#hasJumped = true
+    if (this.#detectJump(now)) this.#hasJumped = true
     if (isCorrected || Math.abs(aheadMs) <= CONFIRMED_WITHIN_MS) this.#hasJumped = false
-    const doubt = doubtOfVoters(now, voters)
-    this.#isContradicted = !isCorrected && (this.#isContradicted || doubt === 'controllers show another time')
-    if (doubt !== null) return doubt
+    const problem = checkAgainstVoters(now, voters)
+    this.#isContradicted =
+      !isCorrected && (this.#isContradicted || problem === 'controllers show another time')
+    if (problem !== null) return problem
     if (this.#hasJumped) return 'it jumped'
-    return aheadMs > AHEAD_MAX_MS ? 'no record is that new' : null
+    return aheadMs > AHEAD_OF_RECORDS_MAX_MS ? 'no record is that new' : null
   }
 
-  #jumpsTo(now: ClockReading): boolean {
-    const before = this.#before
-    this.#before = now
+  #detectJump(now: ClockReading): boolean {
+    const before = this.#previous
+    this.#previous = now
     if (before === null) return false
     const driftMs = now.wallMs - before.wallMs - (now.monotonicMs - before.monotonicMs)
     return Math.abs(driftMs) > JUMP_MAX_MS
   }
 }
 
-type Verdict = 'agrees' | 'differs' | 'untold' | 'unproven'
+type ClockComparison = 'agrees' | 'differs' | 'untold' | 'unproven'
 
 /** Whether a majority of the voters, which may include this node, agrees with this clock. */
 export function isConfirmed(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   voters: readonly VoterTime[],
 ): boolean {
-  return 2 * voters.filter((voter) => verdictOf(now, voter) === 'agrees').length > voters.length
+  return 2 * voters.filter((voter) => compareWithVoter(now, voter) === 'agrees').length > voters.length
 }
 
-function doubtOfVoters(now: ClockReading, voters: readonly VoterTime[]): ClockDoubt | null {
+function checkAgainstVoters(now: ClockReading, voters: readonly VoterTime[]): ClockDoubt | null {
   if (voters.length === 0 || isConfirmed(now, voters)) return null
-  const verdicts = voters.map((voter) => verdictOf(now, voter))
+  const verdicts = voters.map((voter) => compareWithVoter(now, voter))
   if (verdicts.includes('differs')) return 'controllers show another time'
   // During a rolling upgrade most voters may not send their time yet, which must not block retention.
   const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'untold').length
@@ -91,11 +92,14 @@ function doubtOfVoters(now: ClockReading, voters: readonly VoterTime[]): ClockDo
 }
 
 /** A slow response proves little, because it leaves a wide range for the voter's current time. */
-function verdictOf(now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>, { answer }: VoterTime): Verdict {
+function compareWithVoter(
+  now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
+  { answer }: VoterTime,
+): ClockComparison {
   if (answer === null) return 'unproven'
   if (answer.wallMs === null) return 'untold'
   const aheadMaxMs = now.wallMs - (answer.wallMs + now.monotonicMs - answer.answeredMs)
   const aheadMinMs = now.wallMs - (answer.wallMs + now.monotonicMs - answer.askedMs)
-  if (aheadMinMs >= -APART_MAX_MS && aheadMaxMs <= APART_MAX_MS) return 'agrees'
-  return aheadMinMs > APART_MAX_MS || aheadMaxMs < -APART_MAX_MS ? 'differs' : 'unproven'
+  if (aheadMinMs >= -CLOCK_SKEW_MAX_MS && aheadMaxMs <= CLOCK_SKEW_MAX_MS) return 'agrees'
+  return aheadMinMs > CLOCK_SKEW_MAX_MS || aheadMaxMs < -CLOCK_SKEW_MAX_MS ? 'differs' : 'unproven'
 }

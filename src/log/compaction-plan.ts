@@ -2,7 +2,7 @@
 import type { Offset } from '../model/ids.ts'
 
 /** A sealed segment. */
-export interface PlanSegment {
+export interface CleanableSegment {
   readonly baseOffset: Offset
   /** Exclusive. */
   readonly endOffset: Offset
@@ -12,7 +12,7 @@ export interface PlanSegment {
   readonly maxTimestampMs: number
 }
 
-interface PlanInput<S extends PlanSegment> {
+interface PlanInput<S extends CleanableSegment> {
   /** In offset order, without the active segment. */
   readonly segments: readonly S[]
   /** Records at or beyond the high watermark may still be truncated, so they are not compacted. */
@@ -29,7 +29,7 @@ interface PlanInput<S extends PlanSegment> {
   }
 }
 
-export interface CompactionPlan<S extends PlanSegment> {
+export interface CompactionPlan<S extends CleanableSegment> {
   /** The segments to rewrite, in order: clean ones, then dirty ones. */
   readonly segments: readonly S[]
   /** The suffix of `segments` with records that no compaction has seen yet. */
@@ -45,31 +45,36 @@ export interface CompactionPlan<S extends PlanSegment> {
  * Plans the compaction of whole sealed segments below the high watermark whose records are older than min.compaction.lag.ms. It
  * is due when more than min.cleanable.dirty.ratio of them is dirty, or a dirty record is older than max.compaction.lag.ms.
  */
-export function planCompaction<S extends PlanSegment>(input: PlanInput<S>): CompactionPlan<S> {
+export function planCompaction<S extends CleanableSegment>(input: PlanInput<S>): CompactionPlan<S> {
   const { cleanedBelow, nowMs, settings } = input
-  const segments = cleanableOf(input)
+  const segments = cleanableSegments(input)
   const dirty = segments.filter(({ endOffset }) => endOffset > cleanedBelow)
-  const dirtyBytes = bytesOf(dirty)
-  const cleanBytes = bytesOf(segments) - dirtyBytes
+  const dirtyBytes = totalBytes(dirty)
+  const cleanBytes = totalBytes(segments) - dirtyBytes
   const dirtyRatio = dirtyBytes === 0 ? 0 : dirtyBytes / (cleanBytes + dirtyBytes)
   const { minCleanableDirtyRatio, maxCompactionLagMs } = settings
-  const isLate =
+  const exceedsMaxLag =
     nowMs !== null &&
     maxCompactionLagMs !== null &&
     dirty.some(
       ({ firstTimestampMs }) => firstTimestampMs >= 0 && nowMs - firstTimestampMs > maxCompactionLagMs,
     )
-  const isDue = dirtyBytes > 0 && (dirtyRatio > minCleanableDirtyRatio || isLate)
+  const isDue = dirtyBytes > 0 && (dirtyRatio > minCleanableDirtyRatio || exceedsMaxLag)
   return { segments, dirty, cleanBytes, dirtyBytes, dirtyRatio, isDue }
 }
 
 /** The leading segments that are below the high watermark and older than min.compaction.lag.ms. */
-function cleanableOf<S extends PlanSegment>({ segments, highWatermark, nowMs, settings }: PlanInput<S>): S[] {
+function cleanableSegments<S extends CleanableSegment>({
+  segments,
+  highWatermark,
+  nowMs,
+  settings,
+}: PlanInput<S>): S[] {
   const { minCompactionLagMs } = settings
-  const isYoung = (timestampMs: number): boolean =>
+  const isWithinMinLag = (timestampMs: number): boolean =>
     minCompactionLagMs > 0 && (nowMs === null || nowMs - timestampMs < minCompactionLagMs)
   const end = segments.findIndex(
-    ({ endOffset, maxTimestampMs }) => endOffset > highWatermark || isYoung(maxTimestampMs),
+    ({ endOffset, maxTimestampMs }) => endOffset > highWatermark || isWithinMinLag(maxTimestampMs),
   )
   return end === -1 ? [...segments] : segments.slice(0, end)
 }
@@ -78,7 +83,7 @@ function cleanableOf<S extends PlanSegment>({ segments, highWatermark, nowMs, se
  * Groups adjacent segments to be merged into one, by their sizes before compaction.
  * @param limits the maximum bytes and offset range of a group.
  */
-export function groupSegments<S extends PlanSegment>(
+export function groupSegments<S extends CleanableSegment>(
   segments: readonly S[],
   limits: { readonly segmentBytes: number; readonly offsetsMax: number },
 ): S[][] {
@@ -97,6 +102,6 @@ export function groupSegments<S extends PlanSegment>(
   return groups
 }
 
-function bytesOf(segments: readonly PlanSegment[]): number {
+function totalBytes(segments: readonly CleanableSegment[]): number {
   return segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }

@@ -51,7 +51,7 @@ export class EvictedProducers {
   }
 
   /** Whether a batch with this producer id and timestamp could be the retry of an evicted producer. */
-  mayHaveHeld(producerId: number, timestampMs: number): boolean {
+  mayContain(producerId: number, timestampMs: number): boolean {
     const covers = (range: EvictedRange): boolean =>
       range.firstProducerId <= producerId &&
       producerId <= range.lastProducerId &&
@@ -76,8 +76,8 @@ export class EvictedProducers {
     for (const range of this.#open) {
       if (nearest === null || distance(range, added) < distance(nearest, added)) nearest = range
     }
-    const hasFreePlace = this.#open.length < OPEN_RANGES_MAX
-    if (nearest === null || (hasFreePlace && distance(nearest, added) > TIMESTAMP_DISTANCE_MAX_MS)) {
+    const canAddRange = this.#open.length < OPEN_RANGES_MAX
+    if (nearest === null || (canAddRange && distance(nearest, added) > TIMESTAMP_DISTANCE_MAX_MS)) {
       this.#open.push(added)
       return
     }

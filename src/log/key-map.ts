@@ -13,7 +13,7 @@ interface KeyMapOptions {
   readonly seed: readonly [number, number]
 }
 
-interface KeyPlace {
+interface KeySlice {
   readonly bytes: Uint8Array
   readonly position: number
   readonly length: number
@@ -24,7 +24,7 @@ const CHUNK_BYTES = 1024 * 1024
 /** The length prefix of each stored key. */
 const LENGTH_BYTES = 4
 /** Linear probing gets slow above this load factor. */
-const LOAD_MAX = 0.75
+const LOAD_FACTOR_MAX = 0.75
 const SLOTS_MIN = 64
 
 export class KeyMap {
@@ -48,11 +48,11 @@ export class KeyMap {
     assert(options.maxBytes >= CHUNK_BYTES, 'a key map has at least 1 MiB')
     // Half of the memory is for the table and half for the keys; both fill up together at keys of about 20 bytes.
     const slotsMax = options.maxBytes / 2 / SLOT_BYTES
-    const wantedSlots = Math.min(slotsMax, Math.ceil(options.keysMax / LOAD_MAX) + 1)
+    const wantedSlots = Math.min(slotsMax, Math.ceil(options.keysMax / LOAD_FACTOR_MAX) + 1)
     const slots = 2 ** Math.floor(Math.log2(Math.max(SLOTS_MIN, Math.min(slotsMax, 2 * wantedSlots))))
     this.#seed = options.seed
     this.#mask = slots - 1
-    this.#countMax = Math.floor(slots * LOAD_MAX)
+    this.#countMax = Math.floor(slots * LOAD_FACTOR_MAX)
     this.#chunksMax = Math.max(1, Math.floor((options.maxBytes - slots * SLOT_BYTES) / CHUNK_BYTES))
     // The table never grows: rehashing millions of entries would block the event loop.
     const table = new ArrayBuffer(slots * SLOT_BYTES)
@@ -69,41 +69,41 @@ export class KeyMap {
    * @param key at most COMPACTION_KEY_MAX_BYTES long.
    * @returns false, with nothing changed, if the map is full.
    */
-  put(key: KeyPlace, offset: Offset): boolean {
+  put(key: KeySlice, offset: Offset): boolean {
     const hash = halfSipHash(key, this.#seed)
     const slot = this.#find(hash, key)
-    if (this.#words[addressIn(slot)] !== 0) {
-      if (offset > this.#offsets[offsetIn(slot)]!) this.#offsets[offsetIn(slot)] = offset
+    if (this.#words[addressIndex(slot)] !== 0) {
+      if (offset > this.#offsets[offsetIndex(slot)]!) this.#offsets[offsetIndex(slot)] = offset
       return true
     }
     if (this.#count === this.#countMax) return false
     const address = this.#store(key)
     if (address === null) return false
-    this.#words[hashIn(slot)] = hash
-    this.#words[addressIn(slot)] = address + 1
-    this.#offsets[offsetIn(slot)] = offset
+    this.#words[hashIndex(slot)] = hash
+    this.#words[addressIndex(slot)] = address + 1
+    this.#offsets[offsetIndex(slot)] = offset
     this.#count++
     return true
   }
 
   /** The highest offset of the key; -1 for an unknown key. */
-  latest(key: KeyPlace): Offset {
+  latest(key: KeySlice): Offset {
     const slot = this.#find(halfSipHash(key, this.#seed), key)
-    return this.#words[addressIn(slot)] === 0 ? -1 : this.#offsets[offsetIn(slot)]!
+    return this.#words[addressIndex(slot)] === 0 ? -1 : this.#offsets[offsetIndex(slot)]!
   }
 
-  /** The slot of the key, or the free slot where it belongs. LOAD_MAX guarantees a free one. */
-  #find(hash: number, key: KeyPlace): number {
+  /** The slot of the key, or the free slot where it belongs. LOAD_FACTOR_MAX guarantees a free one. */
+  #find(hash: number, key: KeySlice): number {
     let slot = hash & this.#mask
     const words = this.#words
-    while (words[addressIn(slot)] !== 0) {
-      if (words[hashIn(slot)] === hash && this.#isKeyAt(words[addressIn(slot)]! - 1, key)) return slot
+    while (words[addressIndex(slot)] !== 0) {
+      if (words[hashIndex(slot)] === hash && this.#isKeyAt(words[addressIndex(slot)]! - 1, key)) return slot
       slot = (slot + 1) & this.#mask
     }
     return slot
   }
 
-  #isKeyAt(address: number, { bytes, position, length }: KeyPlace): boolean {
+  #isKeyAt(address: number, { bytes, position, length }: KeySlice): boolean {
     const chunk = this.#chunks[Math.floor(address / CHUNK_BYTES)]!
     const at = address % CHUNK_BYTES
     if (lengthAt(chunk, at) !== length) return false
@@ -111,7 +111,7 @@ export class KeyMap {
     return true
   }
 
-  #store({ bytes, position, length }: KeyPlace): number | null {
+  #store({ bytes, position, length }: KeySlice): number | null {
     assert(length <= COMPACTION_KEY_MAX_BYTES, 'the key is too long for the key map')
     if (this.#chunkBytes + LENGTH_BYTES + length > CHUNK_BYTES) {
       if (this.#chunks.length === this.#chunksMax) return null
@@ -128,16 +128,16 @@ export class KeyMap {
 }
 
 /** The index of a slot's hash in `#words`. */
-function hashIn(slot: number): number {
+function hashIndex(slot: number): number {
   return slot * 4
 }
 
-function addressIn(slot: number): number {
+function addressIndex(slot: number): number {
   return slot * 4 + 1
 }
 
 /** The index of a slot's offset in `#offsets`. */
-function offsetIn(slot: number): number {
+function offsetIndex(slot: number): number {
   return slot * 2 + 1
 }
 
@@ -146,7 +146,7 @@ function lengthAt(chunk: Uint8Array, at: number): number {
 }
 
 /** HalfSipHash-2-4 with 32-bit output: a keyed hash for hash tables with untrusted keys. */
-export function halfSipHash(key: KeyPlace, seed: readonly [number, number]): number {
+export function halfSipHash(key: KeySlice, seed: readonly [number, number]): number {
   const { bytes, position, length } = key
   let v0 = seed[0]
   let v1 = seed[1]

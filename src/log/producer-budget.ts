@@ -8,14 +8,14 @@ export interface EvictableState {
 }
 
 /** An eviction pass scans every log, so it frees at least this fraction of the budget. */
-const FREED_PART = 1 / 64
+const FREED_FRACTION = 1 / 64
 
 export class ProducerBudget {
   readonly limitBytes: number
   /** Producers evicted before they expired, whether for this budget or for the limit of one partition. */
   evictedCount = 0
   /** The last reported size of each non-empty state. */
-  readonly #counted = new Map<EvictableState, number>()
+  readonly #sizes = new Map<EvictableState, number>()
   #usedBytes = 0
   /** Exceeds the limit only while nothing is left to evict, so that not every append starts a futile eviction pass. */
   #evictAboveBytes: number
@@ -31,36 +31,36 @@ export class ProducerBudget {
 
   /** Call after a state has changed in size. May evict producers of any state, including this one. */
   resized(state: EvictableState): void {
-    this.#count(state, state.sizeBytes)
+    this.#setSize(state, state.sizeBytes)
     if (this.#usedBytes > this.#evictAboveBytes) this.#evict()
     else if (this.#usedBytes <= this.limitBytes) this.#evictAboveBytes = this.limitBytes
   }
 
   release(state: EvictableState): void {
-    this.#count(state, 0)
+    this.#setSize(state, 0)
   }
 
-  #count(state: EvictableState, bytes: number): void {
-    const before = this.#counted.get(state) ?? 0
+  #setSize(state: EvictableState, bytes: number): void {
+    const before = this.#sizes.get(state) ?? 0
     if (bytes === before) return
     this.#usedBytes += bytes - before
-    if (bytes === 0) this.#counted.delete(state)
-    else this.#counted.set(state, bytes)
+    if (bytes === 0) this.#sizes.delete(state)
+    else this.#sizes.set(state, bytes)
   }
 
   #evict(): void {
-    const targetBytes = this.limitBytes * (1 - FREED_PART)
-    let candidates = [...this.#counted.keys()]
+    const targetBytes = this.limitBytes * (1 - FREED_FRACTION)
+    let candidates = [...this.#sizes.keys()]
     while (this.#usedBytes > targetBytes && candidates.length > 0) {
       const meanBytes = candidates.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) / candidates.length
       candidates = candidates.filter((state) => {
         if (this.#usedBytes <= targetBytes || state.sizeBytes < meanBytes) return true
         const hasEvicted = state.evict()
-        this.#count(state, state.sizeBytes)
+        this.#setSize(state, state.sizeBytes)
         return hasEvicted
       })
     }
     const isExhausted = this.#usedBytes > this.limitBytes
-    this.#evictAboveBytes = isExhausted ? this.#usedBytes * (1 + FREED_PART) : this.limitBytes
+    this.#evictAboveBytes = isExhausted ? this.#usedBytes * (1 + FREED_FRACTION) : this.limitBytes
   }
 }

@@ -14,21 +14,21 @@ import { type BatchSequence, sequenceAfter, sequenceOf } from '../record/batch-s
 import { EvictedProducers, type EvictedRange } from './evicted-producers.ts'
 import type { EvictableState, ProducerBudget } from './producer-budget.ts'
 import {
-  type PlacedBatch,
+  type BatchMetadata,
   type ProducerEntries,
   type ProducerEntry,
   ProducerTable,
 } from './producer-table.ts'
 
-export interface SavedProducers {
+export interface ProducerStateSnapshot {
   readonly entries: ProducerEntries
   readonly evicted: readonly EvictedRange[]
 }
 
-export const NO_PRODUCERS: SavedProducers = { entries: new Map(), evicted: [] }
+export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted: [] }
 
 /** An eviction rebuilds the table, so it removes this fraction of the producers at once. */
-const EVICTED_PART = 1 / 8
+const EVICTED_FRACTION = 1 / 8
 
 export class ProducerState implements EvictableState {
   /** Reflects written batches only. */
@@ -56,11 +56,11 @@ export class ProducerState implements EvictableState {
   }
 
   /** A copy that later batches do not affect. */
-  snapshot(): SavedProducers {
+  snapshot(): ProducerStateSnapshot {
     return { entries: this.#written.copy(), evicted: this.#evicted.ranges }
   }
 
-  restore({ entries, evicted }: SavedProducers): void {
+  restore({ entries, evicted }: ProducerStateSnapshot): void {
     this.#written = new ProducerTable(entries)
     this.#evicted = new EvictedProducers(evicted)
     this.#budget?.resized(this)
@@ -81,19 +81,19 @@ export class ProducerState implements EvictableState {
    * @returns the original if the batch is a duplicate; null if it should be appended.
    * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, INVALID_RECORD
    */
-  check(bytes: Uint8Array, isPipelined: boolean): PlacedBatch | null {
-    const sequence = soleSequenceOf(bytes)
+  check(bytes: Uint8Array, isPipelined: boolean): BatchMetadata | null {
+    const sequence = singleBatchSequence(bytes)
     if (sequence === null) return null
     const { producerId, producerEpoch, baseSequence, count } = sequence
     const entry = this.#newest(producerId)
     if (entry === undefined) {
-      this.#refuseIfEvicted(bytes, producerId)
-      if (isPipelined) throw outOfOrder(sequence, 'the batch before it was not appended')
+      this.#rejectIfEvicted(bytes, producerId)
+      if (isPipelined) throw outOfOrderError(sequence, 'the batch before it was not appended')
       return null
     }
-    if (producerEpoch < entry.epoch) throw fenced(sequence, entry.epoch)
+    if (producerEpoch < entry.epoch) throw fencedError(sequence, entry.epoch)
     if (producerEpoch > entry.epoch) {
-      if (baseSequence !== 0) throw outOfOrder(sequence, 'a new epoch begins at 0')
+      if (baseSequence !== 0) throw outOfOrderError(sequence, 'a new epoch begins at 0')
       return null
     }
     const original = entry.batches.find(
@@ -101,17 +101,17 @@ export class ProducerState implements EvictableState {
     )
     if (original !== undefined) return original
     // The entry may have been recreated after the original batch was evicted.
-    if (baseSequence < entry.nextSequence) this.#refuseIfEvicted(bytes, producerId)
+    if (baseSequence < entry.nextSequence) this.#rejectIfEvicted(bytes, producerId)
     if (baseSequence !== entry.nextSequence)
-      throw outOfOrder(sequence, `the log expects ${entry.nextSequence}`)
+      throw outOfOrderError(sequence, `the log expects ${entry.nextSequence}`)
     return null
   }
 
   /** Tracks an append that passed `check` and has its offsets, but is not written yet. */
   queued(bytes: Uint8Array, nowMs: number): void {
-    forEachPlaced(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
-      const noted = { producerEpoch, nowMs, maxTimestampMs }
-      this.#queued.set(producerId, withBatch(this.#newest(producerId), batch, noted))
+    forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
+      const update = { producerEpoch, nowMs, maxTimestampMs }
+      this.#queued.set(producerId, withBatch(this.#newest(producerId), batch, update))
     })
   }
 
@@ -126,9 +126,9 @@ export class ProducerState implements EvictableState {
    */
   written(bytes: Uint8Array, nowMs: number, wallMs = 0): void {
     const bytesBefore = this.sizeBytes
-    forEachPlaced(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
-      const noted = { producerEpoch, nowMs, maxTimestampMs: maxTimestampMs < 0 ? wallMs : maxTimestampMs }
-      this.#written.set(producerId, withBatch(this.#written.get(producerId), batch, noted))
+    forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
+      const update = { producerEpoch, nowMs, maxTimestampMs: maxTimestampMs < 0 ? wallMs : maxTimestampMs }
+      this.#written.set(producerId, withBatch(this.#written.get(producerId), batch, update))
       if (this.#queued.get(producerId)?.batches.at(-1)?.baseOffset === batch.baseOffset)
         this.#queued.delete(producerId)
       if (this.#written.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
@@ -139,7 +139,7 @@ export class ProducerState implements EvictableState {
   evict(): boolean {
     const { size } = this.#written
     if (size <= 1) return false
-    const count = Math.ceil(size * EVICTED_PART)
+    const count = Math.ceil(size * EVICTED_FRACTION)
     let left = count
     this.#written.removeOldest((producerId, entry) => {
       if (left-- === 0) return false
@@ -151,7 +151,7 @@ export class ProducerState implements EvictableState {
   }
 
   /** Whether this stored batch is among the last five of its producer. */
-  remembers(batch: Uint8Array): boolean {
+  hasRecentBatch(batch: Uint8Array): boolean {
     const sequence = sequenceOf(batch, 0)
     if (sequence === null) return false
     const baseOffset = baseOffsetOf(batch, 0)
@@ -166,10 +166,10 @@ export class ProducerState implements EvictableState {
    */
   truncateTo(endOffset: Offset): void {
     this.#rewrite((entry) => {
-      const lostAt = entry.batches.findIndex(({ baseOffset }) => baseOffset >= endOffset)
-      if (lostAt < 0) return entry
-      const nextSequence = entry.batches[lostAt]!.baseSequence
-      return { ...entry, nextSequence, batches: entry.batches.slice(0, lostAt) }
+      const firstTruncated = entry.batches.findIndex(({ baseOffset }) => baseOffset >= endOffset)
+      if (firstTruncated < 0) return entry
+      const nextSequence = entry.batches[firstTruncated]!.baseSequence
+      return { ...entry, nextSequence, batches: entry.batches.slice(0, firstTruncated) }
     })
   }
 
@@ -206,10 +206,10 @@ export class ProducerState implements EvictableState {
     return true
   }
 
-  #refuseIfEvicted(batch: Uint8Array, producerId: number): void {
+  #rejectIfEvicted(batch: Uint8Array, producerId: number): void {
     // Compaction can lower the max timestamp of the original, so the timestamp of the first record counts too.
     const timestampMs = Math.min(baseTimestampOf(batch, 0), maxTimestampOf(batch, 0))
-    if (this.#evicted.mayHaveHeld(producerId, timestampMs)) throw evictedProducer(producerId)
+    if (this.#evicted.mayContain(producerId, timestampMs)) throw evictedProducerError(producerId)
   }
 
   #newest(producerId: number): ProducerEntry | undefined {
@@ -220,16 +220,16 @@ export class ProducerState implements EvictableState {
 /** Returns the entry with a batch added. Batches arrive in offset order, except repaired ones. */
 function withBatch(
   entry: ProducerEntry | undefined,
-  batch: PlacedBatch,
-  noted: { readonly producerEpoch: number; readonly nowMs: number; readonly maxTimestampMs: number },
+  batch: BatchMetadata,
+  update: { readonly producerEpoch: number; readonly nowMs: number; readonly maxTimestampMs: number },
 ): ProducerEntry {
-  const epoch = noted.producerEpoch
-  const seenAtMs = Math.floor(noted.nowMs)
-  const maxTimestampMs = Math.max(entry?.maxTimestampMs ?? 0, noted.maxTimestampMs)
+  const epoch = update.producerEpoch
+  const seenAtMs = Math.floor(update.nowMs)
+  const maxTimestampMs = Math.max(entry?.maxTimestampMs ?? 0, update.maxTimestampMs)
   const { baseOffset } = batch
   const known = entry?.epoch === epoch ? entry.batches : []
-  const before = known.filter((one) => one.baseOffset < baseOffset)
-  const after = known.filter((one) => one.baseOffset > baseOffset)
+  const before = known.filter((other) => other.baseOffset < baseOffset)
+  const after = known.filter((other) => other.baseOffset > baseOffset)
   const batches = [...before, batch, ...after].slice(-BATCHES_IN_FLIGHT_MAX)
   if (entry === undefined || baseOffset > (entry.batches.at(-1)?.baseOffset ?? -1)) {
     return {
@@ -243,9 +243,9 @@ function withBatch(
   return { ...entry, batches: entry.epoch === epoch ? batches : entry.batches, seenAtMs, maxTimestampMs }
 }
 
-function forEachPlaced(
+function forEachIdempotentBatch(
   bytes: Uint8Array,
-  visit: (sequence: BatchSequence, batch: PlacedBatch, maxTimestampMs: number) => void,
+  visit: (sequence: BatchSequence, batch: BatchMetadata, maxTimestampMs: number) => void,
 ): void {
   for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) {
     const sequence = sequenceOf(bytes, at)
@@ -262,9 +262,9 @@ function forEachPlaced(
 }
 
 /** Requires an idempotent batch to be alone: a produce response has one offset, so it cannot report a partial duplicate. */
-function soleSequenceOf(bytes: Uint8Array): BatchSequence | null {
+function singleBatchSequence(bytes: Uint8Array): BatchSequence | null {
   if (batchSizeOf(bytes, 0) === bytes.length) return sequenceOf(bytes, 0)
-  forEachPlaced(bytes, ({ producerId }) => {
+  forEachIdempotentBatch(bytes, ({ producerId }) => {
     throw new VltavaError(
       'INVALID_RECORD',
       `A batch of producer ${producerId} is not the only one for its partition. Send each in a request of its own.`,
@@ -273,21 +273,24 @@ function soleSequenceOf(bytes: Uint8Array): BatchSequence | null {
   return null
 }
 
-function outOfOrder({ producerId, producerEpoch, baseSequence }: BatchSequence, rule: string): VltavaError {
+function outOfOrderError(
+  { producerId, producerEpoch, baseSequence }: BatchSequence,
+  rule: string,
+): VltavaError {
   return new VltavaError(
     'OUT_OF_ORDER_SEQUENCE_NUMBER',
     `The batch of producer ${producerId}, epoch ${producerEpoch}, begins at sequence ${baseSequence}, but ${rule}.`,
   )
 }
 
-function fenced({ producerId, producerEpoch }: BatchSequence, newerEpoch: number): VltavaError {
+function fencedError({ producerId, producerEpoch }: BatchSequence, newerEpoch: number): VltavaError {
   return new VltavaError(
     'INVALID_PRODUCER_EPOCH',
     `The batch of producer ${producerId} has epoch ${producerEpoch}, but the log has epoch ${newerEpoch} already. Take a new producer id.`,
   )
 }
 
-function evictedProducer(producerId: number): VltavaError {
+function evictedProducerError(producerId: number): VltavaError {
   return new VltavaError(
     'UNKNOWN_PRODUCER_ID',
     `The partition has evicted the state of producer ${producerId} to make space for others, so it cannot tell whether it has ` +

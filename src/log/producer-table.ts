@@ -7,7 +7,7 @@ import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import { readVarlong, type VarintCursor, varlongBytes, writeVarlong } from '../record/varint.ts'
 
 /** The sequence range of a producer's batch and its location in the log (Kafka: BatchMetadata). */
-export interface PlacedBatch {
+export interface BatchMetadata {
   readonly baseSequence: number
   readonly count: number
   readonly baseOffset: Offset
@@ -19,7 +19,7 @@ export interface ProducerEntry {
   /** The expected base sequence of the next batch in this epoch. */
   readonly nextSequence: number
   /** The last batches of the epoch, in offset order. Empty if a truncation removed them all. */
-  readonly batches: readonly PlacedBatch[]
+  readonly batches: readonly BatchMetadata[]
   /** When this replica applied the last batch, in whole monotonic milliseconds. Record timestamps are not trusted for expiry. */
   readonly seenAtMs: number
   /** The largest record timestamp in the batches of this producer. */
@@ -179,7 +179,7 @@ export class ProducerTable implements ProducerEntries {
     const nextSequence = this.#readNext()
     const seenAtMs = this.#readNext()
     const maxTimestampMs = this.#readNext()
-    const batches: PlacedBatch[] = []
+    const batches: BatchMetadata[] = []
     while (this.#cursor.position < at + this.#rows[at]!) {
       batches.push({
         baseSequence: this.#readNext(),

@@ -13,23 +13,23 @@ export interface Cleaning {
 }
 
 /** The granularity of tombstone expiry: a tombstone may outlive delete.retention.ms by that time divided by this. */
-const RETENTION_PARTS = 32
+const TOMBSTONE_EXPIRY_STEPS = 32
 
-interface SurvivalOptions {
+interface RecordFilterOptions {
   /** The latest offset of each key in the dirty part of the log. */
   readonly keys: KeyMap
   /** The key map covers only offsets below this; all later records are kept. */
-  readonly mappedBelow: Offset
+  readonly mapEndOffset: Offset
   /** Tombstones below this offset may be removed. */
-  readonly tombstonesGoBelow: Offset
+  readonly tombstoneHorizon: Offset
 }
 
-export class RecordSurvival {
-  readonly #options: SurvivalOptions
+export class RecordFilter {
+  readonly #options: RecordFilterOptions
   #hasUnreadable = false
   #removedCount = 0
 
-  constructor(options: SurvivalOptions) {
+  constructor(options: RecordFilterOptions) {
     this.#options = options
   }
 
@@ -37,7 +37,7 @@ export class RecordSurvival {
    * Call for a batch that cannot be decoded and is kept whole. It may hold older values of any key, which would reappear if later
    * tombstones were removed, so those are kept too.
    */
-  metUnreadable(): void {
+  markUnreadableBatch(): void {
     this.#hasUnreadable = true
   }
 
@@ -48,17 +48,17 @@ export class RecordSurvival {
 
   /** Must be called in offset order, from the log start offset on. */
   keeps(record: RecordCursor): boolean {
-    const survives = this.#survives(record)
-    if (!survives) this.#removedCount++
-    return survives
+    const isKept = this.#shouldKeep(record)
+    if (!isKept) this.#removedCount++
+    return isKept
   }
 
-  #survives(record: RecordCursor): boolean {
-    const { keys, mappedBelow, tombstonesGoBelow } = this.#options
-    if (!hasCompactableKey(record) || record.offset >= mappedBelow) return true
-    if (keys.latest(keyPlaceOf(record)) > record.offset) return false
+  #shouldKeep(record: RecordCursor): boolean {
+    const { keys, mapEndOffset, tombstoneHorizon } = this.#options
+    if (!hasCompactableKey(record) || record.offset >= mapEndOffset) return true
+    if (keys.latest(keySlice(record)) > record.offset) return false
     const isTombstone = record.valueBytes < 0
-    return !isTombstone || this.#hasUnreadable || record.offset >= tombstonesGoBelow
+    return !isTombstone || this.#hasUnreadable || record.offset >= tombstoneHorizon
   }
 }
 
@@ -67,7 +67,7 @@ export function hasCompactableKey({ keyBytes }: RecordCursor): boolean {
   return keyBytes >= 0 && keyBytes <= COMPACTION_KEY_MAX_BYTES
 }
 
-export function keyPlaceOf({ bytes, keyPosition, keyBytes }: RecordCursor) {
+export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor) {
   return { bytes, position: keyPosition, length: keyBytes }
 }
 
@@ -77,7 +77,7 @@ export function keyPlaceOf({ bytes, keyPosition, keyBytes }: RecordCursor) {
  * @param cleanings oldest first.
  * @param at `nowMs` is null while the wall clock is not trusted; no tombstone is removed then.
  */
-export function tombstonesGoBelow(
+export function tombstoneHorizon(
   cleanings: readonly Cleaning[],
   at: { readonly nowMs: number | null; readonly deleteRetentionMs: number },
 ): Offset {
@@ -93,17 +93,17 @@ export function tombstonesGoBelow(
  * Appends a finished compaction, and drops obsolete and closely spaced entries to keep the list short. Dropping an entry only
  * delays tombstone removal until the next one is old enough.
  */
-export function withCleaning(
+export function addCleaning(
   cleanings: readonly Cleaning[],
   { cleaning, deleteRetentionMs }: { readonly cleaning: Cleaning; readonly deleteRetentionMs: number },
 ): readonly Cleaning[] {
-  const goBelow = tombstonesGoBelow(cleanings, { nowMs: cleaning.atMs, deleteRetentionMs })
-  const kept = cleanings.filter(({ below }) => below >= goBelow)
+  const horizon = tombstoneHorizon(cleanings, { nowMs: cleaning.atMs, deleteRetentionMs })
+  const kept = cleanings.filter(({ below }) => below >= horizon)
   const [last, before] = [kept.at(-1), kept.at(-2)]
-  const isCrowded =
+  const isTooClose =
     last !== undefined &&
     before !== undefined &&
-    last.atMs - before.atMs < deleteRetentionMs / RETENTION_PARTS &&
-    last.below > goBelow
-  return [...(isCrowded ? kept.slice(0, -1) : kept), cleaning]
+    last.atMs - before.atMs < deleteRetentionMs / TOMBSTONE_EXPIRY_STEPS &&
+    last.below > horizon
+  return [...(isTooClose ? kept.slice(0, -1) : kept), cleaning]
 }

@@ -44,7 +44,7 @@ interface RetentionPlan {
 }
 
 /** A record timestamp further ahead of the broker's clock than this is not trusted. */
-export const FUTURE_MAX_MS = 60 * 60 * 1000
+export const TIMESTAMP_AHEAD_MAX_MS = 60 * 60 * 1000
 
 /**
  * Whether a segment's newest record is older than `retention.ms`. If that timestamp is missing or untrusted (a wrong broker or
@@ -57,8 +57,9 @@ export function isExpired(
 ): boolean {
   const { maxTimestampMs, baseOffset, endOffset } = segment
   if (retentionMs === null || maxTimestampMs === null || baseOffset === endOffset) return false
-  const isCredible = time.isTrusted && maxTimestampMs >= 0 && maxTimestampMs <= time.wallMs + FUTURE_MAX_MS
-  const ageMs = isCredible ? time.wallMs - maxTimestampMs : time.monotonicMs - segment.knownSinceMs
+  const isTimestampTrusted =
+    time.isTrusted && maxTimestampMs >= 0 && maxTimestampMs <= time.wallMs + TIMESTAMP_AHEAD_MAX_MS
+  const ageMs = isTimestampTrusted ? time.wallMs - maxTimestampMs : time.monotonicMs - segment.knownSinceMs
   return ageMs > retentionMs
 }
 
@@ -78,18 +79,18 @@ export function planRetention(
   const { retentionBytes } = limits
   let leftBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   let plan: RetentionPlan | null = null
-  let goneBytes = 0
+  let deletedBytes = 0
   for (const [i, segment] of segments.entries()) {
     const { baseOffset, endOffset, sizeBytes } = segment
     if (endOffset > highWatermark || baseOffset === endOffset) break
     leftBytes -= sizeBytes
     const isOld = isExpired(segment, { retentionMs: limits.retentionMs, time: limits.time })
-    const isTooMuch = retentionBytes !== null && leftBytes >= retentionBytes
-    if (!isOld && !isTooMuch) break
-    goneBytes += sizeBytes
+    const exceedsSize = retentionBytes !== null && leftBytes >= retentionBytes
+    if (!isOld && !exceedsSize) break
+    deletedBytes += sizeBytes
     if (endOffset <= logStartOffset) continue
     const cause = isOld ? 'retention.ms' : 'retention.bytes'
-    plan = { logStartOffset: endOffset, cause, segments: i + 1, sizeBytes: goneBytes }
+    plan = { logStartOffset: endOffset, cause, segments: i + 1, sizeBytes: deletedBytes }
   }
   return plan
 }

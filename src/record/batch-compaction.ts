@@ -17,7 +17,7 @@ import {
 } from './batch-format.ts'
 import { RecordCursor } from './record-cursor.ts'
 
-interface Survivors {
+interface KeptRecords {
   /** The byte ranges of the kept records, as flattened pairs of start and end. */
   readonly ranges: number[]
   readonly bytes: number
@@ -32,17 +32,17 @@ interface Survivors {
  * @returns the batch itself if all records are kept, null if none is, else a new batch.
  * @throws VltavaError as RecordCursor does.
  */
-export function withoutRecords(
+export function filterRecords(
   batch: Uint8Array,
   options: {
     readonly keeps: (record: RecordCursor) => boolean
     readonly cpu: Cpu
-    readonly expanded?: Uint8Array | undefined
+    readonly decompressed?: Uint8Array | undefined
   },
 ): Uint8Array | null {
-  const { cpu, expanded } = options
-  const cursor = new RecordCursor(batch, expanded)
-  const kept = survivorsOf(cursor, options.keeps)
+  const { cpu, decompressed } = options
+  const cursor = new RecordCursor(batch, decompressed)
+  const kept = selectRecords(cursor, options.keeps)
   if (kept.recordsCount === cursor.recordsCount) return batch
   if (kept.recordsCount === 0) return null
   const { ranges } = kept
@@ -65,7 +65,7 @@ export function withoutRecords(
   return compressBatch(copy, cpu.codec(compression).compress === null ? 'gzip' : compression, cpu)
 }
 
-function survivorsOf(cursor: RecordCursor, keeps: (record: RecordCursor) => boolean): Survivors {
+function selectRecords(cursor: RecordCursor, keeps: (record: RecordCursor) => boolean): KeptRecords {
   const ranges: number[] = []
   let bytes = 0
   let recordsCount = 0

@@ -11,10 +11,10 @@ import {
   HEADER_BYTES,
   withCompression,
 } from './batch-format.ts'
-import { recordsOf, withRecords } from './batch-rewrite.ts'
+import { recordBytes, withRecords } from './batch-rewrite.ts'
 
 /** A decompressed batch obeys the limit of an uncompressed one, so compaction can always store what is left of it. */
-export const EXPANDED_MAX_BYTES = BATCH_ABSOLUTE_MAX_BYTES - HEADER_BYTES
+export const DECOMPRESSED_MAX_BYTES = BATCH_ABSOLUTE_MAX_BYTES - HEADER_BYTES
 
 /** Whether one of the consecutive batches is compressed. The bytes need not be valid. */
 export function hasCompressedBatch(bytes: Uint8Array): boolean {
@@ -33,7 +33,7 @@ export function expandRecords(batch: Uint8Array, cpu: Cpu): Uint8Array | undefin
   const compression = compressionOf(batch, 0)
   if (compression === 'none') return undefined
   try {
-    return cpu.codec(compression).expand(recordsOf(batch), EXPANDED_MAX_BYTES)
+    return cpu.codec(compression).expand(recordBytes(batch), DECOMPRESSED_MAX_BYTES)
   } catch (thrown) {
     if (!isCodecError(thrown)) throw thrown
     const subject = `A record batch of ${batch.length} bytes in ${compression}`
@@ -56,7 +56,7 @@ export function expandRecords(batch: Uint8Array, cpu: Cpu): Uint8Array | undefin
  */
 export function compressBatch(batch: Uint8Array, compression: CompressionType, cpu: Cpu): Uint8Array {
   if (compression === 'none') return batch
-  const records = requireCompressor(compression, cpu)(recordsOf(batch))
+  const records = requireCompressor(compression, cpu)(recordBytes(batch))
   return HEADER_BYTES + records.length < batch.length
     ? withRecords(batch, { records, compression, cpu })
     : batch

@@ -87,10 +87,10 @@ function readInt32(bytes: Uint8Array, position: number): number {
 }
 
 /** @throws VltavaError CORRUPT_MESSAGE when the value is not a safe integer. */
-function readInt64(bytes: Uint8Array, position: number, what: string): number {
+function readInt64(bytes: Uint8Array, position: number, fieldName: string): number {
   const value = readInt32(bytes, position) * 2 ** 32 + (readInt32(bytes, position + 4) >>> 0)
   if (Number.isSafeInteger(value)) return value
-  throw new VltavaError('CORRUPT_MESSAGE', `The ${what} of a record batch is beyond the range of 2^53.`)
+  throw new VltavaError('CORRUPT_MESSAGE', `The ${fieldName} of a record batch is beyond the range of 2^53.`)
 }
 
 function writeInt16(bytes: Uint8Array, position: number, value: number): void {

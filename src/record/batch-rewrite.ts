@@ -15,7 +15,7 @@ import {
 } from './batch-format.ts'
 
 /** A view of the bytes after the header, which a codec compresses or decompresses. */
-export function recordsOf(batch: Uint8Array): Uint8Array {
+export function recordBytes(batch: Uint8Array): Uint8Array {
   return batch.subarray(HEADER_BYTES)
 }
 

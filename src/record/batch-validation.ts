@@ -4,7 +4,7 @@ import type { Cpu } from '../base/cpu.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import { COMPRESSED_BATCHES_MAX } from '../model/limits.ts'
-import { EXPANDED_MAX_BYTES, expandRecords } from './batch-compression.ts'
+import { DECOMPRESSED_MAX_BYTES, expandRecords } from './batch-compression.ts'
 import {
   ATTRIBUTES_POSITION,
   attributesOf,
@@ -55,7 +55,7 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
   const { cpu, maxBytes, origin } = options
   const sizeBytes = checkFraming(bytes, position)
   if (sizeBytes > maxBytes) {
-    throw problem(
+    throw batchError(
       'MESSAGE_TOO_LARGE',
       position,
       `has ${sizeBytes} bytes; max.message.bytes allows ${maxBytes}. Send smaller batches or raise the setting`,
@@ -63,10 +63,10 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
   }
   const magic = magicOf(bytes, position)
   if (magic !== MAGIC)
-    throw problem('CORRUPT_MESSAGE', position, `has magic ${magic}; only ${MAGIC} is known`)
+    throw batchError('CORRUPT_MESSAGE', position, `has magic ${magic}; only ${MAGIC} is known`)
   const crc = cpu.crc32c(bytes.subarray(position + ATTRIBUTES_POSITION, position + sizeBytes))
   if (crc !== crcOf(bytes, position)) {
-    throw problem(
+    throw batchError(
       'CORRUPT_MESSAGE',
       position,
       `has the CRC-32C ${hex(crcOf(bytes, position))} in its header, but its bytes give ${hex(crc)}`,
@@ -76,8 +76,8 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
   checkCounts(bytes, position, origin)
   checkTimestamps(bytes, position, origin)
   checkProducer(bytes, position)
-  if (origin === 'producer') checkLeftToLeader(bytes, position)
-  else checkStamped(bytes, position)
+  if (origin === 'producer') checkLeaderFieldsUnset(bytes, position)
+  else checkLeaderFields(bytes, position)
   return sizeBytes
 }
 
@@ -99,11 +99,11 @@ export function deepValidateRecords(batch: Uint8Array, decompressed?: Uint8Array
  * Decompresses and validates the records of a stored batch: release 0.1.0 stored compressed batches without validating them.
  * @returns the records, the error if they are invalid, or undefined if the batch is not compressed.
  */
-export function expandStored(batch: Uint8Array, cpu: Cpu): Uint8Array | VltavaError | undefined {
+export function decompressStoredBatch(batch: Uint8Array, cpu: Cpu): Uint8Array | VltavaError | undefined {
   try {
-    const expanded = expandRecords(batch, cpu)
-    if (expanded !== undefined) deepValidateRecords(batch, expanded)
-    return expanded
+    const decompressed = expandRecords(batch, cpu)
+    if (decompressed !== undefined) deepValidateRecords(batch, decompressed)
+    return decompressed
   } catch (thrown) {
     if (thrown instanceof VltavaError) return thrown
     throw thrown
@@ -121,30 +121,30 @@ export function validateBatches(
   options: BatchValidationOptions & { readonly checkRecords?: boolean; readonly needsKeys?: boolean },
 ): void {
   const { cpu, checkRecords = true, needsKeys = false } = options
-  let expandedBytes = 0
-  let expandedCount = 0
+  let decompressedBytes = 0
+  let decompressedCount = 0
   forEachBatch(bytes, (position, sizeBytes) => {
     validateBatch(bytes, position, options)
     if (!checkRecords) return
     const batch = bytes.subarray(position, position + sizeBytes)
-    const expanded = expandRecords(batch, cpu)
-    if (expanded !== undefined) {
-      expandedBytes += expanded.length
-      if (expandedBytes > EXPANDED_MAX_BYTES || ++expandedCount > COMPRESSED_BATCHES_MAX)
-        throw tooMuchToExpand(position)
+    const decompressed = expandRecords(batch, cpu)
+    if (decompressed !== undefined) {
+      decompressedBytes += decompressed.length
+      if (decompressedBytes > DECOMPRESSED_MAX_BYTES || ++decompressedCount > COMPRESSED_BATCHES_MAX)
+        throw decompressionLimitError(position)
     }
-    const maxTimestampMs = deepValidateRecords(batch, expanded)
-    if (needsKeys) requireKeys(new RecordCursor(batch, expanded), position)
+    const maxTimestampMs = deepValidateRecords(batch, decompressed)
+    if (needsKeys) requireKeys(new RecordCursor(batch, decompressed), position)
     if (options.origin === 'producer') correctMaxTimestamp(batch, { maxTimestampMs, cpu })
   })
 }
 
 /** The batches of a partition are appended in one step, so the decompression limit applies to their total (SEC-14). */
-function tooMuchToExpand(position: number): VltavaError {
-  return problem(
+function decompressionLimitError(position: number): VltavaError {
+  return batchError(
     'MESSAGE_TOO_LARGE',
     position,
-    `is beyond the ${COMPRESSED_BATCHES_MAX} compressed batches or ${EXPANDED_MAX_BYTES} expanded bytes that a request may hold for one partition. Send fewer at once`,
+    `is beyond the ${COMPRESSED_BATCHES_MAX} compressed batches or ${DECOMPRESSED_MAX_BYTES} expanded bytes that a request may hold for one partition. Send fewer at once`,
   )
 }
 
@@ -164,7 +164,7 @@ function correctMaxTimestamp(
 function requireKeys(cursor: RecordCursor, position: number): void {
   for (let index = 0; cursor.next(); index++) {
     if (cursor.keyBytes >= 0) continue
-    throw problem(
+    throw batchError(
       'INVALID_RECORD',
       position,
       `has no key in its record ${index}; the topic is compacted (cleanup.policy), which keeps the last record of each key: give every record a key`,
@@ -175,7 +175,7 @@ function requireKeys(cursor: RecordCursor, position: number): void {
 function checkAttributes(bytes: Uint8Array, position: number): void {
   const attributes = attributesOf(bytes, position)
   if ((attributes & RESERVED_ATTRIBUTES_MASK) !== 0) {
-    throw problem('INVALID_RECORD', position, `has reserved attribute bits set: ${hex(attributes)}`)
+    throw batchError('INVALID_RECORD', position, `has reserved attribute bits set: ${hex(attributes)}`)
   }
   compressionOf(bytes, position)
 }
@@ -187,12 +187,12 @@ function checkCounts(bytes: Uint8Array, position: number, origin: BatchValidatio
   const recordsMin = origin === 'log' ? 0 : 1
   if (recordsCount < recordsMin) {
     const what = `says it has ${recordsCount} records; ${recordsMin} or more are allowed`
-    throw problem('INVALID_RECORD', position, what)
+    throw batchError('INVALID_RECORD', position, what)
   }
   // A compacted batch has fewer records than offsets.
   const isCompacted = origin === 'log' && lastOffsetDelta >= recordsCount
   if (lastOffsetDelta !== recordsCount - 1 && !isCompacted) {
-    throw problem(
+    throw batchError(
       'INVALID_RECORD',
       position,
       `has the last offset delta ${lastOffsetDelta} with ${recordsCount} records; it must be ${recordsCount - 1}`,
@@ -209,9 +209,9 @@ function checkTimestamps(
   const maxTimestampMs = maxTimestampOf(bytes, position)
   const timestampMin = isEmptyBatch(bytes, position) ? -1 : 0
   // Sarama leaves the max timestamp -1, and the leader corrects it.
-  const isLeftOpen = origin === 'producer' && maxTimestampMs === -1
-  if (baseTimestampMs < timestampMin || (maxTimestampMs < timestampMin && !isLeftOpen)) {
-    throw problem(
+  const isUnset = origin === 'producer' && maxTimestampMs === -1
+  if (baseTimestampMs < timestampMin || (maxTimestampMs < timestampMin && !isUnset)) {
+    throw batchError(
       'INVALID_RECORD',
       position,
       `has the base timestamp ${baseTimestampMs} and the max timestamp ${maxTimestampMs}; ${timestampMin} or more is allowed`,
@@ -226,7 +226,7 @@ function checkProducer(bytes: Uint8Array, position: number): void {
   const producerEpoch = producerEpochOf(bytes, position)
   const baseSequence = baseSequenceOf(bytes, position)
   if (producerId >= 0 && producerEpoch >= 0 && baseSequence >= 0) return
-  throw problem(
+  throw batchError(
     'INVALID_RECORD',
     position,
     `has the producer id ${producerId}, the producer epoch ${producerEpoch} and the base sequence ${baseSequence}; ` +
@@ -235,20 +235,20 @@ function checkProducer(bytes: Uint8Array, position: number): void {
 }
 
 /** Checks the fields that only the leader may set. */
-function checkLeftToLeader(bytes: Uint8Array, position: number): void {
+function checkLeaderFieldsUnset(bytes: Uint8Array, position: number): void {
   const baseOffset = baseOffsetOf(bytes, position)
   if (baseOffset !== 0) {
-    throw problem('INVALID_RECORD', position, `has the base offset ${baseOffset}; a producer leaves it 0`)
+    throw batchError('INVALID_RECORD', position, `has the base offset ${baseOffset}; a producer leaves it 0`)
   }
   if (isControl(bytes, position)) {
-    throw problem('INVALID_RECORD', position, 'is a control batch; producers may not write those')
+    throw batchError('INVALID_RECORD', position, 'is a control batch; producers may not write those')
   }
   // Without transaction support, the records of an aborted transaction would be visible.
   if (isTransactional(bytes, position)) {
-    throw problem('INVALID_RECORD', position, 'is part of a transaction; transactions are not supported')
+    throw batchError('INVALID_RECORD', position, 'is part of a transaction; transactions are not supported')
   }
   if (isLogAppendTime(bytes, position) || hasDeleteHorizon(bytes, position)) {
-    throw problem(
+    throw batchError(
       'INVALID_RECORD',
       position,
       'sets the log append time or delete horizon; a producer may not',
@@ -257,18 +257,18 @@ function checkLeftToLeader(bytes: Uint8Array, position: number): void {
 }
 
 /** Checks the fields that the leader has assigned. The log itself checks that the offsets are contiguous. */
-function checkStamped(bytes: Uint8Array, position: number): void {
+function checkLeaderFields(bytes: Uint8Array, position: number): void {
   const baseOffset = baseOffsetOf(bytes, position)
   const leaderEpoch = leaderEpochOf(bytes, position)
   if (baseOffset < 0 || !Number.isSafeInteger(nextOffsetOf(bytes, position))) {
-    throw problem('CORRUPT_MESSAGE', position, `has the base offset ${baseOffset}; 0 to 2^53-1 is allowed`)
+    throw batchError('CORRUPT_MESSAGE', position, `has the base offset ${baseOffset}; 0 to 2^53-1 is allowed`)
   }
   if (leaderEpoch < 0) {
-    throw problem('CORRUPT_MESSAGE', position, `has the leader epoch ${leaderEpoch}; 0 or more is allowed`)
+    throw batchError('CORRUPT_MESSAGE', position, `has the leader epoch ${leaderEpoch}; 0 or more is allowed`)
   }
 }
 
-function problem(code: ErrorName, position: number, what: string): VltavaError {
+function batchError(code: ErrorName, position: number, what: string): VltavaError {
   return new VltavaError(code, `The record batch at position ${position} ${what}.`)
 }
 

@@ -56,17 +56,20 @@ export function* unpackValues(
   let nextOffset = 0
   for (const { position, sizeBytes } of positions) {
     validateBatch(bytes, position, { cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES, origin: 'log' })
-    demand(baseOffsetOf(bytes, position) === nextOffset, `${position} does not follow offset ${nextOffset}`)
-    demand(leaderEpochOf(bytes, position) === leaderEpoch, `${position} is not of epoch ${leaderEpoch}`)
-    demand(compressionOf(bytes, position) === 'none', `${position} is compressed`)
+    requireValid(
+      baseOffsetOf(bytes, position) === nextOffset,
+      `${position} does not follow offset ${nextOffset}`,
+    )
+    requireValid(leaderEpochOf(bytes, position) === leaderEpoch, `${position} is not of epoch ${leaderEpoch}`)
+    requireValid(compressionOf(bytes, position) === 'none', `${position} is compressed`)
     nextOffset += lastOffsetDeltaOf(bytes, position) + 1
     for (const { value } of readRecords(bytes.subarray(position, position + sizeBytes), { cpu })) {
-      demand(value !== null, `${position} has a record without a value`)
+      requireValid(value !== null, `${position} has a record without a value`)
       yield value
     }
   }
 }
 
-function demand(holds: boolean, problem: string): asserts holds {
-  if (!holds) throw new VltavaError('CORRUPT_MESSAGE', `The batch at position ${problem}.`)
+function requireValid(isValid: boolean, problem: string): asserts isValid {
+  if (!isValid) throw new VltavaError('CORRUPT_MESSAGE', `The batch at position ${problem}.`)
 }

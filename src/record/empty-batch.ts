@@ -62,7 +62,7 @@ export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {
 }
 
 /** Clips an empty batch to an overlapping offset range. Returns the batch itself if the range covers it. */
-export function emptyBatchWithin(
+export function clipEmptyBatch(
   batch: Uint8Array,
   range: { readonly fromOffset: Offset; readonly endOffset: Offset },
   cpu: Cpu,
@@ -83,6 +83,6 @@ export function beginningAt(bytes: Uint8Array, offset: Offset, cpu: Cpu): readon
   if (baseOffsetOf(bytes, 0) >= offset || nextOffsetOf(bytes, 0) <= offset) return [bytes]
   const sizeBytes = batchSizeOf(bytes, 0)
   const first = bytes.subarray(0, sizeBytes)
-  const begun = emptyBatchWithin(first, { fromOffset: offset, endOffset: Number.POSITIVE_INFINITY }, cpu)
-  return sizeBytes === bytes.length ? [begun] : [begun, bytes.subarray(sizeBytes)]
+  const clipped = clipEmptyBatch(first, { fromOffset: offset, endOffset: Number.POSITIVE_INFINITY }, cpu)
+  return sizeBytes === bytes.length ? [clipped] : [clipped, bytes.subarray(sizeBytes)]
 }

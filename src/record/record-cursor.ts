@@ -114,11 +114,11 @@ export class RecordCursor {
     const index = this.#index + 1
     if (index >= this.recordsCount) {
       const trailingBytes = this.#end - this.#read.position
-      if (trailingBytes !== 0) throw this.#broken(`${trailingBytes} bytes follow the last record`)
+      if (trailingBytes !== 0) throw this.#malformedError(`${trailingBytes} bytes follow the last record`)
       return false
     }
     this.#index = index
-    if (!this.#readUsual(index)) this.#readAny(index)
+    if (!this.#readFast(index)) this.#readSlow(index)
     return true
   }
 
@@ -126,7 +126,7 @@ export class RecordCursor {
    * The fast path, three times as fast as `#readSlow`: a valid record with short varints and no offset gap.
    * @returns false, with the cursor unchanged, for any other record.
    */
-  #readUsual(index: number): boolean {
+  #readFast(index: number): boolean {
     const bytes = this.bytes
     const start = this.#read.position
     // Positions only grow, so one comparison with the end of the record bounds all fields.
@@ -166,21 +166,21 @@ export class RecordCursor {
     return true
   }
 
-  #readAny(index: number): void {
+  #readSlow(index: number): void {
     const read = this.#read
     this.recordPosition = read.position
     const bodyBytes = this.#readVarint(this.#end, 'length')
     const end = read.position + bodyBytes
     this.recordEnd = end
     if (bodyBytes < RECORD_MIN_BYTES - 1 || end > this.#end) {
-      throw this.#broken(`its length is ${bodyBytes}, with ${this.#end - read.position} bytes left`)
+      throw this.#malformedError(`its length is ${bodyBytes}, with ${this.#end - read.position} bytes left`)
     }
     // Skip the record attributes, which are unused, as in Kafka.
     read.position++
-    if (!readVarlong(this.bytes, read, end)) throw this.#broken('its timestamp delta is malformed')
+    if (!readVarlong(this.bytes, read, end)) throw this.#malformedError('its timestamp delta is malformed')
     this.timestampMs = this.#appendTimeMs >= 0 ? this.#appendTimeMs : this.#baseTimestampMs + read.value
     if (!(this.timestampMs >= 0 && Number.isSafeInteger(this.timestampMs))) {
-      throw this.#broken(`its timestamp is ${this.timestampMs}; 0 to 2^53-1 is allowed`)
+      throw this.#malformedError(`its timestamp is ${this.timestampMs}; 0 to 2^53-1 is allowed`)
     }
     const offsetDelta = this.#readVarint(end, 'offset delta')
     if (offsetDelta !== index || offsetDelta <= this.#offsetDelta) this.#checkOffsetDelta(offsetDelta)
@@ -200,7 +200,9 @@ export class RecordCursor {
     this.#headersPosition = read.position
     if (this.headersCount !== 0) this.#skipHeaders(end)
     if (read.position !== end) {
-      throw this.#broken(`its length is ${bodyBytes}, but it ends ${end - read.position} bytes before`)
+      throw this.#malformedError(
+        `its length is ${bodyBytes}, but it ends ${end - read.position} bytes before`,
+      )
     }
   }
 
@@ -239,40 +241,43 @@ export class RecordCursor {
   /** After compaction has removed records, the remaining offsets ascend with gaps. */
   #checkOffsetDelta(offsetDelta: number): void {
     if (this.#lastOffsetDelta < this.recordsCount) {
-      throw this.#broken(`its offset delta is ${offsetDelta} instead of ${this.#index}`)
+      throw this.#malformedError(`its offset delta is ${offsetDelta} instead of ${this.#index}`)
     }
     if (offsetDelta > this.#offsetDelta && offsetDelta <= this.#lastOffsetDelta) return
-    throw this.#broken(
+    throw this.#malformedError(
       `its offset delta is ${offsetDelta}; more than ${this.#offsetDelta} and up to ${this.#lastOffsetDelta} is possible`,
     )
   }
 
-  #readVarint(end: number, what: string): number {
-    if (!readVarint(this.bytes, this.#read, end)) throw this.#broken(`its ${what} is malformed`)
+  #readVarint(end: number, fieldName: string): number {
+    if (!readVarint(this.bytes, this.#read, end)) throw this.#malformedError(`its ${fieldName} is malformed`)
     return this.#read.value
   }
 
   /** Skips a length-prefixed field. @returns its length, -1 for null. */
-  #skipField(end: number, what: string): number {
-    if (!readVarint(this.bytes, this.#read, end)) throw this.#broken(`its ${what} length is malformed`)
+  #skipField(end: number, fieldName: string): number {
+    if (!readVarint(this.bytes, this.#read, end))
+      throw this.#malformedError(`its ${fieldName} length is malformed`)
     const fieldBytes = this.#read.value
     const leftBytes = end - this.#read.position
     if (fieldBytes < -1 || fieldBytes > leftBytes) {
-      throw this.#broken(`its ${what} length is ${fieldBytes}; -1 (null) to ${leftBytes} is possible`)
+      throw this.#malformedError(
+        `its ${fieldName} length is ${fieldBytes}; -1 (null) to ${leftBytes} is possible`,
+      )
     }
     if (fieldBytes > 0) this.#read.position += fieldBytes
     return fieldBytes
   }
 
   #skipHeaders(end: number): void {
-    if (this.headersCount < 0) throw this.#broken(`its headers count is ${this.headersCount}`)
+    if (this.headersCount < 0) throw this.#malformedError(`its headers count is ${this.headersCount}`)
     for (let i = 0; i < this.headersCount; i++) {
-      if (this.#skipField(end, 'header key') < 0) throw this.#broken('a header key is null')
+      if (this.#skipField(end, 'header key') < 0) throw this.#malformedError('a header key is null')
       this.#skipField(end, 'header value')
     }
   }
 
-  #broken(problem: string): VltavaError {
+  #malformedError(problem: string): VltavaError {
     return new VltavaError(
       'INVALID_RECORD',
       `Record ${this.#index} of the ${this.recordsCount} in the batch with base offset ${this.#baseOffset} ` +

@@ -36,14 +36,19 @@ import { DirectoryLock } from './directory/directory-lock.ts'
 import { checkClusterId, type DirectoryMeta } from './directory/meta-file.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
-import { ALL_ROOM, DISK_ROOM_SETTINGS_DEFAULT, DiskRoom, type DiskRoomSettings } from './files/disk-room.ts'
+import {
+  DISK_SPACE_SETTINGS_DEFAULT,
+  DiskSpaceMonitor,
+  type DiskSpaceSettings,
+  NO_SPACE_LIMIT,
+} from './files/disk-room.ts'
 import { makeDurableDirectory, syncAncestors } from './files/file-io.ts'
 import { type DiskSpace, type FileSystem, isNotFound, joinPath } from './files/file-system.ts'
 import { FlushLimiter, guardFileSystem } from './files/guarded-file-system.ts'
 import { StorageFailure } from './files/storage-failure.ts'
 import { type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from './partition-log/partition-log.ts'
-import { TailBudget } from './segment/hot-tail.ts'
+import { TailCacheBudget } from './segment/hot-tail.ts'
 import { FilePool } from './segment/pooled-files.ts'
 import { SegmentCache } from './segment/segment-cache.ts'
 
@@ -60,7 +65,7 @@ export interface LogDirectorySettings {
   readonly openSegmentsMax: number
   /** Files that may be open at a time, for all partitions. 1 or more, default 8,192. */
   readonly openFilesMax: number
-  readonly disk: DiskRoomSettings
+  readonly disk: DiskSpaceSettings
 }
 
 export const LOG_DIRECTORY_SETTINGS_DEFAULT: LogDirectorySettings = {
@@ -70,7 +75,7 @@ export const LOG_DIRECTORY_SETTINGS_DEFAULT: LogDirectorySettings = {
   flushesMax: 3,
   openSegmentsMax: 128,
   openFilesMax: shareDescriptors(Number.POSITIVE_INFINITY).files,
-  disk: DISK_ROOM_SETTINGS_DEFAULT,
+  disk: DISK_SPACE_SETTINGS_DEFAULT,
 }
 
 export interface LogDirectoryOptions {
@@ -103,7 +108,7 @@ export class LogDirectory {
   readonly #topics: TopicDirectories
   readonly #lock: DirectoryLock
   readonly #files: DirectoryFiles
-  readonly #room: DiskRoom
+  readonly #diskSpace: DiskSpaceMonitor
   readonly #partitions = new Map<PartitionKey, TopicPartition>()
   /** The open logs. */
   readonly #logs: Map<PartitionKey, PartitionLog>
@@ -111,9 +116,9 @@ export class LogDirectory {
   /** New logs that are in the in-memory recovery point checkpoint, but perhaps not yet in its file. */
   readonly #unrecorded = new Set<PartitionKey>()
   /** The configs of logs that this process has closed cleanly. Their recovery points equal their log end offsets. */
-  readonly #closedHere = new Map<PartitionKey, LogSettings>()
+  readonly #cleanlyClosed = new Map<PartitionKey, LogSettings>()
   /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
-  readonly #structure = new SerialExecutor(STRUCTURE_CHANGES_MAX)
+  readonly #directoryChanges = new SerialExecutor(DIRECTORY_CHANGES_MAX)
   readonly #cleanShutdownBrokerEpoch: BrokerEpoch | null
 
   private constructor(parts: {
@@ -122,7 +127,7 @@ export class LogDirectory {
     readonly topics: TopicDirectories
     readonly lock: DirectoryLock
     readonly files: DirectoryFiles
-    readonly room: DiskRoom
+    readonly diskSpace: DiskSpaceMonitor
     readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
     readonly logs: Map<PartitionKey, PartitionLog>
     readonly found: readonly TopicPartition[]
@@ -132,7 +137,7 @@ export class LogDirectory {
     this.#topics = parts.topics
     this.#lock = parts.lock
     this.#files = parts.files
-    this.#room = parts.room
+    this.#diskSpace = parts.diskSpace
     this.#logs = parts.logs
     this.#cleanShutdownBrokerEpoch = parts.cleanShutdownBrokerEpoch
     for (const found of parts.found) this.#partitions.set(partitionKey(found.topicId, found.partition), found)
@@ -164,9 +169,19 @@ export class LogDirectory {
       const cleanShutdownBrokerEpoch = await files.takeCleanShutdown()
       await files.load()
       const { partitions: found, deleted } = await topics.scan()
-      const removals = new DelayedRemovals({ clock, log, isDiskFull: () => room.refusal !== null })
-      const onFull = (): void => removals.hurry()
-      const room = new DiskRoom({ ...options, fileSystem, failure, settings: settings.disk, onFull })
+      const removals = new DelayedRemovals({
+        clock,
+        log,
+        isDiskFull: () => diskSpace.rejectionReason !== null,
+      })
+      const onFull = (): void => removals.removeAllNow()
+      const diskSpace = new DiskSpaceMonitor({
+        ...options,
+        fileSystem,
+        failure,
+        settings: settings.disk,
+        onFull,
+      })
       const environment: LogEnvironment = {
         fileSystem,
         cpu,
@@ -175,13 +190,13 @@ export class LogDirectory {
         failure,
         removals,
         cache: new SegmentCache(settings.openSegmentsMax, log, settings.indexMaxBytes),
-        budget: new TailBudget(settings.tailCacheBytes),
+        tailCacheBudget: new TailCacheBudget(settings.tailCacheBytes),
         producerBudget: new ProducerBudget(settings.producerStateBytes),
       }
-      await room.start()
-      const parts = { options, environment, topics, lock, files, room, logs, found }
+      await diskSpace.start()
+      const parts = { options, environment, topics, lock, files, diskSpace, logs, found }
       const directory = new LogDirectory({ ...parts, cleanShutdownBrokerEpoch })
-      for (const one of deleted) directory.#removeLater(one)
+      for (const leftover of deleted) directory.#removeLater(leftover)
       return directory
     } catch (error) {
       await lock.release()
@@ -199,8 +214,8 @@ export class LogDirectory {
     readonly indexes: MemoryUse
     readonly producers: ProducerBudget
   } {
-    const { budget, cache, producerBudget } = this.#environment
-    return { tailCache: budget, indexes: cache.indexes, producers: producerBudget }
+    const { tailCacheBudget, cache, producerBudget } = this.#environment
+    return { tailCache: tailCacheBudget, indexes: cache.indexes, producers: producerBudget }
   }
 
   get clusterId(): ClusterId | null {
@@ -227,16 +242,16 @@ export class LogDirectory {
 
   /** Disk space as of the last check; null if unknown. */
   get space(): DiskSpace | null {
-    return this.#room.space
+    return this.#diskSpace.space
   }
 
   get isRoomScarce(): boolean {
-    return this.#room.isScarce
+    return this.#diskSpace.isAboveWarningLevel
   }
 
   /** The message that explains why appends are rejected for lack of space; null while they are accepted. */
   get readOnlyReason(): string | null {
-    return this.#room.refusal
+    return this.#diskSpace.rejectionReason
   }
 
   /** @throws VltavaError INCONSISTENT_CLUSTER_ID when the directory belongs to another cluster. */
@@ -251,7 +266,7 @@ export class LogDirectory {
   async adoptClusterId(clusterId: ClusterId): Promise<void> {
     this.expectClusterId(clusterId)
     // The broker and the controller of one node may call this concurrently.
-    await this.#structure.run(async () => {
+    await this.#directoryChanges.run(async () => {
       this.expectClusterId(clusterId)
       const meta: DirectoryMeta = this.#files.meta
       if (meta.clusterId === null) await this.#files.writeMeta({ ...meta, clusterId })
@@ -264,13 +279,13 @@ export class LogDirectory {
    */
   noteMetadataVersion(metadataVersion: number): void {
     if (metadataVersion <= this.#files.meta.metadataVersion) return
-    const note = async (): Promise<void> => {
+    const persist = async (): Promise<void> => {
       const { meta } = this.#files
       if (metadataVersion <= meta.metadataVersion) return
       await this.#files.writeMeta({ ...meta, metadataVersion })
       this.#options.log.info('metadata-version-raised', { metadataVersion })
     }
-    this.#structure.run(note).catch((error: unknown) => {
+    this.#directoryChanges.run(persist).catch((error: unknown) => {
       this.#options.log.warn('metadata-version-not-noted', { metadataVersion, error })
     })
   }
@@ -299,22 +314,22 @@ export class LogDirectory {
     const key = partitionKey(partition.topicId, partition.partition)
     const isNew = !this.#partitions.has(key)
     if (isNew) {
-      if (!options.create) throw this.#noPartition(key, partition)
-      await this.#structure.run(async () => {
+      if (!options.create) throw this.#unknownPartitionError(key, partition)
+      await this.#directoryChanges.run(async () => {
         await this.#files.forget(key)
-        await this.#topics.make(partition)
+        await this.#topics.create(partition)
       })
       this.#partitions.set(key, partition)
     }
-    if (!this.#files.isMade(key)) this.#unrecorded.add(key)
+    if (!this.#files.isRecorded(key)) this.#unrecorded.add(key)
     const log = await this.#openLog({
       ...partition,
       ...options,
       path: this.#topics.pathOf(partition),
-      room: this.#room,
-      toleratesDamage: true,
+      diskSpace: this.#diskSpace,
+      toleratesCorruption: true,
     })
-    await this.#noteMade(key, log)
+    await this.#recordCreated(key, log)
     return log
   }
 
@@ -332,8 +347,8 @@ export class LogDirectory {
       ...METADATA_LOG,
       ...options,
       path,
-      room: ALL_ROOM,
-      toleratesDamage: false,
+      diskSpace: NO_SPACE_LIMIT,
+      toleratesCorruption: false,
       hasProducers: false,
     })
   }
@@ -350,13 +365,13 @@ export class LogDirectory {
     this.#logs.delete(key)
     // The default applies to a topic that was deleted while this node was down, whose config is unknown.
     const { fileDeleteDelayMs: lastKnownMs } =
-      log?.settings ?? this.#closedHere.get(key) ?? LOG_SETTINGS_DEFAULT
+      log?.settings ?? this.#cleanlyClosed.get(key) ?? LOG_SETTINGS_DEFAULT
     const fileDeleteDelayMs = delayMs ?? lastKnownMs
-    await this.#structure.run(async () => {
+    await this.#directoryChanges.run(async () => {
       const dueMs = Math.min(this.#options.clock.wallMs() + fileDeleteDelayMs, Number.MAX_SAFE_INTEGER)
-      const deleted = await this.#topics.setDeleted(partition, dueMs)
+      const deleted = await this.#topics.markDeleted(partition, dueMs)
       this.#partitions.delete(key)
-      this.#closedHere.delete(key)
+      this.#cleanlyClosed.delete(key)
       this.#unrecorded.delete(key)
       // Remove the files first: on a full disk the checkpoints need their space.
       const isDue = deleted !== null && this.#environment.removals.isDue(fileDeleteDelayMs)
@@ -374,7 +389,7 @@ export class LogDirectory {
     await log.close()
     this.#logs.delete(key)
     this.#files.closed(key, log.flushedOffset)
-    this.#closedHere.set(key, log.settings)
+    this.#cleanlyClosed.set(key, log.settings)
   }
 
   /**
@@ -399,10 +414,10 @@ export class LogDirectory {
     readonly highWatermarks?: ReadonlyMap<PartitionKey, Offset>
   }): Promise<void> {
     const { failure, removals } = this.#environment
-    this.#room.stop()
+    this.#diskSpace.stop()
     try {
       await removals.close()
-      await this.#structure.close()
+      await this.#directoryChanges.close()
       const flush = !failure.isTripped
       const closed = await Promise.allSettled([...this.#logs.values()].map((log) => log.close({ flush })))
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
@@ -416,7 +431,7 @@ export class LogDirectory {
   }
 
   async #openLog(
-    options: Omit<OpenLogOptions, 'recoveryPoint' | 'lowerRecoveryPoint' | 'logStart' | 'endIsKnown'>,
+    options: Omit<OpenLogOptions, 'recoveryPoint' | 'lowerRecoveryPoint' | 'logStart' | 'wasClosedCleanly'>,
   ): Promise<PartitionLog> {
     const key = partitionKey(options.topicId, options.partition)
     assert(!this.#logs.has(key) && !this.#opening.has(key), `the log of ${key} is open already`)
@@ -425,7 +440,7 @@ export class LogDirectory {
       const log = await openLog(this.#environment, {
         ...options,
         recoveryPoint: this.#files.recoveryPoint(key),
-        endIsKnown: this.#cleanShutdownBrokerEpoch !== null || this.#closedHere.has(key),
+        wasClosedCleanly: this.#cleanShutdownBrokerEpoch !== null || this.#cleanlyClosed.has(key),
         lowerRecoveryPoint: (offset) => this.#files.lowerRecoveryPoint(key, offset),
         logStart: this.#files.logStart(key),
       })
@@ -437,16 +452,16 @@ export class LogDirectory {
   }
 
   #removeLater(deleted: DeletedPartition): void {
-    const run = (): Promise<void> => this.#structure.run(() => this.#topics.removeDeleted(deleted))
+    const run = (): Promise<void> => this.#directoryChanges.run(() => this.#topics.removeDeleted(deleted))
     const delayMs = deleted.dueMs - this.#options.clock.wallMs()
     this.#environment.removals.add({ path: deleted.path, run }, delayMs)
   }
 
   /** Adds a new log to the checkpoint. Otherwise a log that is lost later would look as if it had never existed. */
-  async #noteMade(key: PartitionKey, log: PartitionLog): Promise<void> {
+  async #recordCreated(key: PartitionKey, log: PartitionLog): Promise<void> {
     if (!this.#unrecorded.has(key)) return
     try {
-      await this.#files.made(key)
+      await this.#files.recordCreated(key)
       this.#unrecorded.delete(key)
     } catch (error) {
       this.#logs.delete(key)
@@ -479,7 +494,7 @@ export class LogDirectory {
     }
   }
 
-  #noPartition(key: PartitionKey, { topicId, partition }: TopicPartition): VltavaError {
+  #unknownPartitionError(key: PartitionKey, { topicId, partition }: TopicPartition): VltavaError {
     const recoveryPoint = this.#files.recoveryPoint(key)
     const lost =
       recoveryPoint === 0 ? '' : `, although it had ${recoveryPoint} offsets flushed here: it is lost`
@@ -491,4 +506,4 @@ export class LogDirectory {
 }
 
 /** Generous: a queued call is a small closure, and a starting broker may create all its partitions at once. */
-const STRUCTURE_CHANGES_MAX = 1_000_000
+const DIRECTORY_CHANGES_MAX = 1_000_000

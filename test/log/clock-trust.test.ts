@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
-  AHEAD_MAX_MS,
-  APART_MAX_MS,
+  AHEAD_OF_RECORDS_MAX_MS,
+  CLOCK_SKEW_MAX_MS,
   ClockTrust,
   isConfirmed,
   JUMP_MAX_MS,
@@ -29,8 +29,8 @@ describe('clock trust', () => {
   it('a broker that was off for less than the bound -> believed; for longer -> in doubt', () => {
     const offFor = (ms: number) =>
       new ClockTrust().look({ wallMs: T0 + ms, monotonicMs: 0, newestRecordMs: T0 })
-    expect(offFor(AHEAD_MAX_MS)).toBeNull()
-    expect(offFor(AHEAD_MAX_MS + 1)).toBe('no record is that new')
+    expect(offFor(AHEAD_OF_RECORDS_MAX_MS)).toBeNull()
+    expect(offFor(AHEAD_OF_RECORDS_MAX_MS + 1)).toBe('no record is that new')
   })
 
   it.each([
@@ -110,15 +110,15 @@ describe('clock trust: the voters of the quorum', () => {
 
   it('within a minute -> agrees; an exchange that took long proves less', () => {
     const agrees = (aheadMs: number, tookMs: number) => isConfirmed(NOW, votersOf([aheadMs], tookMs))
-    expect([agrees(APART_MAX_MS, 0), agrees(-APART_MAX_MS, 0)]).toEqual([true, true])
-    expect([agrees(APART_MAX_MS + 1, 0), agrees(-APART_MAX_MS - 1, 0)]).toEqual([false, false])
+    expect([agrees(CLOCK_SKEW_MAX_MS, 0), agrees(-CLOCK_SKEW_MAX_MS, 0)]).toEqual([true, true])
+    expect([agrees(CLOCK_SKEW_MAX_MS + 1, 0), agrees(-CLOCK_SKEW_MAX_MS - 1, 0)]).toEqual([false, false])
     // The clock was read at any time between question and answer, so by now it may show 10 s more.
-    expect([agrees(APART_MAX_MS - 10_000, 10_000), agrees(APART_MAX_MS - 9_999, 10_000)]).toEqual([
+    expect([agrees(CLOCK_SKEW_MAX_MS - 10_000, 10_000), agrees(CLOCK_SKEW_MAX_MS - 9_999, 10_000)]).toEqual([
       true,
       false,
     ])
-    expect(agrees(0, APART_MAX_MS + 1)).toBe(false)
-    expect(new ClockTrust().look(NOW, votersOf([0], APART_MAX_MS + 1))).toBe(TOO_FEW)
+    expect(agrees(0, CLOCK_SKEW_MAX_MS + 1)).toBe(false)
+    expect(new ClockTrust().look(NOW, votersOf([0], CLOCK_SKEW_MAX_MS + 1))).toBe(TOO_FEW)
   })
 
   it('the clock becomes wrong and is set right -> believed again by itself, also without new records', () => {
@@ -126,7 +126,9 @@ describe('clock trust: the voters of the quorum', () => {
     const newestRecordMs = T0 - DAY_MS
     const at = (aheadMs: number, monotonicMs: number, isSilent = false) => {
       const wallMs = T0 + monotonicMs
-      const answer = isSilent ? null : { wallMs, askedMs: monotonicMs, answeredMs: monotonicMs }
+      const answer: VoterTime['answer'] = isSilent
+        ? null
+        : { wallMs, askedMs: monotonicMs, answeredMs: monotonicMs }
       const voters = [1, 2, 3].map((nodeId) => ({ nodeId, answer }))
       return trust.look({ wallMs: wallMs + aheadMs, monotonicMs, newestRecordMs }, voters)
     }
@@ -140,7 +142,7 @@ describe('clock trust: the voters of the quorum', () => {
   it('all jump together, as on one machine -> in doubt until a record confirms it', () => {
     const trust = new ClockTrust()
     const at = (wallMs: number, monotonicMs: number, newestRecordMs: number) => {
-      const answer = { wallMs, askedMs: monotonicMs, answeredMs: monotonicMs }
+      const answer: VoterTime['answer'] = { wallMs, askedMs: monotonicMs, answeredMs: monotonicMs }
       const voters = [1, 2, 3].map((nodeId) => ({ nodeId, answer }))
       return trust.look({ wallMs, monotonicMs, newestRecordMs }, voters)
     }
@@ -151,7 +153,7 @@ describe('clock trust: the voters of the quorum', () => {
 
   it('all machines start in 2100 -> the controllers agree, and the records do not', () => {
     const wallMs = Date.UTC(2100, 0, 1)
-    const answer = { wallMs, askedMs: 0, answeredMs: 0 }
+    const answer: VoterTime['answer'] = { wallMs, askedMs: 0, answeredMs: 0 }
     const voters = [1, 2, 3].map((nodeId) => ({ nodeId, answer }))
     expect(new ClockTrust().look({ wallMs, monotonicMs: 0, newestRecordMs: T0 }, voters)).toBe(
       'no record is that new',
@@ -160,8 +162,8 @@ describe('clock trust: the voters of the quorum', () => {
 
   it('STO-25: any clocks and answers -> confirmed only when a majority really shows about the same time', () => {
     const voter = fc.record({
-      aheadMs: fc.integer({ min: -3 * APART_MAX_MS, max: 3 * APART_MAX_MS }),
-      tookMs: fc.nat(2 * APART_MAX_MS),
+      aheadMs: fc.integer({ min: -3 * CLOCK_SKEW_MAX_MS, max: 3 * CLOCK_SKEW_MAX_MS }),
+      tookMs: fc.nat(2 * CLOCK_SKEW_MAX_MS),
       /** When in the exchange its clock was read. */
       readAt: fc.double({ min: 0, max: 1, noNaN: true }),
       isSilent: fc.boolean(),
@@ -172,10 +174,12 @@ describe('clock trust: the voters of the quorum', () => {
         const voters = drawn.map(({ aheadMs, tookMs, readAt, isSilent }, i): VoterTime => {
           const readMs = answeredMs - Math.floor(tookMs * readAt)
           const wallMs = T0 + aheadMs - (NOW.monotonicMs - readMs)
-          const answer = { wallMs, askedMs: answeredMs - tookMs, answeredMs }
+          const answer: VoterTime['answer'] = { wallMs, askedMs: answeredMs - tookMs, answeredMs }
           return { nodeId: i + 1, answer: isSilent ? null : answer }
         })
-        const near = drawn.filter(({ aheadMs, isSilent }) => !isSilent && Math.abs(aheadMs) <= APART_MAX_MS)
+        const near = drawn.filter(
+          ({ aheadMs, isSilent }) => !isSilent && Math.abs(aheadMs) <= CLOCK_SKEW_MAX_MS,
+        )
         if (isConfirmed(NOW, voters)) expect(2 * near.length).toBeGreaterThan(drawn.length)
       }),
     )

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { groupSegments, type PlanSegment, planCompaction } from '../../src/log/compaction-plan.ts'
+import { type CleanableSegment, groupSegments, planCompaction } from '../../src/log/compaction-plan.ts'
 
 const SETTINGS = {
   minCleanableDirtyRatio: 0.5,
@@ -9,7 +9,7 @@ const SETTINGS = {
 }
 
 /** Segments of 10 offsets each, with this many bytes; the records of the i-th are of the time 1000 * i. */
-function segmentsOf(...bytes: readonly number[]): PlanSegment[] {
+function segmentsOf(...bytes: readonly number[]): CleanableSegment[] {
   return bytes.map((sizeBytes, i) => ({
     baseOffset: 10 * i,
     endOffset: 10 * i + 10,
@@ -19,7 +19,8 @@ function segmentsOf(...bytes: readonly number[]): PlanSegment[] {
   }))
 }
 
-const basesOf = (segments: readonly PlanSegment[]): number[] => segments.map(({ baseOffset }) => baseOffset)
+const basesOf = (segments: readonly CleanableSegment[]): number[] =>
+  segments.map(({ baseOffset }) => baseOffset)
 
 describe('planCompaction', () => {
   const base = { segments: segmentsOf(100, 100, 100), highWatermark: 30, cleanedBelow: 0, nowMs: 10_000 }

@@ -2,12 +2,12 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { KeyMap } from '../../src/log/key-map.ts'
 import {
+  addCleaning,
   type Cleaning,
   hasCompactableKey,
-  keyPlaceOf,
-  RecordSurvival,
-  tombstonesGoBelow,
-  withCleaning,
+  keySlice,
+  RecordFilter,
+  tombstoneHorizon,
 } from '../../src/log/record-survival.ts'
 import { COMPACTION_KEY_MAX_BYTES } from '../../src/model/limits.ts'
 import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
@@ -21,26 +21,26 @@ type Pair = readonly [key: string | null, value: string | null]
 
 interface Case {
   readonly records: readonly Pair[]
-  readonly mappedBelow?: number
-  readonly tombstonesGoBelow?: number
+  readonly mapEndOffset?: number
+  readonly tombstoneHorizon?: number
   readonly unreadable?: boolean
 }
 
 /** The offsets that stay. */
-function survivors({ records, mappedBelow, tombstonesGoBelow: goBelow, unreadable = false }: Case): number[] {
+function survivors({ records, mapEndOffset, tombstoneHorizon: goBelow, unreadable = false }: Case): number[] {
   const builder = new BatchBuilder({ cpu, maxBytes: 4 * 1024 * 1024 })
   for (const [key, value] of records) {
     const bytes = (text: string | null) => (text === null ? null : cpu.encodeUtf8(text))
     builder.tryAppend({ key: bytes(key), value: bytes(value), timestampMs: 1 })
   }
   const batch = builder.build()
-  const end = mappedBelow ?? records.length
+  const end = mapEndOffset ?? records.length
   const keys = new KeyMap({ maxBytes: 1024 * 1024, keysMax: records.length, seed: [7, 8] })
   visitRecords(batch, (record) => {
-    if (record.offset < end && hasCompactableKey(record)) keys.put(keyPlaceOf(record), record.offset)
+    if (record.offset < end && hasCompactableKey(record)) keys.put(keySlice(record), record.offset)
   })
-  const survival = new RecordSurvival({ keys, mappedBelow: end, tombstonesGoBelow: goBelow ?? 0 })
-  if (unreadable) survival.metUnreadable()
+  const survival = new RecordFilter({ keys, mapEndOffset: end, tombstoneHorizon: goBelow ?? 0 })
+  if (unreadable) survival.markUnreadableBatch()
   const kept: number[] = []
   visitRecords(batch, (record) => {
     if (survival.keeps(record)) kept.push(record.offset)
@@ -90,11 +90,11 @@ describe('RecordSurvival', () => {
           [LONG_KEY, '1'],
           [LONG_KEY, null],
         ],
-        tombstonesGoBelow: 9,
+        tombstoneHorizon: 9,
       },
       [0, 1],
     ],
-    ['an empty value is no tombstone', { records: [['a', '']], tombstonesGoBelow: 9 }, [0]],
+    ['an empty value is no tombstone', { records: [['a', '']], tombstoneHorizon: 9 }, [0]],
     [
       'a tombstone that is young',
       {
@@ -102,7 +102,7 @@ describe('RecordSurvival', () => {
           ['a', '1'],
           ['a', null],
         ],
-        tombstonesGoBelow: 1,
+        tombstoneHorizon: 1,
       },
       [1],
     ],
@@ -113,7 +113,7 @@ describe('RecordSurvival', () => {
           ['a', '1'],
           ['a', null],
         ],
-        tombstonesGoBelow: 2,
+        tombstoneHorizon: 2,
       },
       [],
     ],
@@ -134,13 +134,13 @@ describe('RecordSurvival', () => {
           ['a', '1'],
           ['a', '2'],
         ],
-        mappedBelow: 1,
+        mapEndOffset: 1,
       },
       [0, 1],
     ],
     [
       'an old tombstone, and a batch that cannot be read',
-      { records: [['a', null]], tombstonesGoBelow: 9, unreadable: true },
+      { records: [['a', null]], tombstoneHorizon: 9, unreadable: true },
       [0],
     ],
   ])('STO-33: %s -> these offsets stay', (_what, given, expected) => {
@@ -159,7 +159,7 @@ describe('RecordSurvival', () => {
           const expected = [...last.values()]
             .filter((i) => records[i]![1] !== null || i >= goBelow)
             .sort((a, b) => a - b)
-          expect(survivors({ records, tombstonesGoBelow: goBelow })).toEqual(expected)
+          expect(survivors({ records, tombstoneHorizon: goBelow })).toEqual(expected)
         },
       ),
     )
@@ -178,7 +178,7 @@ describe('tombstonesGoBelow', () => {
     ['the clock went back', 0, 0],
     ['STO-25: the clock is in doubt', null, 0],
   ])('%s -> its offset', (_what, nowMs, expected) => {
-    expect(tombstonesGoBelow(cleanings, { nowMs, deleteRetentionMs: 1_000 })).toBe(expected)
+    expect(tombstoneHorizon(cleanings, { nowMs, deleteRetentionMs: 1_000 })).toBe(expected)
   })
 })
 
@@ -194,12 +194,12 @@ describe('withCleaning', () => {
           nowMs += pauseMs
           const cleaning = { below: i + 1, atMs: nowMs }
           all.push(cleaning)
-          kept = withCleaning(kept, { cleaning, deleteRetentionMs: retentionMs })
+          kept = addCleaning(kept, { cleaning, deleteRetentionMs: retentionMs })
           expect(kept.length).toBeLessThanOrEqual(2 * 32 + 3)
           const at = { nowMs, deleteRetentionMs: retentionMs }
-          expect(tombstonesGoBelow(kept, at)).toBeLessThanOrEqual(tombstonesGoBelow(all, at))
+          expect(tombstoneHorizon(kept, at)).toBeLessThanOrEqual(tombstoneHorizon(all, at))
           const later = { nowMs: nowMs - 2 * 120, deleteRetentionMs: retentionMs }
-          expect(tombstonesGoBelow(kept, at)).toBeGreaterThanOrEqual(tombstonesGoBelow(all, later))
+          expect(tombstoneHorizon(kept, at)).toBeGreaterThanOrEqual(tombstoneHorizon(all, later))
         }
       }),
     )

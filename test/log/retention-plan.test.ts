@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
-  FUTURE_MAX_MS,
   isExpired,
   planRetention,
   type RetainedSegment,
   type RetentionLimits,
   type RetentionTime,
+  TIMESTAMP_AHEAD_MAX_MS,
   wallTimeAt,
 } from '../../src/log/retention-plan.ts'
 
@@ -154,10 +154,13 @@ describe('retention plan: by size', () => {
 it('STO-29: any segments and limits -> a start at a segment end, committed, never back, and with enough bytes left', () => {
   fc.assert(
     fc.property(
-      fc.array(fc.record({ age: fc.integer({ min: -FUTURE_MAX_MS, max: 2_000 }), size: fc.nat(200) }), {
-        minLength: 1,
-        maxLength: 12,
-      }),
+      fc.array(
+        fc.record({ age: fc.integer({ min: -TIMESTAMP_AHEAD_MAX_MS, max: 2_000 }), size: fc.nat(200) }),
+        {
+          minLength: 1,
+          maxLength: 12,
+        },
+      ),
       fc.record({
         retentionMs: fc.option(fc.nat(1_500)),
         retentionBytes: fc.option(fc.nat(1_000)),

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
 import { BatchBuilder } from '../../src/record/batch-builder.ts'
-import { withoutRecords } from '../../src/record/batch-compaction.ts'
+import { filterRecords } from '../../src/record/batch-compaction.ts'
 import { stampBatch, writeBatchSize } from '../../src/record/batch-format.ts'
 import { readBatchHeader, readRecords } from '../../src/record/batch-reader.ts'
 import { deepValidateRecords, validateBatch } from '../../src/record/batch-validation.ts'
@@ -38,7 +38,7 @@ describe('withoutRecords', () => {
         const batch = batchOf(drawn.map(([one]) => one))
         const expected = shown(batch).filter((_, i) => drawn[i]![1])
         const keeps = ({ offset }: { readonly offset: number }) => drawn[offset - BASE_OFFSET]![1]
-        const kept = withoutRecords(batch, { cpu, keeps })
+        const kept = filterRecords(batch, { cpu, keeps })
         if (kept === null || kept === batch) {
           expect(expected).toHaveLength(kept === null ? 0 : drawn.length)
           return
@@ -58,14 +58,14 @@ describe('withoutRecords', () => {
   it('a compacted batch compacted again -> as if done at once', () => {
     const batch = batchOf(['a', 'b', 'c', 'd', 'e'].map((text) => ({ text, timestampMs: 5 })))
     const without = (original: Uint8Array, offsets: readonly number[]) =>
-      withoutRecords(original, { cpu, keeps: ({ offset }) => !offsets.includes(offset - BASE_OFFSET) })!
+      filterRecords(original, { cpu, keeps: ({ offset }) => !offsets.includes(offset - BASE_OFFSET) })!
     expect(without(without(batch, [1, 4]), [2])).toEqual(without(batch, [1, 2, 4]))
   })
 })
 
 describe('the records of a compacted batch', () => {
   const compacted = () =>
-    withoutRecords(batchOf(['aa', 'bb', 'cc', 'dd'].map((text) => ({ text, timestampMs: 5 }))), {
+    filterRecords(batchOf(['aa', 'bb', 'cc', 'dd'].map((text) => ({ text, timestampMs: 5 }))), {
       cpu,
       keeps: ({ offset }) => offset === BASE_OFFSET + 1 || offset === BASE_OFFSET + 3,
     })!

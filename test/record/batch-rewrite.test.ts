@@ -2,7 +2,7 @@ import { gunzipSync, gzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { compressionOf, HEADER_BYTES } from '../../src/record/batch-format.ts'
 import { readBatchHeader, readRecords } from '../../src/record/batch-reader.ts'
-import { recordsOf, withProducer, withRecords } from '../../src/record/batch-rewrite.ts'
+import { recordBytes, withProducer, withRecords } from '../../src/record/batch-rewrite.ts'
 import { deepValidateRecords, validateBatch } from '../../src/record/batch-validation.ts'
 import { batchOf, cpu, record } from './batches.ts'
 
@@ -14,20 +14,20 @@ const PRODUCER = { cpu, maxBytes: 10_000, origin: 'producer' } as const
 
 describe('recordsOf', () => {
   it('a batch -> a view on what follows the header', () => {
-    expect(recordsOf(plain).length).toBe(plain.length - HEADER_BYTES)
-    expect(recordsOf(plain).buffer).toBe(plain.buffer)
+    expect(recordBytes(plain).length).toBe(plain.length - HEADER_BYTES)
+    expect(recordBytes(plain).buffer).toBe(plain.buffer)
   })
 })
 
 describe('withRecords', () => {
   it('compressed records -> a valid batch that says so, from which the same records are read', () => {
     const before = plain.slice()
-    const compressed = withRecords(plain, { records: gzipSync(recordsOf(plain)), compression: 'gzip', cpu })
+    const compressed = withRecords(plain, { records: gzipSync(recordBytes(plain)), compression: 'gzip', cpu })
     expect(plain).toEqual(before)
     expect(compressed.length).toBeLessThan(plain.length)
     expect(validateBatch(compressed, 0, PRODUCER)).toBe(compressed.length)
     expect(compressionOf(compressed, 0)).toBe('gzip')
-    const decompressed = gunzipSync(recordsOf(compressed))
+    const decompressed = gunzipSync(recordBytes(compressed))
     deepValidateRecords(compressed, decompressed)
     expect(readRecords(compressed, { cpu, decompressed }).map((read) => [...read.value!])).toEqual(
       readRecords(plain, { cpu }).map((read) => [...read.value!]),
@@ -35,8 +35,8 @@ describe('withRecords', () => {
   })
 
   it('compressed and back -> the same bytes', () => {
-    const compressed = withRecords(plain, { records: gzipSync(recordsOf(plain)), compression: 'gzip', cpu })
-    const records = gunzipSync(recordsOf(compressed))
+    const compressed = withRecords(plain, { records: gzipSync(recordBytes(plain)), compression: 'gzip', cpu })
+    const records = gunzipSync(recordBytes(compressed))
     expect(withRecords(compressed, { records, compression: 'none', cpu })).toEqual(plain)
   })
 })
@@ -51,7 +51,7 @@ describe('withProducer', () => {
     const { crc: _crcBefore, ...fieldsBefore } = readBatchHeader(plain, 0)
     const { crc: _crc, ...fields } = readBatchHeader(copy, 0)
     expect(fields).toEqual({ ...fieldsBefore, ...producer })
-    expect(recordsOf(copy)).toEqual(recordsOf(plain))
+    expect(recordBytes(copy)).toEqual(recordBytes(plain))
   })
 
   it('a batch in a Buffer, whose slice would be a view -> the original unchanged', () => {

@@ -6,9 +6,9 @@ import { baseOffsetOf, leaderEpochOf, maxTimestampOf, nextOffsetOf } from '../..
 import { deepValidateRecords, validateBatches } from '../../src/record/batch-validation.ts'
 import {
   beginningAt,
+  clipEmptyBatch,
   EMPTY_BATCH_OFFSETS_MAX,
   emptyBatch,
-  emptyBatchWithin,
   isEmptyBatch,
 } from '../../src/record/empty-batch.ts'
 import { RecordCursor } from '../../src/record/record-cursor.ts'
@@ -59,7 +59,7 @@ describe('emptyBatchWithin', () => {
   it('a range of offsets -> the part of the batch that lies in it; the very batch where that is all', () => {
     const batch = empty(10, 20)
     const within = (fromOffset: number, endOffset: number) =>
-      emptyBatchWithin(batch, { fromOffset, endOffset }, cpu)
+      clipEmptyBatch(batch, { fromOffset, endOffset }, cpu)
     expect(shown(within(12, 15))).toEqual([12, 15, 3])
     expect(shown(within(0, 15))).toEqual([10, 15, 3])
     expect(shown(within(12, 90))).toEqual([12, 20, 3])

@@ -3,7 +3,7 @@
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { readBatchHeader, readRecords } from '../../src/record/batch-reader.ts'
-import { recordsOf } from '../../src/record/batch-rewrite.ts'
+import { recordBytes } from '../../src/record/batch-rewrite.ts'
 import { deepValidateRecords, validateBatch } from '../../src/record/batch-validation.ts'
 import { batchOf, cpu, TIME_MS, utf8 } from './batches.ts'
 
@@ -136,7 +136,7 @@ describe('golden batches', () => {
     const batch = bytesOf(COMPRESSED_WITH_GZIP)
     expect(validateBatch(batch, 0, { cpu, maxBytes: 1000, origin: 'producer' })).toBe(batch.length)
     expect(readBatchHeader(batch, 0).compression).toBe('gzip')
-    const decompressed = Uint8Array.from(gunzipSync(recordsOf(batch)))
+    const decompressed = Uint8Array.from(gunzipSync(recordBytes(batch)))
     deepValidateRecords(batch, decompressed)
     expect(readRecords(batch, { cpu, decompressed })).toEqual(
       [0, 1, 2].map((i) => ({

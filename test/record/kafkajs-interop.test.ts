@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { RecordInput } from '../../src/record/batch-builder.ts'
 import { readBatchHeader, readRecords } from '../../src/record/batch-reader.ts'
-import { recordsOf, withRecords } from '../../src/record/batch-rewrite.ts'
+import { recordBytes, withRecords } from '../../src/record/batch-rewrite.ts'
 import { deepValidateRecords, validateBatch } from '../../src/record/batch-validation.ts'
 import { recordLists } from './arbitraries.ts'
 import { batchOf, cpu, record, TIME_MS, utf8 } from './batches.ts'
@@ -147,7 +147,7 @@ describe('our batches, read by kafkajs', () => {
   it('compressed with gzip -> the same records', async () => {
     const records = Array.from({ length: 50 }, (_, i) => record(`value ${i}`))
     const plain = batchOf(records)
-    const compressed = withRecords(plain, { records: gzipSync(recordsOf(plain)), compression: 'gzip', cpu })
+    const compressed = withRecords(plain, { records: gzipSync(recordBytes(plain)), compression: 'gzip', cpu })
     expect(shownFromKafkajs(await decodeWithKafkajs(compressed))).toEqual(shownByKafkajs(records, 0))
   })
 })
@@ -248,7 +248,7 @@ describe('batches of kafkajs, read by us', () => {
     const records = Array.from({ length: 50 }, (_, i) => ({ ...record(`value ${i}`), headers: [] }))
     const batch = await encodeWithKafkajs(kafkajsBatchOf(records, { compression: KAFKAJS_GZIP }))
     expect(validateBatch(batch, 0, PRODUCER)).toBe(batch.length)
-    const decompressed = Uint8Array.from(gunzipSync(recordsOf(batch)))
+    const decompressed = Uint8Array.from(gunzipSync(recordBytes(batch)))
     deepValidateRecords(batch, decompressed)
     expect(readRecords(batch, { cpu, decompressed })).toEqual(
       records.map((one, offset) => ({ ...one, offset })),

@@ -15,7 +15,7 @@ import { FlushLimiter, guardFileSystem } from '../../src/storage/files/guarded-f
 import { StorageFailure } from '../../src/storage/files/storage-failure.ts'
 import { openLog } from '../../src/storage/partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from '../../src/storage/partition-log/partition-log.ts'
-import { TailBudget } from '../../src/storage/segment/hot-tail.ts'
+import { TailCacheBudget } from '../../src/storage/segment/hot-tail.ts'
 import { FilePool } from '../../src/storage/segment/pooled-files.ts'
 import { SegmentCache } from '../../src/storage/segment/segment-cache.ts'
 import { type LogStartCheckpoint, NO_LOG_START } from '../../src/storage/upkeep/log-trim.ts'
@@ -127,9 +127,9 @@ export interface TestLogOptions {
   readonly clock?: ManualClock
   readonly logStart?: LogStartCheckpoint
   /** Default false: damage is thrown. */
-  readonly toleratesDamage?: boolean
+  readonly toleratesCorruption?: boolean
   /** Default false. */
-  readonly endIsKnown?: boolean
+  readonly wasClosedCleanly?: boolean
 }
 
 export interface TestLog {
@@ -161,7 +161,7 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
     log,
     failure,
     cache: new SegmentCache(options.openSegmentsMax ?? 4, log, options.indexMaxBytes),
-    budget: new TailBudget(options.tailCacheBytes ?? 1024 * 1024),
+    tailCacheBudget: new TailCacheBudget(options.tailCacheBytes ?? 1024 * 1024),
     producerBudget: options.producerBudget ?? new ProducerBudget(Number.POSITIVE_INFINITY),
   }
   const opened = await openLog(environment, {
@@ -173,8 +173,8 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
     lowerRecoveryPoint,
     logStart: options.logStart ?? NO_LOG_START,
     observer: options.observer ?? {},
-    toleratesDamage: options.toleratesDamage ?? false,
-    endIsKnown: options.endIsKnown ?? false,
+    toleratesCorruption: options.toleratesCorruption ?? false,
+    wasClosedCleanly: options.wasClosedCleanly ?? false,
   })
   return { log: opened, failure, environment }
 }

@@ -34,8 +34,8 @@ export interface LeaderAppended extends Appended {
 }
 
 /** Appends that are written to one segment with one writev. */
-export interface Round {
-  readonly kind: 'round'
+export interface WriteGroup {
+  readonly kind: 'write'
   readonly appends: Append[]
   readonly baseOffset: Offset
   endOffset: Offset
@@ -51,10 +51,10 @@ interface QueuedTask {
 }
 
 /** The size limit of a write group, unless a single append is larger. Writing 8 MiB takes a few milliseconds. */
-const ROUND_MAX_BYTES = 8 * 1024 * 1024
+const WRITE_GROUP_MAX_BYTES = 8 * 1024 * 1024
 
 export class AppendQueue {
-  readonly #items: (Round | QueuedTask)[] = []
+  readonly #items: (WriteGroup | QueuedTask)[] = []
   #queuedBytes = 0
 
   /** Bytes of the appends that are queued or being written. */
@@ -69,7 +69,7 @@ export class AppendQueue {
   push(append: Append, segmentBytes: number): Promise<void> {
     this.#queuedBytes += append.bytes.length
     const last = this.#items.at(-1)
-    if (last?.kind === 'round' && canJoin(last, append, segmentBytes)) {
+    if (last?.kind === 'write' && canJoin(last, append, segmentBytes)) {
       last.appends.push(append)
       last.sizeBytes += append.bytes.length
       last.endOffset = append.endOffset
@@ -79,7 +79,7 @@ export class AppendQueue {
     // A producer with acks=0 does not await the promise; its rejection must not count as unhandled.
     written.promise.catch(() => {})
     this.#items.push({
-      kind: 'round',
+      kind: 'write',
       appends: [append],
       baseOffset: append.baseOffset,
       endOffset: append.endOffset,
@@ -94,31 +94,31 @@ export class AppendQueue {
   }
 
   /** Dequeues the next write group or task. No more appends join the group, but its bytes stay counted until `done`. */
-  take(): Round | QueuedTask | undefined {
+  take(): WriteGroup | QueuedTask | undefined {
     return this.#items.shift()
   }
 
   /** Subtracts a dequeued write group from `queuedBytes`. */
-  done(round: Round): void {
-    this.#queuedBytes -= round.sizeBytes
+  done(group: WriteGroup): void {
+    this.#queuedBytes -= group.sizeBytes
   }
 
   /** Dequeues all write groups, and leaves the tasks. */
-  takeRounds(): Round[] {
-    const rounds: Round[] = []
+  takeGroups(): WriteGroup[] {
+    const groups: WriteGroup[] = []
     const items = this.#items.splice(0)
     for (const item of items) {
-      if (item.kind === 'round') rounds.push(item)
+      if (item.kind === 'write') groups.push(item)
       else this.#items.push(item)
     }
-    return rounds
+    return groups
   }
 }
 
 /** A write group goes into one segment, so its offsets must fit the 31-bit relative offsets of the index. */
-function canJoin(round: Round, append: Append, segmentBytes: number): boolean {
+function canJoin(group: WriteGroup, append: Append, segmentBytes: number): boolean {
   return (
-    round.sizeBytes + append.bytes.length <= Math.min(ROUND_MAX_BYTES, segmentBytes) &&
-    append.endOffset - round.baseOffset <= RELATIVE_OFFSET_MAX
+    group.sizeBytes + append.bytes.length <= Math.min(WRITE_GROUP_MAX_BYTES, segmentBytes) &&
+    append.endOffset - group.baseOffset <= RELATIVE_OFFSET_MAX
   )
 }

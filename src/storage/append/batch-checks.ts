@@ -48,7 +48,7 @@ export function stampBatches(
  * @returns the append, without batches more than 2^31 offsets after the first, which one segment could not index.
  * @throws VltavaError CORRUPT_MESSAGE on an offset gap, a decreasing leader epoch, or an incomplete batch.
  */
-export function checkContinues(
+export function checkContiguous(
   bytes: Uint8Array,
   end: { readonly offset: Offset; readonly leaderEpoch: LeaderEpoch },
 ): Append {
@@ -60,17 +60,21 @@ export function checkContinues(
     const leftBytes = bytes.length - at
     const sizeBytes = leftBytes < HEADER_BYTES ? 0 : batchSizeOf(bytes, at)
     if (sizeBytes < HEADER_BYTES || sizeBytes > Math.min(leftBytes, BATCH_ABSOLUTE_MAX_BYTES)) {
-      throw refused(`${leftBytes} bytes at offset ${offset} are no whole batch`)
+      throw notContiguousError(`${leftBytes} bytes at offset ${offset} are no whole batch`)
     }
     const baseOffset = baseOffsetOf(bytes, at)
     if (baseOffset !== offset) {
-      throw refused(`the next batch has the base offset ${baseOffset}, but the log ends at ${offset}`)
+      throw notContiguousError(
+        `the next batch has the base offset ${baseOffset}, but the log ends at ${offset}`,
+      )
     }
     firstOffset ??= baseOffset
     if (at > 0 && nextOffsetOf(bytes, at) - firstOffset > RELATIVE_OFFSET_MAX) break
     const epoch = leaderEpochOf(bytes, at)
     if (epoch < leaderEpoch || epoch < 0) {
-      throw refused(`the batch at offset ${offset} has the leader epoch ${epoch} after ${leaderEpoch}`)
+      throw notContiguousError(
+        `the batch at offset ${offset} has the leader epoch ${epoch} after ${leaderEpoch}`,
+      )
     }
     if (epoch > leaderEpoch) {
       newEpochs ??= []
@@ -79,7 +83,7 @@ export function checkContinues(
     }
     offset = nextOffsetOf(bytes, at)
     if (offset <= baseOffset || !Number.isSafeInteger(offset)) {
-      throw refused(`the batch at offset ${baseOffset} ends before it begins`)
+      throw notContiguousError(`the batch at offset ${baseOffset} ends before it begins`)
     }
     at += sizeBytes
   }
@@ -93,6 +97,6 @@ export function checkContinues(
 
 const NO_EPOCHS: readonly EpochEntry[] = Object.freeze([])
 
-function refused(problem: string): VltavaError {
+function notContiguousError(problem: string): VltavaError {
   return new VltavaError('CORRUPT_MESSAGE', `The batches do not continue the log: ${problem}.`)
 }

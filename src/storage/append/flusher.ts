@@ -1,6 +1,5 @@
 // Fsyncs the active segment of one log with group commit: at most one fdatasync runs at a time, and requests that arrive
 // meanwhile share the next one. An fsync covers only what was written before it started (STO-31).
-
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -10,7 +9,7 @@ import type { LogObserver } from './log-settings.ts'
 
 interface FlusherOptions {
   /** Must be fully flushed when the Flusher is created. */
-  readonly segments: LocalLog
+  readonly localLog: LocalLog
   readonly failure: StorageFailure
   readonly clock: Clock
   readonly observer: LogObserver
@@ -24,15 +23,15 @@ export class Flusher {
   #writtenOffset: Offset
   #flushedOffset: Offset
   /** A flush was requested after the last fsync started. */
-  #isWanted = false
-  #isHeld = false
+  #isRequested = false
+  #isPaused = false
   #isRunning = false
   #run: Promise<void> = Promise.resolve()
   /** The `flush.ms` timer. */
   #timer: Timer | null = null
 
   constructor(options: FlusherOptions) {
-    const { endOffset } = options.segments.active
+    const { endOffset } = options.localLog.active
     this.#options = options
     this.#writtenOffset = endOffset
     this.#flushedOffset = endOffset
@@ -50,7 +49,7 @@ export class Flusher {
 
   /** Requests an fsync of everything written so far, unless it is already flushed. */
   request(): void {
-    this.#isWanted = true
+    this.#isRequested = true
     this.#start()
   }
 
@@ -80,14 +79,14 @@ export class Flusher {
   }
 
   /** Starts no more fsyncs and waits for the running one, so that segments can be rolled or truncated. */
-  async hold(): Promise<void> {
-    this.#isHeld = true
+  async pause(): Promise<void> {
+    this.#isPaused = true
     await this.#run
   }
 
-  release(): void {
-    this.#isHeld = false
-    if (this.#isWanted) this.#start()
+  resume(): void {
+    this.#isPaused = false
+    if (this.#isRequested) this.#start()
   }
 
   /** Lowers both offsets before a truncation. Call while paused. */
@@ -107,7 +106,7 @@ export class Flusher {
     const isProgress = endOffset > this.#flushedOffset
     this.#writtenOffset = endOffset
     this.#flushedOffset = endOffset
-    this.#isWanted = false
+    this.#isRequested = false
     if (isProgress) this.#options.observer.onFlushed?.(endOffset)
     this.#resolveWaiters(Number.POSITIVE_INFINITY)
   }
@@ -121,21 +120,21 @@ export class Flusher {
   #start(): void {
     if (this.#isRunning || !this.#mayFlush()) return
     this.#isRunning = true
-    this.#run = this.#flushWhileWanted()
+    this.#run = this.#flushLoop()
   }
 
   #mayFlush(): boolean {
-    const isNeeded = this.#isWanted && this.#flushedOffset < this.#writtenOffset
-    return isNeeded && !this.#isHeld && !this.#options.failure.isTripped
+    const isNeeded = this.#isRequested && this.#flushedOffset < this.#writtenOffset
+    return isNeeded && !this.#isPaused && !this.#options.failure.isTripped
   }
 
-  async #flushWhileWanted(): Promise<void> {
-    const { failure, segments, observer } = this.#options
+  async #flushLoop(): Promise<void> {
+    const { failure, localLog, observer } = this.#options
     try {
       while (this.#mayFlush()) {
         let coveredOffset = this.#flushedOffset
-        await segments.sync(() => {
-          this.#isWanted = false
+        await localLog.sync(() => {
+          this.#isRequested = false
           coveredOffset = this.#writtenOffset
         })
         if (failure.isTripped) return

@@ -54,7 +54,7 @@ export class LeaderEpochsFile {
    * Drops, in memory only, the epochs beyond the log end offset after a failed write. The file may keep them until the next
    * `save`; recovery drops them.
    */
-  forgetBeyond(endOffset: Offset): void {
+  discardBeyond(endOffset: Offset): void {
     this.#history.truncateFromEnd(endOffset + 1)
   }
 

@@ -57,7 +57,7 @@ export class LogProducers implements DerivedState {
   }
 
   dependsOn(batch: Uint8Array): boolean {
-    return this.state.remembers(batch)
+    return this.state.hasRecentBatch(batch)
   }
 
   snapshot(id: SnapshotId): () => unknown {

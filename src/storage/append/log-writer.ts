@@ -1,17 +1,16 @@
 // Writes the appends of one log to its active segment: one writev at a time for everything queued, while an fsync of earlier
 // writes may still be running. A batch becomes readable only after its write has returned.
-
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import type { RecordRoom } from '../files/disk-room.ts'
+import type { DiskSpaceLimit } from '../files/disk-room.ts'
 import { fileErrorCodeOf, isOutOfSpace } from '../files/file-system.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
-import type { HotTail } from '../segment/hot-tail.ts'
+import type { TailCache } from '../segment/hot-tail.ts'
 import type { LocalLog } from '../segment/local-log.ts'
-import { type Append, AppendQueue, type Round } from './append-queue.ts'
+import { type Append, AppendQueue, type WriteGroup } from './append-queue.ts'
 import type { DerivedStateManager } from './derived-state.ts'
 import type { Flusher } from './flusher.ts'
 import type { LeaderEpochsFile } from './leader-epochs-file.ts'
@@ -19,15 +18,15 @@ import type { LogObserver, LogSettings } from './log-settings.ts'
 import { SegmentRoller } from './segment-roller.ts'
 
 interface LogWriterOptions {
-  readonly segments: LocalLog
+  readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly derived: DerivedStateManager
-  readonly tail: HotTail
+  readonly tailCache: TailCache
   readonly flusher: Flusher
   readonly failure: StorageFailure
   readonly settings: LogSettings
   readonly clock: Clock
-  readonly room: RecordRoom
+  readonly diskSpace: DiskSpaceLimit
   readonly observer: LogObserver
   /** Called when all queued appends have been rejected. */
   readonly onQueueFailed: () => void
@@ -50,7 +49,7 @@ export class LogWriter {
     this.#options = options
     this.#settings = options.settings
     this.#roller = new SegmentRoller(options)
-    this.#endOffset = options.segments.active.endOffset
+    this.#endOffset = options.localLog.active.endOffset
     this.#assignedEndOffset = this.#endOffset
     this.#assignedEpoch = options.epochs.view.latestEpoch
   }
@@ -88,7 +87,7 @@ export class LogWriter {
   reserve(bytes: number): void {
     this.#options.failure.check()
     this.#checkQueue(bytes)
-    this.#options.room.reserve(bytes)
+    this.#options.diskSpace.reserve(bytes)
   }
 
   #checkQueue(bytes: number): void {
@@ -129,14 +128,14 @@ export class LogWriter {
   }
 
   /** Makes an idle writer wait until pending socket reads are handled, so that their appends share one write. */
-  gather(): void {
+  coalesceAppends(): void {
     if (this.#isDraining) return
     this.#queue.pushTask(() => new Promise((resolve) => this.#options.clock.afterPendingIo(resolve)))
     this.#start()
   }
 
   /** Sets the log end offset after a truncation. No append may be queued. */
-  rebase(endOffset: Offset): void {
+  resetEndOffset(endOffset: Offset): void {
     assert(this.#assignedEndOffset === this.#endOffset, 'a log is cut while appends wait')
     this.#endOffset = endOffset
     this.#assignedEndOffset = endOffset
@@ -144,12 +143,12 @@ export class LogWriter {
 
   /** Rolls the active segment unless it is empty. Call inside `run`. */
   async roll(): Promise<void> {
-    if (this.#options.segments.activeView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
+    if (this.#options.localLog.activeView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
   }
 
   /** Rolls the active segment if it is older than `segment.ms`. Call inside `run`. */
   async rollIfOld(): Promise<void> {
-    await this.#roller.learnAge()
+    await this.#roller.loadAge()
     if (this.#roller.isOlderThan(this.#settings.segmentMs)) await this.roll()
   }
 
@@ -162,7 +161,7 @@ export class LogWriter {
 
   /** Rejects the queued appends. Call when the directory has failed. */
   fail(): void {
-    this.#refuseQueued(this.#options.failure.indefiniteError())
+    this.#rejectQueued(this.#options.failure.indefiniteError())
   }
 
   #start(): void {
@@ -175,7 +174,7 @@ export class LogWriter {
     try {
       for (let next = this.#queue.take(); next !== undefined; next = this.#queue.take()) {
         if (next.kind === 'task') await next.run()
-        else await this.#writeRound(next)
+        else await this.#writeGroup(next)
       }
     } finally {
       // No await may separate this from the last queue check, or an append in between would never be written.
@@ -184,41 +183,41 @@ export class LogWriter {
   }
 
   /** New leader epochs are made durable before their batches are written (KIP-101). */
-  async #writeRound(round: Round): Promise<void> {
-    const { failure, epochs, room, segments } = this.#options
+  async #writeGroup(group: WriteGroup): Promise<void> {
+    const { failure, epochs, diskSpace, localLog } = this.#options
     try {
       failure.check()
-      for (const { newEpochs } of round.appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
+      for (const { newEpochs } of group.appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
       if (!epochs.isSaved) await epochs.save()
-      if (this.#roller.mustRollBefore(round, this.#settings)) await this.#roller.roll(round.baseOffset)
-      await segments.write(round.appends.map((append) => append.bytes))
+      if (this.#roller.mustRollBefore(group, this.#settings)) await this.#roller.roll(group.baseOffset)
+      await localLog.write(group.appends.map((append) => append.bytes))
     } catch (error) {
-      room.writeFailed(error)
+      diskSpace.writeFailed(error)
       // An assertion means a bug, not a disk error, so stop all writes to the directory.
       if (error instanceof AssertionError) failure.trip(error)
-      this.#refuse(round, error)
+      this.#reject(group, error)
       return
     }
     // An fsync of earlier writes may have failed during this write.
-    if (failure.isTripped) this.#refuse(round, null)
-    else this.#complete(round)
+    if (failure.isTripped) this.#reject(group, null)
+    else this.#complete(group)
   }
 
   /** Makes a written group readable and requests its fsync. */
-  #complete(round: Round): void {
-    const { segments, derived, tail, flusher, observer } = this.#options
-    if (segments.activeView.sizeBytes === 0) this.#roller.began()
-    for (const append of round.appends) {
-      segments.publish(append.bytes, append.endOffset)
+  #complete(group: WriteGroup): void {
+    const { localLog, derived, tailCache, flusher, observer } = this.#options
+    if (localLog.activeView.sizeBytes === 0) this.#roller.onFirstAppend()
+    for (const append of group.appends) {
+      localLog.publish(append.bytes, append.endOffset)
       derived.apply(append.bytes, append.endOffset)
-      tail.add(append)
+      tailCache.add(append)
     }
-    this.#queue.done(round)
-    this.#endOffset = round.endOffset
-    flusher.written(round.endOffset)
+    this.#queue.done(group)
+    this.#endOffset = group.endOffset
+    flusher.written(group.endOffset)
     this.#flushIfDue()
-    observer.onWritten?.(round.endOffset)
-    round.written.resolve()
+    observer.onWritten?.(group.endOffset)
+    group.written.resolve()
   }
 
   /** Applies `flush.messages` and `flush.ms`. */
@@ -230,32 +229,32 @@ export class LogWriter {
     else if (unflushed > 0 && flushMs !== null) flusher.requestWithin(flushMs)
   }
 
-  #refuse(round: Round, cause: unknown): void {
+  #reject(group: WriteGroup, cause: unknown): void {
     const { failure } = this.#options
-    const error = failure.isTripped ? failure.indefiniteError() : notWritten(cause)
-    this.#queue.done(round)
-    this.#refuseQueued(error)
-    round.written.reject(error)
+    const error = failure.isTripped ? failure.indefiniteError() : writeFailedError(cause)
+    this.#queue.done(group)
+    this.#rejectQueued(error)
+    group.written.reject(error)
   }
 
   /** The offsets of a failed write are reused, so every append queued after it must fail too. */
-  #refuseQueued(error: VltavaError): void {
-    const rounds = this.#queue.takeRounds()
+  #rejectQueued(error: VltavaError): void {
+    const groups = this.#queue.takeGroups()
     const { epochs, onQueueFailed } = this.#options
     onQueueFailed()
     this.#assignedEndOffset = this.#endOffset
     // The epochs of the failed appends must go: records of another leader may continue the log here.
-    epochs.forgetBeyond(this.#endOffset)
+    epochs.discardBeyond(this.#endOffset)
     this.#assignedEpoch = epochs.view.latestEpoch
-    for (const round of rounds) {
-      this.#queue.done(round)
-      round.written.reject(error)
+    for (const group of groups) {
+      this.#queue.done(group)
+      group.written.reject(error)
     }
   }
 }
 
 /** Clients see this message, so it must not contain file paths. */
-function notWritten(cause: unknown): VltavaError {
+function writeFailedError(cause: unknown): VltavaError {
   const reason = fileErrorCodeOf(cause) ?? (isError(cause) ? cause.name : String(cause))
   const message = `The records could not be written, nothing was appended: ${reason}`
   return new VltavaError(isOutOfSpace(cause) ? 'DISK_FULL' : 'STORAGE_ERROR', message, {

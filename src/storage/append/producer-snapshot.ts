@@ -1,8 +1,7 @@
 // The format of the `producer-state` file: the idempotent producers of a log as of one offset.
-
 import type { EvictedRange } from '../../log/evicted-producers.ts'
-import type { SavedProducers } from '../../log/producer-state.ts'
-import { type PlacedBatch, ProducerTable } from '../../log/producer-table.ts'
+import type { ProducerStateSnapshot } from '../../log/producer-state.ts'
+import { type BatchMetadata, ProducerTable } from '../../log/producer-table.ts'
 import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import { isCount, isObject } from '../files/atomic-file.ts'
 import { decodeSnapshotId, type SnapshotId } from './derived-state.ts'
@@ -10,7 +9,7 @@ import { decodeSnapshotId, type SnapshotId } from './derived-state.ts'
 export const PRODUCER_STATE_FILE = 'producer-state'
 export const PRODUCER_STATE_VERSION = 1
 
-type ProducerSnapshot = SnapshotId & SavedProducers
+type ProducerSnapshot = SnapshotId & ProducerStateSnapshot
 
 /** Stores idle durations rather than monotonic times, which mean nothing to the next process. */
 export function encodeProducers(
@@ -22,7 +21,7 @@ export function encodeProducers(
   for (const [producerId, { epoch, nextSequence, seenAtMs, batches, maxTimestampMs }] of entries) {
     producers.push([
       [producerId, epoch, nextSequence, Math.floor(nowMs - seenAtMs)],
-      ...batches.map(batchRow),
+      ...batches.map(encodeBatchRow),
     ])
     maxTimestamps.push(maxTimestampMs)
   }
@@ -32,7 +31,7 @@ export function encodeProducers(
     producers,
     // Separate fields, which release 0.2.0 ignores; it would reject longer rows.
     ...(producers.length > 0 && { maxTimestamps }),
-    ...(evicted.length > 0 && { evicted: evicted.map((range) => evictedRow(range, nowMs)) }),
+    ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedRow(range, nowMs)) }),
   }
 }
 
@@ -54,12 +53,12 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
     entries.set(producerId, {
       epoch,
       nextSequence,
-      batches: rows.slice(1).map(batchOf),
+      batches: rows.slice(1).map(decodeBatchRow),
       seenAtMs: wholeNowMs - idleMs,
       maxTimestampMs: maxTimestamps[i] ?? wallMs,
     })
   }
-  return { ...id, entries, evicted: evicted.map((row) => evictedRange(row, wholeNowMs)) }
+  return { ...id, entries, evicted: evicted.map((row) => decodeEvictedRow(row, wholeNowMs)) }
 }
 
 type Row = readonly [number, number, number, number]
@@ -70,15 +69,15 @@ function isRows(rows: unknown): rows is readonly Row[] {
   )
 }
 
-function batchRow({ baseSequence, count, baseOffset, leaderEpoch }: PlacedBatch): Row {
+function encodeBatchRow({ baseSequence, count, baseOffset, leaderEpoch }: BatchMetadata): Row {
   return [baseSequence, count, baseOffset, leaderEpoch]
 }
 
-function batchOf([baseSequence, count, baseOffset, leaderEpoch]: Row): PlacedBatch {
+function decodeBatchRow([baseSequence, count, baseOffset, leaderEpoch]: Row): BatchMetadata {
   return { baseSequence, count, baseOffset, leaderEpoch }
 }
 
-function evictedRow(range: EvictedRange, nowMs: number): Row {
+function encodeEvictedRow(range: EvictedRange, nowMs: number): Row {
   return [
     range.firstProducerId,
     range.lastProducerId,
@@ -87,7 +86,7 @@ function evictedRow(range: EvictedRange, nowMs: number): Row {
   ]
 }
 
-function evictedRange(
+function decodeEvictedRow(
   [firstProducerId, lastProducerId, maxTimestampMs, idleMs]: Row,
   nowMs: number,
 ): EvictedRange {

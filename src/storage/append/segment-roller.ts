@@ -1,18 +1,17 @@
 // Decides when the active segment is full or old enough to be rolled, and rolls it.
-
 import type { Clock } from '../../base/clock.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
-import type { Round } from './append-queue.ts'
+import type { WriteGroup } from './append-queue.ts'
 import type { DerivedStateManager } from './derived-state.ts'
 import type { Flusher } from './flusher.ts'
 import type { LogSettings } from './log-settings.ts'
 
 interface SegmentRollerOptions {
-  readonly segments: LocalLog
+  readonly localLog: LocalLog
   readonly flusher: Flusher
   readonly derived: DerivedStateManager
   readonly clock: Clock
@@ -32,20 +31,20 @@ export class SegmentRoller {
   }
 
   /** Call when the first record is appended to the active segment. */
-  began(): void {
+  onFirstAppend(): void {
     this.#firstAppendMs = this.#options.clock.monotonicMs()
   }
 
   /** Whether the write group needs a new segment. An empty segment accepts any group. */
-  mustRollBefore(round: Round, { segmentBytes, segmentMs }: LogSettings): boolean {
-    const { segments } = this.#options
-    const { sizeBytes, baseOffset } = segments.activeView
+  mustRollBefore(group: WriteGroup, { segmentBytes, segmentMs }: LogSettings): boolean {
+    const { localLog } = this.#options
+    const { sizeBytes, baseOffset } = localLog.activeView
     if (sizeBytes === 0) return false
     return (
-      sizeBytes + round.sizeBytes > segmentBytes ||
+      sizeBytes + group.sizeBytes > segmentBytes ||
       this.isOlderThan(segmentMs) ||
-      segments.isIndexFull ||
-      round.endOffset - baseOffset > RELATIVE_OFFSET_MAX
+      localLog.isIndexFull ||
+      group.endOffset - baseOffset > RELATIVE_OFFSET_MAX
     )
   }
 
@@ -58,9 +57,9 @@ export class SegmentRoller {
    * After a restart, estimates the age of the active segment from the timestamp of its first batch, once. A timestamp in the
    * future counts as age 0.
    */
-  async learnAge(): Promise<void> {
-    const { segments, clock } = this.#options
-    const { handle, sizeBytes } = segments.activeView
+  async loadAge(): Promise<void> {
+    const { localLog, clock } = this.#options
+    const { handle, sizeBytes } = localLog.activeView
     if (this.#firstAppendMs !== null || sizeBytes < HEADER_BYTES) return
     const header = await readRange(handle, { position: 0, endPosition: HEADER_BYTES })
     const timestampMs = maxTimestampOf(header, 0)
@@ -70,14 +69,14 @@ export class SegmentRoller {
 
   /** Flushes the active segment, then starts a new one at the log end offset. */
   async roll(baseOffset: Offset): Promise<void> {
-    const { segments, flusher, derived } = this.#options
+    const { localLog, flusher, derived } = this.#options
     await flusher.flush()
-    await flusher.hold()
+    await flusher.pause()
     try {
-      await segments.roll(baseOffset)
+      await localLog.roll(baseOffset)
       derived.onRoll()
     } finally {
-      flusher.release()
+      flusher.resume()
     }
   }
 }

@@ -1,10 +1,9 @@
 // Finds the first record at or after a timestamp (ListOffsets).
-
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, baseTimestampOf } from '../../record/batch-format.ts'
-import { expandStored } from '../../record/batch-validation.ts'
+import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import { readRange } from '../files/file-io.ts'
 import { type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
@@ -22,7 +21,7 @@ export interface TimestampSearch {
 }
 
 /** `startOffset` is the log start offset: records below it are ignored, even if their segment or batch still exists. */
-type KeptSearch = TimestampSearch & { readonly startOffset: Offset }
+type BoundedSearch = TimestampSearch & { readonly startOffset: Offset }
 
 /**
  * For a batch that cannot be decompressed, returns its first offset and base timestamp, which may be earlier than requested.
@@ -32,8 +31,8 @@ type KeptSearch = TimestampSearch & { readonly startOffset: Offset }
  */
 export async function findTimestamp(
   segments: LogSegments,
-  search: KeptSearch,
-  noteDamage: (segment: LogSegment) => Promise<unknown>,
+  search: BoundedSearch,
+  onCorrupt: (segment: LogSegment) => Promise<unknown>,
 ): Promise<TimestampAndOffset | null> {
   for (const segment of [...segments.all]) {
     if (segment.baseOffset >= search.endOffset) return null
@@ -41,7 +40,7 @@ export async function findTimestamp(
       const found = await segment.use((open) => findInSegment(open, search, segments.context.cpu))
       if (found !== null) return found
     } catch (error) {
-      if (error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE') await noteDamage(segment)
+      if (error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE') await onCorrupt(segment)
       throw error
     }
   }
@@ -50,7 +49,7 @@ export async function findTimestamp(
 
 async function findInSegment(
   open: SegmentView,
-  search: KeptSearch,
+  search: BoundedSearch,
   cpu: Cpu,
 ): Promise<TimestampAndOffset | null> {
   if (open.maxTimestampMs < search.timestampMs) return null
@@ -72,10 +71,10 @@ async function findInSegment(
 /** Scans from a position for the first batch whose max timestamp and offsets match. */
 async function findBatch(
   open: SegmentView,
-  search: KeptSearch & { readonly position: number; readonly offset: Offset },
+  search: BoundedSearch & { readonly position: number; readonly offset: Offset },
 ): Promise<ScannedBatch | 'index-wrong' | null> {
   let found: ScannedBatch | null = null
-  const { end, damage } = await scanBatches({
+  const { end, corruption } = await scanBatches({
     handle: open.handle,
     start: { position: search.position, offset: search.offset, leaderEpoch: -1 },
     endPosition: open.sizeBytes,
@@ -88,18 +87,18 @@ async function findBatch(
       return 'stop'
     },
   })
-  if (damage === null) return found
+  if (corruption === null) return found
   if (end.position === search.position && search.position > 0) return 'index-wrong'
   throw new VltavaError(
     'CORRUPT_MESSAGE',
-    `${open.path} holds no batch of offset ${end.offset} at position ${end.position}: ${damage}.`,
+    `${open.path} holds no batch of offset ${end.offset} at position ${end.position}: ${corruption}.`,
   )
 }
 
-function firstRecord(bytes: Uint8Array, search: KeptSearch, cpu: Cpu): TimestampAndOffset | null {
-  const expanded = expandStored(bytes, cpu)
-  if (!(expanded instanceof VltavaError)) {
-    const cursor = new RecordCursor(bytes, expanded)
+function firstRecord(bytes: Uint8Array, search: BoundedSearch, cpu: Cpu): TimestampAndOffset | null {
+  const decompressed = decompressStoredBatch(bytes, cpu)
+  if (!(decompressed instanceof VltavaError)) {
+    const cursor = new RecordCursor(bytes, decompressed)
     while (cursor.next()) {
       if (cursor.timestampMs >= search.timestampMs && cursor.offset >= search.startOffset) {
         return { offset: cursor.offset, timestampMs: cursor.timestampMs }

@@ -40,7 +40,7 @@ export class DirectoryFiles {
   #recoveryPoints = new Map<PartitionKey, Offset>()
   #highWatermarks = new Map<PartitionKey, Offset>()
   /** Checkpoints whose last write failed: their files are older than memory. */
-  readonly #behind = new Set<OffsetCheckpoint>()
+  readonly #unsaved = new Set<OffsetCheckpoint>()
   #logStarts = new Map<PartitionKey, Offset>()
   #meta: DirectoryMeta | null = null
   #brokerEpoch: BrokerEpoch | null = null
@@ -127,16 +127,16 @@ export class DirectoryFiles {
 
   /** Whether this log was created here and not deleted. Also true if the checkpoint was corrupt, so that it is unknown. */
   hadLog(key: PartitionKey): boolean {
-    return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasDamaged
+    return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }
 
   /** Whether the in-memory recovery point checkpoint lists the log. */
-  isMade(key: PartitionKey): boolean {
+  isRecorded(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key)
   }
 
   /** Records durably that the log exists, so that a missing directory is later recognised as data loss. */
-  async made(key: PartitionKey): Promise<void> {
+  async recordCreated(key: PartitionKey): Promise<void> {
     if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
     await this.#save(this.#recoveryPointsFile)
   }
@@ -170,19 +170,19 @@ export class DirectoryFiles {
 
   /** Durably lowers the recovery point of an open log. Its flushed offset must already be lowered to `offset`. */
   async lowerRecoveryPoint(key: PartitionKey, offset: Offset): Promise<void> {
-    const isBehind = this.#behind.has(this.#recoveryPointsFile)
-    if (isBehind || this.recoveryPoint(key) > offset) await this.#save(this.#recoveryPointsFile)
+    const isUnsaved = this.#unsaved.has(this.#recoveryPointsFile)
+    if (isUnsaved || this.recoveryPoint(key) > offset) await this.#save(this.#recoveryPointsFile)
   }
 
   /** Durably removes a deleted log from all checkpoints, so that a new log under the same key starts at 0. */
   async forget(key: PartitionKey): Promise<void> {
-    await this.#saveWhen(this.#recoveryPoints.delete(key), this.#recoveryPointsFile)
-    await this.#saveWhen(this.#highWatermarks.delete(key), this.#highWatermarksFile)
-    await this.#saveWhen(this.#logStarts.delete(key), this.#logStartsFile)
+    await this.#saveIfChanged(this.#recoveryPoints.delete(key), this.#recoveryPointsFile)
+    await this.#saveIfChanged(this.#highWatermarks.delete(key), this.#highWatermarksFile)
+    await this.#saveIfChanged(this.#logStarts.delete(key), this.#logStartsFile)
   }
 
-  async #saveWhen(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {
-    if (isChanged || this.#behind.has(checkpoint)) await this.#save(checkpoint)
+  async #saveIfChanged(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {
+    if (isChanged || this.#unsaved.has(checkpoint)) await this.#save(checkpoint)
   }
 
   /** On failure, such as a full disk, the old log start offset stays, also in memory. */
@@ -211,9 +211,9 @@ export class DirectoryFiles {
     const { failure } = this.#options
     try {
       await checkpoint.save()
-      this.#behind.delete(checkpoint)
+      this.#unsaved.delete(checkpoint)
     } catch (error) {
-      this.#behind.add(checkpoint)
+      this.#unsaved.add(checkpoint)
       if (isPassing(error) && !failure.isTripped) throw storageError(error)
       failure.trip(error)
     }

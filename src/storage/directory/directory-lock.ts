@@ -26,7 +26,7 @@ interface DirectoryLockOptions {
   readonly cpu: Cpu
 }
 
-interface Holder extends ProcessIdentity {
+interface LockOwner extends ProcessIdentity {
   /** Random; unique to one acquisition of the lock. */
   readonly id: string
   /** The absolute path of the directory as its owner sees it; null in a lock written by release 0.1.0. */
@@ -35,7 +35,7 @@ interface Holder extends ProcessIdentity {
 
 export class DirectoryLock {
   readonly #options: DirectoryLockOptions
-  readonly #holder: Holder
+  readonly #owner: LockOwner
   readonly #path: string
 
   private constructor(options: DirectoryLockOptions) {
@@ -43,7 +43,7 @@ export class DirectoryLock {
     const id = new Uint8Array(16)
     options.random.fill(id)
     this.#options = options
-    this.#holder = { id: toBase64Url(id), bootId, pid, startTime, directory: options.directory }
+    this.#owner = { id: toBase64Url(id), bootId, pid, startTime, directory: options.directory }
     this.#path = joinPath(options.directory, 'lock')
   }
 
@@ -53,7 +53,7 @@ export class DirectoryLock {
     const claim = joinPath(options.directory, lock.#claimName)
     try {
       await lock.#writeClaim(claim)
-      while (!(await lock.#take(claim)));
+      while (!(await lock.#tryAcquire(claim)));
     } finally {
       await removeIfPresent(options.fileSystem, claim)
     }
@@ -61,23 +61,23 @@ export class DirectoryLock {
   }
 
   get id(): string {
-    return this.#holder.id
+    return this.#owner.id
   }
 
   async release(): Promise<void> {
-    const holder = await this.#read(this.#path)
-    if (holder?.id === this.#holder.id) await this.#options.fileSystem.remove(this.#path)
+    const owner = await this.#read(this.#path)
+    if (owner?.id === this.#owner.id) await this.#options.fileSystem.remove(this.#path)
   }
 
   get #claimName(): string {
-    return `lock.${this.#holder.id}.tmp`
+    return `lock.${this.#owner.id}.tmp`
   }
 
   async #writeClaim(path: string): Promise<void> {
     const { fileSystem, cpu } = this.#options
     const handle = await fileSystem.open(path, 'create')
     try {
-      await writeFully(handle, [cpu.encodeUtf8(`${JSON.stringify(this.#holder)}\n`)], 0)
+      await writeFully(handle, [cpu.encodeUtf8(`${JSON.stringify(this.#owner)}\n`)], 0)
       // Fsync, so that the lock file is not empty after power loss.
       await handle.sync()
     } finally {
@@ -86,25 +86,25 @@ export class DirectoryLock {
   }
 
   /** @returns false if the lock changed owner meanwhile; the caller then retries. */
-  async #take(claim: string): Promise<boolean> {
+  async #tryAcquire(claim: string): Promise<boolean> {
     const { fileSystem, process } = this.#options
-    const gone: Holder[] = []
+    const deadOwners: LockOwner[] = []
     let name = this.#path
     while (!(await this.#link(claim, name))) {
-      const holder = await this.#read(name)
-      if (holder === null) return false
-      if (process.isRunning(holder)) throw await this.#refusal(holder)
-      gone.push(holder)
-      name = this.#successorOf(holder)
+      const owner = await this.#read(name)
+      if (owner === null) return false
+      if (process.isRunning(owner)) throw await this.#lockedError(owner)
+      deadOwners.push(owner)
+      name = this.#takeoverPath(owner)
     }
-    if (gone.length === 0) return true
+    if (deadOwners.length === 0) return true
     const first = await this.#read(this.#path)
-    if (first?.id !== gone[0]!.id) {
+    if (first?.id !== deadOwners[0]!.id) {
       await fileSystem.remove(name)
       return false
     }
     await fileSystem.rename(name, this.#path)
-    for (const holder of gone) await removeIfPresent(fileSystem, this.#successorOf(holder))
+    for (const owner of deadOwners) await removeIfPresent(fileSystem, this.#takeoverPath(owner))
     return true
   }
 
@@ -118,26 +118,26 @@ export class DirectoryLock {
     }
   }
 
-  #successorOf(holder: Holder): string {
-    return `${this.#path}.after-${holder.id}`
+  #takeoverPath(owner: LockOwner): string {
+    return `${this.#path}.after-${owner.id}`
   }
 
-  async #read(path: string): Promise<Holder | null> {
+  async #read(path: string): Promise<LockOwner | null> {
     const { fileSystem, cpu } = this.#options
     const bytes = await readSmallFile(fileSystem, path)
     if (bytes === null) return null
-    const holder = parseHolder(cpu.decodeUtf8(bytes))
-    if (holder !== null) return holder
+    const owner = parseHolder(cpu.decodeUtf8(bytes))
+    if (owner !== null) return owner
     throw new VltavaError(
       'INVALID_REQUEST',
       `The lock file ${path} is damaged. If no process uses this data directory, remove the file and start again.`,
     )
   }
 
-  async #refusal(holder: Holder): Promise<VltavaError> {
+  async #lockedError(owner: LockOwner): Promise<VltavaError> {
     const { directory } = this.#options
-    const original = holder.directory
-    if (original !== null && (await this.#isCopyOf(original, holder))) {
+    const original = owner.directory
+    if (original !== null && (await this.#isCopyOf(original, owner))) {
       return new VltavaError(
         'INVALID_REQUEST',
         `The data directory ${directory} is a copy of ${original}, made while a node used that one. To use the copy, ` +
@@ -148,7 +148,7 @@ export class DirectoryLock {
     const elsewhere = original === null || original === directory ? '' : ` as ${original}`
     return new VltavaError(
       'INVALID_REQUEST',
-      `The data directory ${directory} is in use by the process with pid ${holder.pid}${elsewhere} ` +
+      `The data directory ${directory} is in use by the process with pid ${owner.pid}${elsewhere} ` +
         `(${this.#path}). Stop that process, or give this one another data directory.`,
     )
   }
@@ -157,10 +157,10 @@ export class DirectoryLock {
    * Whether this directory is a copy of the lock owner's directory, which still exists with its lock. If both paths led to one
    * directory, our claim file would be there too. Unlike comparing inodes, this works through any mount.
    */
-  async #isCopyOf(original: string, holder: Holder): Promise<boolean> {
+  async #isCopyOf(original: string, owner: LockOwner): Promise<boolean> {
     try {
       if (await this.#options.fileSystem.exists(joinPath(original, this.#claimName))) return false
-      return (await this.#read(joinPath(original, 'lock')))?.id === holder.id
+      return (await this.#read(joinPath(original, 'lock')))?.id === owner.id
     } catch {
       // If in doubt, report the directory as in use.
       return false
@@ -168,10 +168,10 @@ export class DirectoryLock {
   }
 }
 
-export function parseHolder(text: string): Holder | null {
+export function parseHolder(json: string): LockOwner | null {
   let content: unknown
   try {
-    content = JSON.parse(text)
+    content = JSON.parse(json)
   } catch {
     return null
   }
@@ -191,14 +191,14 @@ export function isLockName(name: string): boolean {
 
 /** @returns the pid of the running process that holds the lock, or null. */
 export async function readLock(
-  ports: {
+  dependencies: {
     readonly fileSystem: FileSystem
     readonly cpu: Cpu
     readonly process: Pick<Process, 'isRunning'>
   },
   dataPath: string,
 ): Promise<number | null> {
-  const bytes = await readSmallFile(ports.fileSystem, joinPath(dataPath, LOCK_NAME))
-  const holder = bytes === null ? null : parseHolder(ports.cpu.decodeUtf8(bytes))
-  return holder !== null && ports.process.isRunning(holder) ? holder.pid : null
+  const bytes = await readSmallFile(dependencies.fileSystem, joinPath(dataPath, LOCK_NAME))
+  const owner = bytes === null ? null : parseHolder(dependencies.cpu.decodeUtf8(bytes))
+  return owner !== null && dependencies.process.isRunning(owner) ? owner.pid : null
 }

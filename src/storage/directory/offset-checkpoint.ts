@@ -13,7 +13,7 @@ export class OffsetCheckpoint {
   readonly #offsets: () => ReadonlyMap<string, Offset>
   #waiting: Deferred<void> | null = null
   #isSaving = false
-  #isDamaged = false
+  #isCorrupt = false
 
   /** @param offsets returns the offsets to save, by the key of the log. */
   constructor(file: AtomicFile, offsets: () => ReadonlyMap<string, Offset>) {
@@ -35,15 +35,15 @@ export class OffsetCheckpoint {
     }
     const offsets = content.status === 'ok' ? parseOffsets(content.data) : null
     if (offsets === null && content.status !== 'absent') {
-      this.#isDamaged = true
+      this.#isCorrupt = true
       log.warn('checkpoint-damaged', { path: this.#file.path })
     }
     return offsets ?? new Map()
   }
 
   /** Whether the file was corrupt when it was loaded, so that its content is unknown. */
-  get wasDamaged(): boolean {
-    return this.#isDamaged
+  get wasCorrupt(): boolean {
+    return this.#isCorrupt
   }
 
   /** Saves the offsets as of the start of the write. Calls during a write share the next one. */

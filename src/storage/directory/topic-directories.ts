@@ -13,7 +13,7 @@ const PARTITION = /^(0|[1-9]\d{0,9})$/
  * The directory name of a deleted partition: `<partition>.<dueMs>-<random>.deleted`. Release 0.1.0 wrote no due time; such
  * directories are removed at the next startup.
  */
-const DELETED = /^(\d+)\.(?:(\d+)-)?[A-Za-z0-9_-]+\.deleted$/
+const DELETED_DIRECTORY_NAME = /^(\d+)\.(?:(\d+)-)?[A-Za-z0-9_-]+\.deleted$/
 
 export interface DeletedPartition {
   readonly partition: TopicPartition
@@ -22,7 +22,7 @@ export interface DeletedPartition {
   readonly dueMs: number
 }
 
-export function isTopicName(name: string): boolean {
+export function isTopicId(name: string): boolean {
   return TOPIC_ID.test(name)
 }
 
@@ -62,19 +62,19 @@ export class TopicDirectories {
     await fileSystem.syncDirectory(path)
     for (const topic of await fileSystem.list(path)) {
       const topicPath = joinPath(path, topic.name)
-      if (!topic.isDirectory || !isTopicName(topic.name)) {
+      if (!topic.isDirectory || !isTopicId(topic.name)) {
         log.warn('unknown-file-left-alone', { path: topicPath })
         continue
       }
       await fileSystem.syncDirectory(topicPath)
       for (const { name, isDirectory } of await fileSystem.list(topicPath)) {
         const entryPath = joinPath(topicPath, name)
-        const [, partition, dueMs = 0] = (isDirectory && DELETED.exec(name)) || []
+        const [, partition, dueMs = 0] = (isDirectory && DELETED_DIRECTORY_NAME.exec(name)) || []
         if (isDirectory && isPartitionName(name))
           partitions.push({ topicId: topic.name, partition: Number(name) })
         else if (partition !== undefined) {
-          const was = { topicId: topic.name, partition: Number(partition) }
-          deleted.push({ partition: was, path: entryPath, dueMs: Number(dueMs) })
+          const topicPartition = { topicId: topic.name, partition: Number(partition) }
+          deleted.push({ partition: topicPartition, path: entryPath, dueMs: Number(dueMs) })
         } else log.warn('unknown-file-left-alone', { path: entryPath })
       }
       await this.#removeIfEmpty(topicPath)
@@ -83,14 +83,14 @@ export class TopicDirectories {
   }
 
   /** Creates a partition directory durably. Fsyncs even if it exists: an earlier attempt may have failed before its fsync. */
-  async make(partition: TopicPartition): Promise<void> {
+  async create(partition: TopicPartition): Promise<void> {
     const { fileSystem } = this.#options
     await makeDurableDirectory(fileSystem, this.#topicPath(partition.topicId))
     await makeDurableDirectory(fileSystem, this.pathOf(partition))
   }
 
   /** Durably renames a partition directory to `.deleted`; on error nothing changes. @returns null if it does not exist. */
-  async setDeleted(partition: TopicPartition, dueMs: number): Promise<DeletedPartition | null> {
+  async markDeleted(partition: TopicPartition, dueMs: number): Promise<DeletedPartition | null> {
     const { fileSystem, random } = this.#options
     const path = this.pathOf(partition)
     const suffix = new Uint8Array(9)
@@ -127,7 +127,7 @@ export class TopicDirectories {
   }
 
   #topicPath(topicId: string): string {
-    assert(isTopicName(topicId), `${topicId} is no topic id`)
+    assert(isTopicId(topicId), `${topicId} is no topic id`)
     return joinPath(this.#options.path, topicId)
   }
 }

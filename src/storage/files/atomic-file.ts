@@ -84,18 +84,18 @@ export class AtomicFile {
     const document = JSON.stringify({ format: this.#format, version, data })
     const covered = `${document.slice(1)}\n`
     const crc = this.#cpu.crc32c(this.#cpu.encodeUtf8(covered))
-    return this.#cpu.encodeUtf8(`${CRC_START}${hexOf(crc)}${CRC_END}${covered}`)
+    return this.#cpu.encodeUtf8(`${CRC_START}${toHex(crc)}${CRC_END}${covered}`)
   }
 
   #parse(bytes: Uint8Array): AtomicFileContent {
-    if (bytes.length <= COVERED_FROM) return damaged(`it has ${bytes.length} bytes`)
-    const crc = hexOf(this.#cpu.crc32c(bytes.subarray(COVERED_FROM)))
-    const text = this.#cpu.decodeUtf8(bytes)
-    if (!text.startsWith(`${CRC_START}${crc}${CRC_END}`)) return damaged('its checksum is wrong')
-    const document: unknown = JSON.parse(text)
-    if (!isObject(document)) return damaged('it is no object')
+    if (bytes.length <= COVERED_FROM) return corrupt(`it has ${bytes.length} bytes`)
+    const crc = toHex(this.#cpu.crc32c(bytes.subarray(COVERED_FROM)))
+    const json = this.#cpu.decodeUtf8(bytes)
+    if (!json.startsWith(`${CRC_START}${crc}${CRC_END}`)) return corrupt('its checksum is wrong')
+    const document: unknown = JSON.parse(json)
+    if (!isObject(document)) return corrupt('it is no object')
     const { format, version, data } = document
-    if (format !== this.#format || typeof version !== 'number') return damaged(`it is no ${this.#format}`)
+    if (format !== this.#format || typeof version !== 'number') return corrupt(`it is no ${this.#format}`)
     return version > this.#version ? { status: 'newer', version } : { status: 'ok', data }
   }
 }
@@ -109,10 +109,10 @@ export function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
 }
 
-function damaged(reason: string): AtomicFileContent {
+function corrupt(reason: string): AtomicFileContent {
   return { status: 'damaged', reason }
 }
 
-function hexOf(crc: number): string {
+function toHex(crc: number): string {
   return crc.toString(16).padStart(CRC_DIGITS, '0')
 }

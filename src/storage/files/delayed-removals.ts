@@ -52,7 +52,7 @@ export class DelayedRemovals {
   }
 
   /** Starts all pending removals now. Called when the disk is full. */
-  hurry(): void {
+  removeAllNow(): void {
     if (this.#pending.size > 0) this.#log.warn('removals-hurried', { count: this.#pending.size })
     for (const { removal, timer } of this.#pending) {
       timer?.cancel()

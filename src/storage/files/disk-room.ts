@@ -6,18 +6,18 @@ import { VltavaError } from '../../model/errors.ts'
 import { type DiskSpace, type FileSystem, isNotFound, isOutOfSpace } from './file-system.ts'
 import type { StorageFailure } from './storage-failure.ts'
 
-export interface DiskRoomSettings {
+export interface DiskSpaceSettings {
   /** `log.disk.usage.warn.percent`: disk usage at which a warning is logged. 1 to 100, default 85. */
   readonly warnPercent: number
   /** `log.disk.usage.max.percent`: disk usage at which appends are rejected. 1 to 100, default 95; 100 is no limit. */
   readonly maxPercent: number
   /** `log.disk.reserve.bytes`: on a large disk this much free space is enough, whatever the percentage. Default 10 GiB. */
   readonly reserveBytes: number
-  /** 1 or more, default 1,000. */
+  /** The interval between two disk space checks. 1 or more, default 1,000. */
   readonly checkIntervalMs: number
 }
 
-export const DISK_ROOM_SETTINGS_DEFAULT: DiskRoomSettings = {
+export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
   warnPercent: 85,
   maxPercent: 95,
   reserveBytes: 10 * 2 ** 30,
@@ -25,7 +25,7 @@ export const DISK_ROOM_SETTINGS_DEFAULT: DiskRoomSettings = {
 }
 
 /** Admission control for appends, by free disk space. */
-export interface RecordRoom {
+export interface DiskSpaceLimit {
   /** Counts the bytes as used. @throws VltavaError DISK_FULL (definite, retriable) if the disk is too full. */
   reserve(bytes: number): void
   /** Reports a failed write. Only ENOSPC and EDQUOT have an effect. */
@@ -33,43 +33,43 @@ export interface RecordRoom {
 }
 
 /** For logs that may fill the disk. */
-export const ALL_ROOM: RecordRoom = { reserve() {}, writeFailed() {} }
+export const NO_SPACE_LIMIT: DiskSpaceLimit = { reserve() {}, writeFailed() {} }
 
-interface DiskRoomOptions {
+interface DiskSpaceMonitorOptions {
   readonly fileSystem: Pick<FileSystem, 'space'>
   readonly path: string
   readonly clock: Clock
   readonly log: Log
   /** Tripped if the directory is removed: writes to its open files would be acknowledged and then lost. */
   readonly failure: StorageFailure
-  readonly settings: DiskRoomSettings
+  readonly settings: DiskSpaceSettings
   /** Called when the disk becomes too full for appends. */
   readonly onFull?: () => void
 }
 
-type Level = 'low' | 'high' | 'full'
+type UsageLevel = 'low' | 'high' | 'full'
 
 /** On a large disk, warn when free space falls below this multiple of the reserve (the ratio of the default percentages). */
-const WARN_RESERVES = 3
+const WARN_RESERVE_MULTIPLE = 3
 /** Extra free space needed to leave a level: the smaller of these fractions of the disk and of the reserve. */
 const HYSTERESIS = { disk: 1 / 100, reserve: 1 / 4 } as const
-/** After an out-of-space write error, appends are rejected for this many check intervals: a quota can hide behind free space. */
-const CHECKS_BLOCKED = 5
+/** After an out-of-space write error, appends are rejected for this many check intervals: statfs does not show quotas. */
+const BLOCKED_CHECK_INTERVALS = 5
 
-export class DiskRoom implements RecordRoom {
-  readonly #options: DiskRoomOptions
-  #level: Level = 'low'
+export class DiskSpaceMonitor implements DiskSpaceLimit {
+  readonly #options: DiskSpaceMonitorOptions
+  #level: UsageLevel = 'low'
   /** The result of the last check; null before the first one, or if it failed. */
   #space: DiskSpace | null = null
   /** Bytes reserved for appends since the last check. */
-  #takenBytes = 0
+  #reservedBytes = 0
   #blockedUntilMs = Number.NEGATIVE_INFINITY
   #isUnknown = false
   #isChecking = false
   #isStopped = false
   #timer: Timer | null = null
 
-  constructor(options: DiskRoomOptions) {
+  constructor(options: DiskSpaceMonitorOptions) {
     this.#options = options
   }
 
@@ -88,31 +88,31 @@ export class DiskRoom implements RecordRoom {
   }
 
   /** Whether disk usage is above the warning threshold. */
-  get isScarce(): boolean {
+  get isAboveWarningLevel(): boolean {
     return this.#level !== 'low'
   }
 
   /** The message that explains why appends are rejected; null while they are accepted. */
-  get refusal(): string | null {
-    return this.#level === 'full' ? this.#sentence() : null
+  get rejectionReason(): string | null {
+    return this.#level === 'full' ? this.#rejectionMessage() : null
   }
 
   reserve(bytes: number): void {
-    const takenBytes = this.#takenBytes + bytes
+    const reservedBytes = this.#reservedBytes + bytes
     const space = this.#space
     // Between checks, estimate the free space from the bytes reserved since the last one.
     const isUsedUp =
-      space !== null && space.availableBytes - takenBytes < this.#fullBelowBytes(space.totalBytes)
+      space !== null && space.availableBytes - reservedBytes < this.#fullBelowBytes(space.totalBytes)
     if (isUsedUp && this.#level !== 'full') this.#checkSoon()
-    if (this.#level === 'full' || isUsedUp) throw new VltavaError('DISK_FULL', this.#sentence())
-    this.#takenBytes = takenBytes
+    if (this.#level === 'full' || isUsedUp) throw new VltavaError('DISK_FULL', this.#rejectionMessage())
+    this.#reservedBytes = reservedBytes
   }
 
   writeFailed(thrown: unknown): void {
     if (!isOutOfSpace(thrown)) return
     const { clock, settings } = this.#options
-    this.#blockedUntilMs = clock.monotonicMs() + CHECKS_BLOCKED * settings.checkIntervalMs
-    this.#enter('full')
+    this.#blockedUntilMs = clock.monotonicMs() + BLOCKED_CHECK_INTERVALS * settings.checkIntervalMs
+    this.#setLevel('full')
     this.#checkSoon()
   }
 
@@ -127,13 +127,13 @@ export class DiskRoom implements RecordRoom {
     if (this.#isStopped) return
     this.#isChecking = true
     this.#timer?.cancel()
-    const takenBefore = this.#takenBytes
+    const reservedBefore = this.#reservedBytes
     try {
       this.#space = await fileSystem.space(path)
       // The new measurement may not include the bytes reserved during the check.
-      this.#takenBytes -= takenBefore
+      this.#reservedBytes -= reservedBefore
       this.#isUnknown = false
-      this.#enter(this.#levelOf(this.#space))
+      this.#setLevel(this.#usageLevel(this.#space))
     } catch (error) {
       this.#checkFailed(error)
     }
@@ -155,17 +155,18 @@ export class DiskRoom implements RecordRoom {
     }
     // Without a measurement, only a failed write can reveal a full disk.
     this.#space = null
-    this.#enter(this.#isBlocked() ? 'full' : 'low')
+    this.#setLevel(this.#isBlocked() ? 'full' : 'low')
     if (this.#isUnknown) return
     this.#isUnknown = true
     log.warn('disk-space-unknown', { path, error })
   }
 
-  #levelOf({ totalBytes, availableBytes }: DiskSpace): Level {
-    const marginOf = (level: Level): number => (this.#level === level ? this.#marginBytes(totalBytes) : 0)
+  #usageLevel({ totalBytes, availableBytes }: DiskSpace): UsageLevel {
+    const marginFor = (level: UsageLevel): number =>
+      this.#level === level ? this.#marginBytes(totalBytes) : 0
     if (this.#isBlocked()) return 'full'
-    if (availableBytes < this.#fullBelowBytes(totalBytes) + marginOf('full')) return 'full'
-    const isHigh = availableBytes < this.#warnBelowBytes(totalBytes) + marginOf('high')
+    if (availableBytes < this.#fullBelowBytes(totalBytes) + marginFor('full')) return 'full'
+    const isHigh = availableBytes < this.#warnBelowBytes(totalBytes) + marginFor('high')
     return isHigh ? 'high' : 'low'
   }
 
@@ -180,7 +181,7 @@ export class DiskRoom implements RecordRoom {
 
   #warnBelowBytes(totalBytes: number): number {
     const { warnPercent, reserveBytes } = this.#options.settings
-    return Math.min((totalBytes * (100 - warnPercent)) / 100, WARN_RESERVES * reserveBytes)
+    return Math.min((totalBytes * (100 - warnPercent)) / 100, WARN_RESERVE_MULTIPLE * reserveBytes)
   }
 
   #marginBytes(totalBytes: number): number {
@@ -188,7 +189,7 @@ export class DiskRoom implements RecordRoom {
   }
 
   /** Changes the usage level, and logs each transition once. */
-  #enter(level: Level): void {
+  #setLevel(level: UsageLevel): void {
     const before = this.#level
     if (level === before) return
     this.#level = level
@@ -201,7 +202,7 @@ export class DiskRoom implements RecordRoom {
     else log.info('disk-has-room', fields)
   }
 
-  #sentence(): string {
+  #rejectionMessage(): string {
     return `This broker takes no records at the moment: ${this.#describe()}. Free space or delete records; it goes on by itself.`
   }
 
@@ -210,14 +211,14 @@ export class DiskRoom implements RecordRoom {
     if (space === null) return 'a write found no room on its disk'
     const { totalBytes, availableBytes } = space
     const usedPercent = totalBytes === 0 ? 100 : Math.floor(100 - (100 * availableBytes) / totalBytes)
-    const found = `its disk is ${usedPercent} % full and has ${readableBytes(availableBytes)} left`
+    const found = `its disk is ${usedPercent} % full and has ${formatBytes(availableBytes)} left`
     if (this.#isBlocked()) return `${found}, but a write found no room`
-    const needed = readableBytes(this.#fullBelowBytes(totalBytes))
+    const needed = formatBytes(this.#fullBelowBytes(totalBytes))
     return `${found}, and ${needed} must stay free (log.disk.usage.max.percent, log.disk.reserve.bytes)`
   }
 }
 
-function readableBytes(bytes: number): string {
+function formatBytes(bytes: number): string {
   const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
   let value = bytes
   let unit = 0

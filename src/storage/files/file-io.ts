@@ -49,7 +49,7 @@ export async function writeFully(
     if (written <= 0) throw new NothingWrittenError(`the file took none of ${leftBytes} bytes`)
     leftBytes -= written
     at += written
-    left = withoutFirst(left, written)
+    left = skipBytes(left, written)
   }
 }
 
@@ -59,7 +59,7 @@ function totalBytes(parts: readonly Uint8Array[]): number {
   return bytes
 }
 
-function withoutFirst(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
+function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   let skip = bytes
   let first = 0
   while (skip >= parts[first]!.length) skip -= parts[first++]!.length
@@ -94,14 +94,14 @@ export async function removeIfPresent(fileSystem: FileSystem, path: string): Pro
 /** Like `mkdir -p`, and fsyncs the parents so that the new directories are durable. */
 export async function makeDurableDirectory(fileSystem: FileSystem, path: string): Promise<void> {
   // Sync even if the directory exists: an earlier process may have crashed between mkdir and fsync.
-  const made = [path]
+  const created = [path]
   let parent = directoryOf(path)
   while (!(await fileSystem.exists(parent))) {
-    made.push(parent)
+    created.push(parent)
     parent = directoryOf(parent)
   }
   await fileSystem.makeDirectory(path)
-  for (const directory of made) await fileSystem.syncDirectory(directoryOf(directory))
+  for (const directory of created) await fileSystem.syncDirectory(directoryOf(directory))
 }
 
 /** Fsyncs all ancestor directories, as far as permissions allow: an earlier process may have crashed before it could. */

@@ -84,12 +84,12 @@ export function fileErrorCodeOf(thrown: unknown): string | undefined {
 }
 
 /** Out of space or descriptors: the call had no effect and may succeed later. */
-const PASSING_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'])
+const TRANSIENT_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'])
 
 /** Whether a call failed only for a temporary lack of space or descriptors. Not for fsyncs: any failed fsync is fatal. */
 export function isPassing(thrown: unknown): boolean {
   const code = fileErrorCodeOf(thrown)
-  return code !== undefined && PASSING_CODES.has(code)
+  return code !== undefined && TRANSIENT_CODES.has(code)
 }
 
 /** Calls on an already open file never fail this way. */

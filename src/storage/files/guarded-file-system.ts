@@ -8,7 +8,7 @@ export interface GuardedFileHandle extends FileHandle {
    * Like `sync`, which may be queued in the FlushLimiter.
    * @param onStart called when the fsync really starts; it covers everything written by then.
    */
-  syncInTurn(onStart: () => void): Promise<void>
+  syncWhenAdmitted(onStart: () => void): Promise<void>
 }
 
 export interface GuardedFileSystem extends FileSystem {
@@ -22,7 +22,7 @@ export interface Guard {
 }
 
 export function guardFileSystem(fileSystem: FileSystem, guard: Guard): GuardedFileSystem {
-  const inTurn = (sync: () => Promise<void>): Promise<void> =>
+  const guardedSync = (sync: () => Promise<void>): Promise<void> =>
     guard.limiter.run(async () => {
       guard.failure.check()
       try {
@@ -35,7 +35,7 @@ export function guardFileSystem(fileSystem: FileSystem, guard: Guard): GuardedFi
     })
   return {
     async open(path, mode) {
-      return guardHandle(await fileSystem.open(path, mode), inTurn)
+      return guardHandle(await fileSystem.open(path, mode), guardedSync)
     },
     list: (directory) => fileSystem.list(directory),
     exists: (path) => fileSystem.exists(path),
@@ -44,21 +44,21 @@ export function guardFileSystem(fileSystem: FileSystem, guard: Guard): GuardedFi
     remove: (path) => fileSystem.remove(path),
     makeDirectory: (path) => fileSystem.makeDirectory(path),
     removeDirectory: (path) => fileSystem.removeDirectory(path),
-    syncDirectory: (path) => inTurn(() => fileSystem.syncDirectory(path)),
+    syncDirectory: (path) => guardedSync(() => fileSystem.syncDirectory(path)),
     space: (path) => fileSystem.space(path),
   }
 }
 
 function guardHandle(
   handle: FileHandle,
-  inTurn: (sync: () => Promise<void>) => Promise<void>,
+  guardedSync: (sync: () => Promise<void>) => Promise<void>,
 ): GuardedFileHandle {
   return {
     read: (target, position) => handle.read(target, position),
     write: (parts, position) => handle.write(parts, position),
-    sync: () => inTurn(() => handle.sync()),
-    syncInTurn: (onStart) =>
-      inTurn(() => {
+    sync: () => guardedSync(() => handle.sync()),
+    syncWhenAdmitted: (onStart) =>
+      guardedSync(() => {
         onStart()
         return handle.sync()
       }),

@@ -42,9 +42,9 @@ export function randomPowerLoss(random: Random): PowerLoss {
     random,
     sector: () => (random.below(2) === 0 ? 'lost' : 'kept'),
     size(_path, durableBytes, writtenBytes) {
-      const draw = random.below(3)
-      if (draw === 0) return durableBytes
-      if (draw === 1 || writtenBytes < durableBytes) return writtenBytes
+      const choice = random.below(3)
+      if (choice === 0) return durableBytes
+      if (choice === 1 || writtenBytes < durableBytes) return writtenBytes
       return durableBytes + random.below(writtenBytes - durableBytes + 1)
     },
     names: (_path, changes) => random.below(changes + 1),
@@ -63,16 +63,16 @@ class MemoryDirectory {
   readonly names = new Map<string, Node>()
   /** The entries that survive power loss; `unsynced` has the later changes. */
   readonly durable = new Map<string, Node>()
-  readonly unsynced: { readonly stamp: number; readonly change: NameChange }[] = []
-  stamp = 0
+  readonly unsynced: { readonly version: number; readonly change: NameChange }[] = []
+  version = 0
 
   change(change: NameChange): void {
-    this.unsynced.push({ stamp: ++this.stamp, change })
+    this.unsynced.push({ version: ++this.version, change })
     applyChange(this.names, change)
   }
 
-  completeSync(stamp: number): void {
-    while (this.unsynced.length > 0 && this.unsynced[0]!.stamp <= stamp) {
+  completeSync(version: number): void {
+    while (this.unsynced.length > 0 && this.unsynced[0]!.version <= version) {
       applyChange(this.durable, this.unsynced.shift()!.change)
     }
   }
@@ -166,7 +166,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Creates or replaces a file durably, including its parent directories. */
   plant(path: string, bytes: Uint8Array): void {
-    const names = namesOf(path)
+    const names = pathComponents(path)
     let directory = this.#root
     for (const name of names.slice(0, -1)) {
       const next = directory.names.get(name) ?? new MemoryDirectory()
@@ -194,7 +194,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Halts this file system. @returns the disk after power loss. May be called again for another outcome. */
   afterPowerLoss(loss: PowerLoss = {}, options: MemoryFileSystemOptions = {}): MemoryFileSystem {
-    return this.#successor(options, loseTree(this.#root, { loss, path: '', done: new Map() }))
+    return this.#successor(options, treeAfterPowerLoss(this.#root, { loss, path: '', done: new Map() }))
   }
 
   #successor(options: MemoryFileSystemOptions, root: MemoryDirectory): MemoryFileSystem {
@@ -208,13 +208,13 @@ export class MemoryFileSystem implements FileSystem {
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
     await this.gate('open', path)
-    this.#needDescriptor(path)
+    this.#requireDescriptor(path)
     const directory = this.#directory(directoryOf(path))
-    let node = directory.names.get(nameOf(path))
+    let node = directory.names.get(baseName(path))
     if (node === undefined && mode === 'create') {
-      this.#takeSector(path)
+      this.#requireFreeSector(path)
       node = new MemoryFile()
-      directory.change([[nameOf(path), node]])
+      directory.change([[baseName(path), node]])
     }
     if (node === undefined) throw posixError('ENOENT', path)
     if (node instanceof MemoryDirectory) throw posixError('EISDIR', path)
@@ -232,7 +232,7 @@ export class MemoryFileSystem implements FileSystem {
 
   async list(directory: string): Promise<readonly DirectoryEntry[]> {
     await this.gate('list', directory)
-    this.#needDescriptor(directory)
+    this.#requireDescriptor(directory)
     const entries = [...this.#directory(directory).names]
     return entries
       .map(([name, node]) => ({ name, isDirectory: node instanceof MemoryDirectory }))
@@ -248,37 +248,37 @@ export class MemoryFileSystem implements FileSystem {
     await this.gate('link', newPath)
     const file = this.#file(path)
     const directory = this.#directory(directoryOf(newPath))
-    if (directory.names.has(nameOf(newPath))) throw posixError('EEXIST', newPath)
-    directory.change([[nameOf(newPath), file]])
+    if (directory.names.has(baseName(newPath))) throw posixError('EEXIST', newPath)
+    directory.change([[baseName(newPath), file]])
   }
 
   async rename(path: string, newPath: string): Promise<void> {
     await this.gate('rename', path)
     if (directoryOf(path) !== directoryOf(newPath)) throw posixError('EXDEV', newPath)
     const directory = this.#directory(directoryOf(path))
-    const node = directory.names.get(nameOf(path))
+    const node = directory.names.get(baseName(path))
     if (node === undefined) throw posixError('ENOENT', path)
-    const target = directory.names.get(nameOf(newPath))
+    const target = directory.names.get(baseName(newPath))
     if (target instanceof MemoryDirectory && target.names.size > 0) throw posixError('ENOTEMPTY', newPath)
     directory.change([
-      [nameOf(path), null],
-      [nameOf(newPath), node],
+      [baseName(path), null],
+      [baseName(newPath), node],
     ])
   }
 
   async remove(path: string): Promise<void> {
     await this.gate('remove', path)
     this.#file(path)
-    this.#directory(directoryOf(path)).change([[nameOf(path), null]])
+    this.#directory(directoryOf(path)).change([[baseName(path), null]])
   }
 
   async makeDirectory(path: string): Promise<void> {
     await this.gate('makeDirectory', path)
     let directory = this.#root
-    for (const name of namesOf(path)) {
+    for (const name of pathComponents(path)) {
       let next = directory.names.get(name)
       if (next === undefined) {
-        this.#takeSector(path)
+        this.#requireFreeSector(path)
         next = new MemoryDirectory()
         directory.change([[name, next]])
       }
@@ -290,15 +290,15 @@ export class MemoryFileSystem implements FileSystem {
   async removeDirectory(path: string): Promise<void> {
     await this.gate('removeDirectory', path)
     if (this.#directory(path).names.size > 0) throw posixError('ENOTEMPTY', path)
-    this.#directory(directoryOf(path)).change([[nameOf(path), null]])
+    this.#directory(directoryOf(path)).change([[baseName(path), null]])
   }
 
   async syncDirectory(path: string): Promise<void> {
     const directory = this.#find(path)
-    const stamp = directory instanceof MemoryDirectory ? directory.stamp : 0
+    const version = directory instanceof MemoryDirectory ? directory.version : 0
     await this.gate('syncDirectory', path)
-    this.#needDescriptor(path)
-    this.#directory(path).completeSync(stamp)
+    this.#requireDescriptor(path)
+    this.#directory(path).completeSync(version)
   }
 
   async space(path: string): Promise<DiskSpace> {
@@ -312,15 +312,15 @@ export class MemoryFileSystem implements FileSystem {
   roomAt(file: MemoryFile, position: number): number {
     if (this.capacityBytes === null) return Number.POSITIVE_INFINITY
     const freeBytes = Math.max(0, this.capacityBytes - this.#usedBytes())
-    return Math.max(0, inSectors(file.sizeBytes) + wholeSectors(freeBytes) - position)
+    return Math.max(0, roundUpToSectors(file.sizeBytes) + roundDownToSectors(freeBytes) - position)
   }
 
-  #needDescriptor(path: string): void {
+  #requireDescriptor(path: string): void {
     if (this.descriptorsMax !== null && this.#openDescriptors >= this.descriptorsMax)
       throw posixError('EMFILE', path)
   }
 
-  #takeSector(path: string): void {
+  #requireFreeSector(path: string): void {
     if (this.capacityBytes === null || this.capacityBytes - this.#usedBytes() >= SECTOR_BYTES) return
     throw posixError('ENOSPC', path)
   }
@@ -330,7 +330,7 @@ export class MemoryFileSystem implements FileSystem {
     addTree(this.#root, nodes)
     let bytes = 0
     for (const node of nodes)
-      bytes += SECTOR_BYTES + (node instanceof MemoryFile ? inSectors(node.sizeBytes) : 0)
+      bytes += SECTOR_BYTES + (node instanceof MemoryFile ? roundUpToSectors(node.sizeBytes) : 0)
     return bytes
   }
 
@@ -346,7 +346,7 @@ export class MemoryFileSystem implements FileSystem {
 
   #find(path: string): Node | undefined {
     let node: Node | undefined = this.#root
-    for (const name of namesOf(path)) {
+    for (const name of pathComponents(path)) {
       if (node instanceof MemoryFile) throw posixError('ENOTDIR', path)
       node = node?.names.get(name)
     }
@@ -401,17 +401,17 @@ class MemoryFileHandle implements FileHandle {
     if (!this.#writable) throw posixError('EBADF', this.#path)
     const wantedBytes = parts.reduce((bytes, part) => bytes + part.length, 0)
     if (position + wantedBytes > FILE_MAX_BYTES) throw posixError('EFBIG', this.#path)
-    let room = this.#fileSystem.roomAt(this.#file, position)
+    let freeBytes = this.#fileSystem.roomAt(this.#file, position)
     // As on a real disk, the part that fits is written, and only the next write fails.
-    if (room === 0 && wantedBytes > 0) throw posixError('ENOSPC', this.#path)
-    if (fault !== undefined && 'writeBytes' in fault) room = Math.min(room, fault.writeBytes)
+    if (freeBytes === 0 && wantedBytes > 0) throw posixError('ENOSPC', this.#path)
+    if (fault !== undefined && 'writeBytes' in fault) freeBytes = Math.min(freeBytes, fault.writeBytes)
     let at = position
     for (const part of parts) {
-      const taken = part.subarray(0, Math.min(part.length, room))
+      const taken = part.subarray(0, Math.min(part.length, freeBytes))
       if (taken.length === 0) continue
       this.#file.write(taken, at)
       at += taken.length
-      room -= taken.length
+      freeBytes -= taken.length
     }
     return at - position
   }
@@ -451,11 +451,11 @@ class MemoryFileHandle implements FileHandle {
   }
 }
 
-function inSectors(bytes: number): number {
+function roundUpToSectors(bytes: number): number {
   return Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES
 }
 
-function wholeSectors(bytes: number): number {
+function roundDownToSectors(bytes: number): number {
   return Math.floor(bytes / SECTOR_BYTES) * SECTOR_BYTES
 }
 
@@ -470,11 +470,11 @@ function never(): Promise<never> {
   return new Promise(() => {})
 }
 
-function namesOf(path: string): string[] {
+function pathComponents(path: string): string[] {
   return path.split('/').filter((name) => name !== '' && name !== '.')
 }
 
-function nameOf(path: string): string {
+function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1)
 }
 
@@ -491,22 +491,25 @@ function copyTree(directory: MemoryDirectory, done: Map<Node, Node>): MemoryDire
   done.set(directory, copy)
   for (const [name, node] of directory.names) copy.names.set(name, copied(node))
   for (const [name, node] of directory.durable) copy.durable.set(name, copied(node))
-  copy.stamp = directory.stamp
-  for (const { stamp, change } of directory.unsynced) {
+  copy.version = directory.version
+  for (const { version, change } of directory.unsynced) {
     const nodes = change.map(([name, node]) => [name, node === null ? null : copied(node)] as const)
-    copy.unsynced.push({ stamp, change: nodes })
+    copy.unsynced.push({ version, change: nodes })
   }
   return copy
 }
 
-interface Loss {
+interface PowerLossContext {
   readonly loss: PowerLoss
   readonly path: string
   /** Already processed files, so that hard links stay one file. */
   readonly done: Map<MemoryFile, MemoryFile>
 }
 
-function loseTree(directory: MemoryDirectory, { loss, path, done }: Loss): MemoryDirectory {
+function treeAfterPowerLoss(
+  directory: MemoryDirectory,
+  { loss, path, done }: PowerLossContext,
+): MemoryDirectory {
   const names = new Map(directory.durable)
   const kept = loss.names?.(path === '' ? '/' : path, directory.unsynced.length) ?? 0
   for (const { change } of directory.unsynced.slice(0, kept)) applyChange(names, change)
@@ -515,7 +518,7 @@ function loseTree(directory: MemoryDirectory, { loss, path, done }: Loss): Memor
     const child = `${path}/${name}`
     const survivor =
       node instanceof MemoryDirectory
-        ? loseTree(node, { loss, path: child, done })
+        ? treeAfterPowerLoss(node, { loss, path: child, done })
         : (done.get(node) ?? node.afterPowerLoss(fileLoss(loss, child)))
     if (node instanceof MemoryFile) done.set(node, survivor as MemoryFile)
     left.names.set(name, survivor)

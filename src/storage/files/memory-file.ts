@@ -16,9 +16,9 @@ export interface FilePowerLoss {
 
 /** The content at the start of a sync, which is durable once the sync completes. */
 interface SyncCapture {
-  readonly stamp: number
+  readonly version: number
   readonly sizeBytes: number
-  readonly sectors: ReadonlyMap<number, { readonly stamp: number; readonly bytes: Uint8Array }>
+  readonly sectors: ReadonlyMap<number, { readonly version: number; readonly bytes: Uint8Array }>
 }
 
 export class MemoryFile {
@@ -27,8 +27,8 @@ export class MemoryFile {
   #sizeBytes = 0
   #durable = new Uint8Array(0)
   /** Counts changes, so that overlapping syncs that complete out of order never restore older bytes. */
-  #stamp = 0
-  #durableStamp = 0
+  #version = 0
+  #durableVersion = 0
   readonly #dirty = new Map<number, number>()
   readonly #durableSectors = new Map<number, number>()
   /** Injected bit flips by position: the byte as written, and as it reads now. */
@@ -92,7 +92,7 @@ export class MemoryFile {
     const end = position + bytes.length
     this.#reserve(end)
     // The gap left by a write beyond the end of the file is dirty too.
-    this.#touch(Math.min(position, this.#sizeBytes), end)
+    this.#markDirty(Math.min(position, this.#sizeBytes), end)
     this.#bytes.set(bytes, position)
     this.#sizeBytes = Math.max(this.#sizeBytes, end)
   }
@@ -106,28 +106,28 @@ export class MemoryFile {
       for (const sector of this.#dirty.keys()) {
         if (sector * SECTOR_BYTES >= sizeBytes) this.#dirty.delete(sector)
       }
-      if (sizeBytes % SECTOR_BYTES !== 0) this.#touch(sizeBytes - 1, sizeBytes)
-    } else this.#touch(before, sizeBytes)
-    this.#stamp++
+      if (sizeBytes % SECTOR_BYTES !== 0) this.#markDirty(sizeBytes - 1, sizeBytes)
+    } else this.#markDirty(before, sizeBytes)
+    this.#version++
     this.#sizeBytes = sizeBytes
   }
 
   beginSync(): SyncCapture {
-    const sectors = new Map<number, { stamp: number; bytes: Uint8Array }>()
-    for (const [sector, stamp] of this.#dirty)
-      sectors.set(sector, { stamp, bytes: this.#sectorBytes(sector) })
-    return { stamp: this.#stamp, sizeBytes: this.#sizeBytes, sectors }
+    const sectors = new Map<number, { version: number; bytes: Uint8Array }>()
+    for (const [sector, version] of this.#dirty)
+      sectors.set(sector, { version, bytes: this.#sectorBytes(sector) })
+    return { version: this.#version, sizeBytes: this.#sizeBytes, sectors }
   }
 
   completeSync(capture: SyncCapture): void {
-    if (capture.stamp >= this.#durableStamp) {
-      this.#durableStamp = capture.stamp
+    if (capture.version >= this.#durableVersion) {
+      this.#durableVersion = capture.version
       this.#durable = resized(this.#durable, capture.sizeBytes)
     }
-    for (const [sector, { stamp, bytes }] of capture.sectors) {
-      if (this.#dirty.get(sector) === stamp) this.#dirty.delete(sector)
-      if ((this.#durableSectors.get(sector) ?? -1) >= stamp) continue
-      this.#durableSectors.set(sector, stamp)
+    for (const [sector, { version, bytes }] of capture.sectors) {
+      if (this.#dirty.get(sector) === version) this.#dirty.delete(sector)
+      if ((this.#durableSectors.get(sector) ?? -1) >= version) continue
+      this.#durableSectors.set(sector, version)
       const start = sector * SECTOR_BYTES
       if (start < this.#durable.length)
         this.#durable.set(bytes.subarray(0, this.#durable.length - start), start)
@@ -136,8 +136,8 @@ export class MemoryFile {
 
   /** Simulates a failed fsync on Linux: the bytes stay readable and are marked clean, but never reach the disk. */
   failSync(capture: SyncCapture): void {
-    for (const [sector, { stamp }] of capture.sectors) {
-      if (this.#dirty.get(sector) === stamp) this.#dirty.delete(sector)
+    for (const [sector, { version }] of capture.sectors) {
+      if (this.#dirty.get(sector) === version) this.#dirty.delete(sector)
     }
   }
 
@@ -148,10 +148,10 @@ export class MemoryFile {
     file.#sizeBytes = this.#sizeBytes
     file.#durable = this.#durable.slice()
     this.#copyFlips(file)
-    file.#stamp = this.#stamp
-    file.#durableStamp = this.#durableStamp
-    for (const [sector, stamp] of this.#dirty) file.#dirty.set(sector, stamp)
-    for (const [sector, stamp] of this.#durableSectors) file.#durableSectors.set(sector, stamp)
+    file.#version = this.#version
+    file.#durableVersion = this.#durableVersion
+    for (const [sector, version] of this.#dirty) file.#dirty.set(sector, version)
+    for (const [sector, version] of this.#durableSectors) file.#durableSectors.set(sector, version)
     return file
   }
 
@@ -187,10 +187,10 @@ export class MemoryFile {
     return this.#bytes.slice(start, Math.min(start + SECTOR_BYTES, this.#sizeBytes))
   }
 
-  #touch(start: number, end: number): void {
-    this.#stamp++
+  #markDirty(start: number, end: number): void {
+    this.#version++
     for (let sector = Math.floor(start / SECTOR_BYTES); sector * SECTOR_BYTES < end; sector++) {
-      this.#dirty.set(sector, this.#stamp)
+      this.#dirty.set(sector, this.#version)
     }
   }
 

@@ -108,7 +108,9 @@ class NodeFileHandle implements FileHandle {
 export class NodeFileSystem implements FileSystem {
   readonly #blockSizes: BlockSizes
 
-  constructor(blockSizes = new BlockSizes(process.platform === 'linux' ? askStat : async () => null)) {
+  constructor(
+    blockSizes = new BlockSizes(process.platform === 'linux' ? blockSizeFromStat : async () => null),
+  ) {
     this.#blockSizes = blockSizes
   }
 
@@ -187,7 +189,7 @@ export class NodeFileSystem implements FileSystem {
 /** How long a stalled disk may delay the first disk space check. */
 const STAT_TIMEOUT_MS = 5_000
 
-function askStat(path: string): Promise<number | null> {
+function blockSizeFromStat(path: string): Promise<number | null> {
   return new Promise((settle, reject) => {
     // An absolute path cannot be mistaken for an option.
     const args = ['-f', '-c', '%S', absolute(path)]
@@ -207,7 +209,7 @@ interface StatFsSizes {
 }
 
 /** @returns the block size; null if this machine cannot report it. @throws if a retry may succeed. */
-type AskBlockSize = (path: string) => Promise<number | null>
+type QueryBlockSize = (path: string) => Promise<number | null>
 
 /**
  * Finds `frsize`, the unit of the block counts of statfs(2). `bsize` is only the preferred transfer size; where the two differ
@@ -215,19 +217,19 @@ type AskBlockSize = (path: string) => Promise<number | null>
  * the `stat` command of GNU or BusyBox does. Outside Linux the two are equal.
  */
 export class BlockSizes {
-  readonly #ask: AskBlockSize
+  readonly #query: QueryBlockSize
   /** Cached by path. */
   readonly #known = new Map<string, number | null>()
 
-  constructor(ask: AskBlockSize) {
-    this.#ask = ask
+  constructor(query: QueryBlockSize) {
+    this.#query = query
   }
 
   async of(path: string, { bsize, frsize }: StatFsSizes): Promise<number> {
     if (frsize !== undefined && frsize > 0) return frsize
     if (!this.#known.has(path)) {
       try {
-        this.#known.set(path, await this.#ask(path))
+        this.#known.set(path, await this.#query(path))
       } catch {
         // `stat` could not be spawned, perhaps for lack of memory or descriptors. The next check retries.
         return bsize

@@ -1,6 +1,5 @@
 // The failed state of a data directory, shared by all its logs. One failed fsync fails the directory permanently: it is unknown
 // which bytes reached the disk, and a successful retry proves nothing (STO-12).
-
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { fileErrorCodeOf, isPassing } from './file-system.ts'
@@ -29,15 +28,15 @@ export class StorageFailure {
 
   /** The error for an operation in flight, which may or may not have reached the disk. */
   indefiniteError(): VltavaError {
-    return this.#errorOf({ definite: false })
+    return this.#createError({ definite: false })
   }
 
   /** @throws VltavaError STORAGE_ERROR, definite, when the directory has failed. */
   check(): void {
-    if (this.#cause !== null) throw this.#errorOf({ definite: true })
+    if (this.#cause !== null) throw this.#createError({ definite: true })
   }
 
-  #errorOf({ definite }: { definite: boolean }): VltavaError {
+  #createError({ definite }: { definite: boolean }): VltavaError {
     const message =
       'The data directory failed and takes no more writes; check the disk, then restart the broker.'
     return new VltavaError('STORAGE_ERROR', message, { cause: this.#cause?.error, definite })

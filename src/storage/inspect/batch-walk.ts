@@ -39,7 +39,7 @@ export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<Fo
   let start: ScanPoint = { position: options.position, offset: 0, leaderEpoch: -1 }
   while (start.position < endPosition) {
     const batches: FoundBatch[] = []
-    const { end, damage } = await scanBatches({
+    const { end, corruption } = await scanBatches({
       handle,
       start,
       endPosition,
@@ -54,18 +54,18 @@ export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<Fo
     })
     yield* batches
     start = end
-    if (damage === null) continue
+    if (corruption === null) continue
     start = { ...end, position: await nextValidPosition(options, end) }
-    yield { kind: 'garbage', position: end.position, endPosition: start.position, reason: damage }
+    yield { kind: 'garbage', position: end.position, endPosition: start.position, reason: corruption }
   }
 }
 
 /** The position of the first batch with a valid checksum after the invalid bytes, else `endPosition`. */
 async function nextValidPosition(
   { handle, cpu, endPosition }: BatchWalkOptions,
-  damage: ScanPoint,
+  corruption: ScanPoint,
 ): Promise<number> {
-  for await (const { position, sizeBytes } of findHeaders({ handle, sizeBytes: endPosition, damage })) {
+  for await (const { position, sizeBytes } of findHeaders({ handle, sizeBytes: endPosition, corruption })) {
     const bytes = await readRange(handle, { position, endPosition: position + sizeBytes })
     if (hasValidCrc({ bytes, at: 0, sizeBytes }, cpu)) return position
   }

@@ -5,8 +5,8 @@ import { type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import { TIME_INDEX_ENTRY_BYTES } from '../segment/time-index.ts'
-import { shapeOf } from './directory-shape.ts'
-import { isSmallFile, offsetsOf, readSmallFileOf, type SmallFile } from './small-files.ts'
+import { detectLayout } from './directory-shape.ts'
+import { checkpointOffsets, isStateFile, readStateFile, type SmallFile } from './small-files.ts'
 
 interface SegmentOverview {
   readonly baseOffset: Offset
@@ -42,16 +42,18 @@ export interface DirectoryOverview {
   readonly foreign: readonly string[]
 }
 
-interface Ports {
+interface Dependencies {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
-export async function overviewOf(ports: Ports, path: string): Promise<DirectoryOverview> {
-  const { dataPath, isWhole, logs, foreign } = await shapeOf(ports.fileSystem, path)
+export async function readOverview(dependencies: Dependencies, path: string): Promise<DirectoryOverview> {
+  const { dataPath, isDataDirectory, logs, foreign } = await detectLayout(dependencies.fileSystem, path)
   const offsets = async (name: string): Promise<ReadonlyMap<string, Offset>> =>
-    dataPath === null ? new Map() : offsetsOf(await readSmallFileOf(ports, { directory: dataPath, name }))
+    dataPath === null
+      ? new Map()
+      : checkpointOffsets(await readStateFile(dependencies, { directory: dataPath, name }))
   const recoveryPoints = await offsets('recovery-points')
   const highWatermarks = await offsets('high-watermarks')
   const found: LogOverview[] = []
@@ -59,55 +61,58 @@ export async function overviewOf(ports: Ports, path: string): Promise<DirectoryO
     found.push({
       directory,
       key,
-      segments: await segmentsOf(ports, directory),
+      segments: await listSegments(dependencies, directory),
       recoveryPoint: recoveryPoints.get(key ?? '') ?? null,
       highWatermark: highWatermarks.get(key ?? '') ?? null,
-      smallFiles: await smallFilesOf(ports, directory),
+      smallFiles: await readStateFiles(dependencies, directory),
     })
   }
-  const smallFiles = isWhole ? await smallFilesOf(ports, path) : []
-  return { path, isDataDirectory: isWhole, smallFiles, logs: found, foreign }
+  const smallFiles = isDataDirectory ? await readStateFiles(dependencies, path) : []
+  return { path, isDataDirectory, smallFiles, logs: found, foreign }
 }
 
-async function smallFilesOf(ports: Ports, directory: string): Promise<readonly NamedFile[]> {
+async function readStateFiles(dependencies: Dependencies, directory: string): Promise<readonly NamedFile[]> {
   const files: NamedFile[] = []
-  for (const { name, isDirectory } of await ports.fileSystem.list(directory)) {
-    if (isDirectory || !isSmallFile(name)) continue
-    files.push({ name, content: await readSmallFileOf(ports, { directory, name }) })
+  for (const { name, isDirectory } of await dependencies.fileSystem.list(directory)) {
+    if (isDirectory || !isStateFile(name)) continue
+    files.push({ name, content: await readStateFile(dependencies, { directory, name }) })
   }
   return files
 }
 
-async function segmentsOf({ fileSystem }: Ports, directory: string): Promise<readonly SegmentOverview[]> {
+async function listSegments(
+  { fileSystem }: Dependencies,
+  directory: string,
+): Promise<readonly SegmentOverview[]> {
   const segments: SegmentOverview[] = []
   for (const { name, isDirectory } of await fileSystem.list(directory)) {
     const baseOffset = isDirectory ? null : baseOffsetOfLogFile(name)
     if (baseOffset === null) continue
     const files = segmentFiles(directory, baseOffset)
-    const sizeBytes = await sizeOf(fileSystem, joinPath(directory, name))
+    const sizeBytes = await fileSize(fileSystem, joinPath(directory, name))
     if (sizeBytes === null) continue
     segments.push({
       baseOffset,
       sizeBytes,
-      offsetEntries: entriesIn(await sizeOf(fileSystem, files.offsetIndex), OFFSET_INDEX_ENTRY_BYTES),
-      timeEntries: timeEntriesIn(await sizeOf(fileSystem, files.timeIndex)),
+      offsetEntries: entryCount(await fileSize(fileSystem, files.offsetIndex), OFFSET_INDEX_ENTRY_BYTES),
+      timeEntries: timeEntryCount(await fileSize(fileSystem, files.timeIndex)),
     })
   }
   return segments
 }
 
 /** The last entry of a time index file is its checksum, and is not counted. */
-function timeEntriesIn(sizeBytes: number | null): number | null {
-  const entries = entriesIn(sizeBytes, TIME_INDEX_ENTRY_BYTES)
+function timeEntryCount(sizeBytes: number | null): number | null {
+  const entries = entryCount(sizeBytes, TIME_INDEX_ENTRY_BYTES)
   return entries === null ? null : Math.max(0, entries - 1)
 }
 
-function entriesIn(sizeBytes: number | null, entryBytes: number): number | null {
+function entryCount(sizeBytes: number | null, entryBytes: number): number | null {
   return sizeBytes === null ? null : Math.floor(sizeBytes / entryBytes)
 }
 
 /** @returns null if the file is missing: a running broker may have removed it. */
-async function sizeOf(fileSystem: FileSystem, path: string): Promise<number | null> {
+async function fileSize(fileSystem: FileSystem, path: string): Promise<number | null> {
   try {
     const handle = await fileSystem.open(path, 'read')
     try {

@@ -2,37 +2,37 @@
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
 import { isLockName } from '../directory/directory-lock.ts'
-import { isPartitionName, isTopicName } from '../directory/topic-directories.ts'
+import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
 import { directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile } from '../segment/segment-files.ts'
-import { isSmallFile } from './small-files.ts'
+import { isStateFile } from './small-files.ts'
 
 export const METADATA_KEY: PartitionKey = 'metadata/0'
 
-export interface LogPlace {
+export interface LogLocation {
   readonly directory: string
   /** null for a log copied out of its data directory, whose partition is unknown. */
   readonly key: PartitionKey | null
 }
 
-export interface DirectoryShape {
+export interface DirectoryLayout {
   /** The data directory; null for a log outside one. */
   readonly dataPath: string | null
   /** Whether the path is the data directory itself. */
-  readonly isWhole: boolean
-  readonly logs: readonly LogPlace[]
+  readonly isDataDirectory: boolean
+  readonly logs: readonly LogLocation[]
   /** Unrecognised paths, at the top level and under `topics`. */
   readonly foreign: readonly string[]
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
-export async function shapeOf(fileSystem: FileSystem, path: string): Promise<DirectoryShape> {
+export async function detectLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
   const entries = await fileSystem.list(path)
   const names = new Set(entries.map(({ name }) => name))
   if (['meta.json', 'topics', 'metadata'].some((name) => names.has(name)))
-    return shapeOfData(fileSystem, path)
+    return dataDirectoryLayout(fileSystem, path)
   if (names.has('leader-epochs') || entries.some(({ name }) => baseOffsetOfLogFile(name) !== null)) {
-    return shapeOfLog(fileSystem, path)
+    return logDirectoryLayout(fileSystem, path)
   }
   throw new VltavaError(
     'INVALID_ARGUMENT',
@@ -41,28 +41,28 @@ export async function shapeOf(fileSystem: FileSystem, path: string): Promise<Dir
   )
 }
 
-async function shapeOfData(fileSystem: FileSystem, path: string): Promise<DirectoryShape> {
-  const logs: LogPlace[] = []
+async function dataDirectoryLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
+  const logs: LogLocation[] = []
   const foreign: string[] = []
   for (const { name, isDirectory } of await fileSystem.list(path)) {
     const entryPath = joinPath(path, name)
     if (name === 'topics' && isDirectory) await addTopics(fileSystem, entryPath, { logs, foreign })
     else if (name === 'metadata' && isDirectory) logs.push({ directory: entryPath, key: METADATA_KEY })
-    else if (isDirectory || !(isSmallFile(name) || isLockName(name) || name.endsWith('.tmp'))) {
+    else if (isDirectory || !(isStateFile(name) || isLockName(name) || name.endsWith('.tmp'))) {
       foreign.push(entryPath)
     }
   }
-  return { dataPath: path, isWhole: true, logs, foreign }
+  return { dataPath: path, isDataDirectory: true, logs, foreign }
 }
 
 async function addTopics(
   fileSystem: FileSystem,
   path: string,
-  found: { readonly logs: LogPlace[]; readonly foreign: string[] },
+  found: { readonly logs: LogLocation[]; readonly foreign: string[] },
 ): Promise<void> {
   for (const topic of await fileSystem.list(path)) {
     const topicPath = joinPath(path, topic.name)
-    if (!topic.isDirectory || !isTopicName(topic.name)) {
+    if (!topic.isDirectory || !isTopicId(topic.name)) {
       found.foreign.push(topicPath)
       continue
     }
@@ -75,27 +75,28 @@ async function addTopics(
   }
 }
 
-async function shapeOfLog(fileSystem: FileSystem, path: string): Promise<DirectoryShape> {
-  const alone: DirectoryShape = {
+async function logDirectoryLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
+  const standalone: DirectoryLayout = {
     dataPath: null,
-    isWhole: false,
+    isDataDirectory: false,
     logs: [{ directory: path, key: null }],
     foreign: [],
   }
   const parent = directoryOf(path)
   const name = path.slice(parent.length + 1)
-  if (name === 'metadata') return inData(fileSystem, { alone, dataPath: parent, key: METADATA_KEY })
+  if (name === 'metadata')
+    return withDataDirectory(fileSystem, { standalone, dataPath: parent, key: METADATA_KEY })
   const topic = parent.slice(directoryOf(parent).length + 1)
-  if (!isPartitionName(name) || !isTopicName(topic)) return alone
+  if (!isPartitionName(name) || !isTopicId(topic)) return standalone
   const dataPath = directoryOf(directoryOf(parent))
-  return inData(fileSystem, { alone, dataPath, key: partitionKey(topic, Number(name)) })
+  return withDataDirectory(fileSystem, { standalone, dataPath, key: partitionKey(topic, Number(name)) })
 }
 
-async function inData(
+async function withDataDirectory(
   fileSystem: FileSystem,
-  log: { readonly alone: DirectoryShape; readonly dataPath: string; readonly key: PartitionKey },
-): Promise<DirectoryShape> {
-  const { alone, dataPath, key } = log
-  if (!(await fileSystem.exists(joinPath(dataPath, 'meta.json')))) return alone
-  return { ...alone, dataPath, logs: alone.logs.map(({ directory }) => ({ directory, key })) }
+  log: { readonly standalone: DirectoryLayout; readonly dataPath: string; readonly key: PartitionKey },
+): Promise<DirectoryLayout> {
+  const { standalone, dataPath, key } = log
+  if (!(await fileSystem.exists(joinPath(dataPath, 'meta.json')))) return standalone
+  return { ...standalone, dataPath, logs: standalone.logs.map(({ directory }) => ({ directory, key })) }
 }

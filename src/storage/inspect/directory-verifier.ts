@@ -5,11 +5,11 @@ import { readLock } from '../directory/directory-lock.ts'
 import { isObject } from '../files/atomic-file.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { joinPath } from '../files/file-system.ts'
-import { type DirectoryShape, type LogPlace, METADATA_KEY, shapeOf } from './directory-shape.ts'
+import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_KEY } from './directory-shape.ts'
 import { type Finding, type FindingCounts, FindingList } from './findings.ts'
 import { type VerifiedLog, type VerifyContext, verifyLog } from './log-verifier.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
-import { offsetsOf, readSmallFileOf, type SmallFile } from './small-files.ts'
+import { checkpointOffsets, readStateFile, type SmallFile } from './small-files.ts'
 
 interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem
@@ -49,14 +49,15 @@ export interface VerifyReport {
  */
 export async function verifyDirectory(options: VerifyDirectoryOptions): Promise<VerifyReport> {
   const fileSystem = readOnlyFileSystem(options.fileSystem)
-  const shape = await shapeOf(fileSystem, options.path)
-  const holder = shape.dataPath === null ? null : await readLock({ ...options, fileSystem }, shape.dataPath)
-  return new DirectoryCheck({ ...options, fileSystem }, { shape, inUseBy: holder }).run()
+  const layout = await detectLayout(fileSystem, options.path)
+  const ownerPid =
+    layout.dataPath === null ? null : await readLock({ ...options, fileSystem }, layout.dataPath)
+  return new DirectoryCheck({ ...options, fileSystem }, { layout, inUseBy: ownerPid }).run()
 }
 
 class DirectoryCheck {
   readonly #options: VerifyDirectoryOptions
-  readonly #shape: DirectoryShape
+  readonly #layout: DirectoryLayout
   readonly #inUseBy: number | null
   readonly #context: VerifyContext
   readonly #progress: VerifyProgress
@@ -64,10 +65,10 @@ class DirectoryCheck {
 
   constructor(
     options: VerifyDirectoryOptions,
-    found: { readonly shape: DirectoryShape; readonly inUseBy: number | null },
+    found: { readonly layout: DirectoryLayout; readonly inUseBy: number | null },
   ) {
     this.#options = options
-    this.#shape = found.shape
+    this.#layout = found.layout
     this.#inUseBy = found.inUseBy
     this.#progress = options.progress ?? { logs: 0, segments: 0, batches: 0, records: 0, bytes: 0 }
     this.#findings = new FindingList(options.onFinding)
@@ -84,20 +85,20 @@ class DirectoryCheck {
   }
 
   async run(): Promise<VerifyReport> {
-    const { dataPath, isWhole, logs, foreign } = this.#shape
+    const { dataPath, isDataDirectory, logs, foreign } = this.#layout
     // Read the checkpoints before the logs: a live log grows beyond them, but never falls below them.
-    const recoveryPoints = offsetsOf(await this.#readDataFile('recovery-points'))
-    const highWatermarks = offsetsOf(await this.#readDataFile('high-watermarks'))
-    if (isWhole && dataPath !== null) await this.#checkDataFiles(dataPath, recoveryPoints)
-    for (const path of foreign) this.#note(path, 'is no file of a data directory; it is left alone')
-    for (const place of logs) {
+    const recoveryPoints = checkpointOffsets(await this.#readDataFile('recovery-points'))
+    const highWatermarks = checkpointOffsets(await this.#readDataFile('high-watermarks'))
+    if (isDataDirectory && dataPath !== null) await this.#checkDataFiles(dataPath, recoveryPoints)
+    for (const path of foreign) this.#addNote(path, 'is no file of a data directory; it is left alone')
+    for (const location of logs) {
       this.#options.signal.throwIfAborted()
       const verified = await verifyLog(this.#context, {
-        directory: place.directory,
-        recoveryPoint: recoveryPoints.get(place.key ?? '') ?? 0,
-        highWatermark: highWatermarks.get(place.key ?? '') ?? null,
+        directory: location.directory,
+        recoveryPoint: recoveryPoints.get(location.key ?? '') ?? 0,
+        highWatermark: highWatermarks.get(location.key ?? '') ?? null,
       })
-      await this.#checkSmallFilesOf(place, verified)
+      await this.#checkLogStateFiles(location, verified)
       this.#progress.logs++
       this.#progress.segments += verified.segments
     }
@@ -118,12 +119,16 @@ class DirectoryCheck {
       'recovery-points',
       'high-watermarks',
     ]) {
-      const file = await this.#checkSmallFile(dataPath, name)
+      const file = await this.#checkStateFile(dataPath, name)
       if (name === 'meta.json' && file.status === 'absent') {
-        this.#damage(joinPath(dataPath, name), 'is missing, so it cannot be told whose data this is', START)
+        this.#addCorruption(
+          joinPath(dataPath, name),
+          'is missing, so it cannot be told whose data this is',
+          CANNOT_START_ADVICE,
+        )
       }
     }
-    const known = new Set(this.#shape.logs.map(({ key }) => key))
+    const known = new Set(this.#layout.logs.map(({ key }) => key))
     for (const [key, offset] of recoveryPoints) {
       if (known.has(key)) continue
       this.#findings.add({
@@ -138,67 +143,76 @@ class DirectoryCheck {
     }
   }
 
-  async #checkSmallFilesOf({ directory, key }: LogPlace, verified: VerifiedLog): Promise<void> {
-    await this.#checkSmallFile(directory, 'compaction')
-    await this.#checkSmallFile(directory, 'damaged-ranges')
-    await this.#checkSmallFile(directory, 'producer-state')
-    const epochs = await this.#checkSmallFile(directory, 'leader-epochs')
+  async #checkLogStateFiles({ directory, key }: LogLocation, verified: VerifiedLog): Promise<void> {
+    await this.#checkStateFile(directory, 'compaction')
+    await this.#checkStateFile(directory, 'damaged-ranges')
+    await this.#checkStateFile(directory, 'producer-state')
+    const epochs = await this.#checkStateFile(directory, 'leader-epochs')
     if (epochs.status === 'absent' && verified.logEndOffset > verified.logStartOffset) {
       const path = joinPath(directory, 'leader-epochs')
-      this.#warn(
+      this.#addWarning(
         path,
         'is missing',
         'The epochs are found again in the batches at the next start; nothing to do.',
       )
     }
     if (key !== METADATA_KEY) return
-    const formation = await this.#checkSmallFile(directory, 'formation')
-    const hardState = await this.#checkSmallFile(directory, 'hard-state')
+    const formation = await this.#checkStateFile(directory, 'formation')
+    const hardState = await this.#checkStateFile(directory, 'hard-state')
     if (formation.status === 'ok' && hardState.status === 'absent') {
-      this.#damage(joinPath(directory, 'hard-state'), 'is missing, but the node has joined a cluster', VOTE)
+      this.#addCorruption(
+        joinPath(directory, 'hard-state'),
+        'is missing, but the node has joined a cluster',
+        LOST_VOTE_ADVICE,
+      )
     }
     const term = hardState.status === 'ok' && isObject(hardState.data) ? Number(hardState.data['term']) : null
     if (term !== null && verified.lastEpoch > term && this.#inUseBy === null) {
       const what = `has term ${term}, but the log ends in term ${verified.lastEpoch}: a vote was lost`
-      this.#damage(joinPath(directory, 'hard-state'), what, VOTE)
+      this.#addCorruption(joinPath(directory, 'hard-state'), what, LOST_VOTE_ADVICE)
     }
   }
 
-  async #checkSmallFile(directory: string, name: string): Promise<SmallFile> {
-    const file = await readSmallFileOf(this.#context, { directory, name })
+  async #checkStateFile(directory: string, name: string): Promise<SmallFile> {
+    const file = await readStateFile(this.#context, { directory, name })
     const path = joinPath(directory, name)
     if (file.status === 'damaged') {
       const what = `is damaged: ${file.reason}`
-      if (file.isVital) this.#damage(path, what, file.whenDamaged)
-      else this.#warn(path, what, file.whenDamaged)
+      if (file.isVital) this.#addCorruption(path, what, file.whenDamaged)
+      else this.#addWarning(path, what, file.whenDamaged)
     }
     if (file.status === 'newer') {
       const what = `has format version ${file.version}, which a later release wrote`
-      this.#damage(path, what, 'Check and start the directory with the release that wrote it or a later one.')
+      this.#addCorruption(
+        path,
+        what,
+        'Check and start the directory with the release that wrote it or a later one.',
+      )
     }
     return file
   }
 
   async #readDataFile(name: string): Promise<SmallFile> {
-    const { dataPath } = this.#shape
+    const { dataPath } = this.#layout
     if (dataPath === null) return { status: 'absent' }
-    return readSmallFileOf(this.#context, { directory: dataPath, name })
+    return readStateFile(this.#context, { directory: dataPath, name })
   }
 
-  #damage(path: string, what: string, advice: string): void {
+  #addCorruption(path: string, what: string, advice: string): void {
     this.#findings.add({ severity: 'damage', path, position: null, offset: null, what, advice })
   }
 
-  #warn(path: string, what: string, advice: string): void {
+  #addWarning(path: string, what: string, advice: string): void {
     this.#findings.add({ severity: 'warning', path, position: null, offset: null, what, advice })
   }
 
-  #note(path: string, what: string): void {
+  #addNote(path: string, what: string): void {
     this.#findings.add({ severity: 'note', path, position: null, offset: null, what, advice: null })
   }
 }
 
-const START = 'The node does not start. Restore the file from a backup, or start on an empty directory.'
-const VOTE =
+const CANNOT_START_ADVICE =
+  'The node does not start. Restore the file from a backup, or start on an empty directory.'
+const LOST_VOTE_ADVICE =
   'The node does not start, as it could vote twice. Restore the file, or start on an empty directory: the node then ' +
   'comes back without a vote.'

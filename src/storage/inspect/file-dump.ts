@@ -8,10 +8,10 @@ import { readSmallFile } from '../files/file-io.ts'
 import { directoryOf, type FileHandle, type FileSystem, fileErrorCodeOf } from '../files/file-system.ts'
 import { segmentFiles } from '../segment/segment-files.ts'
 import { type FoundBatch, walkBatches } from './batch-walk.ts'
-import { type DirectoryOverview, overviewOf } from './directory-overview.ts'
-import { type OffsetEntry, offsetEntriesOf, type TimeEntry, timeEntriesOf } from './index-check.ts'
+import { type DirectoryOverview, readOverview } from './directory-overview.ts'
+import { type OffsetEntry, parseOffsetEntries, parseTimeEntries, type TimeEntry } from './index-check.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
-import { isSmallFile, readSmallFileOf, type SmallFile } from './small-files.ts'
+import { isStateFile, readStateFile, type SmallFile } from './small-files.ts'
 
 interface DumpOptions {
   readonly fileSystem: FileSystem
@@ -43,10 +43,10 @@ export type DumpItem =
 
 /** @throws VltavaError INVALID_ARGUMENT if the file name is not recognised; file system errors. */
 export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
-  const ports = { fileSystem: readOnlyFileSystem(options.fileSystem), cpu: options.cpu }
+  const dependencies = { fileSystem: readOnlyFileSystem(options.fileSystem), cpu: options.cpu }
   const { path, fromOffset } = options
-  if (await isDirectory(ports.fileSystem, path)) {
-    yield { type: 'directory', overview: await overviewOf(ports, path) }
+  if (await isDirectory(dependencies.fileSystem, path)) {
+    yield { type: 'directory', overview: await readOverview(dependencies, path) }
     return
   }
   const directory = directoryOf(path)
@@ -54,27 +54,30 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
   const plainName = name.replace(/\.(tmp|corrupt|deleted)$/, '')
   const segment = /^(\d{20})\.(log|index|timeindex)$/.exec(plainName)
   const baseOffset = Number(segment?.[1])
-  if (segment?.[2] === 'log') yield* dumpSegment({ ...options, ...ports }, baseOffset)
+  if (segment?.[2] === 'log') yield* dumpSegment({ ...options, ...dependencies }, baseOffset)
   else if (segment?.[2] === 'index') {
-    for (const entry of offsetEntriesOf(await contentOf(ports.fileSystem, path), baseOffset)) {
+    for (const entry of parseOffsetEntries(await readOrEmpty(dependencies.fileSystem, path), baseOffset)) {
       if (entry.offset >= fromOffset) yield { type: 'offset-entry', entry }
     }
   } else if (segment?.[2] === 'timeindex') {
-    for (const entry of timeEntriesOf(await contentOf(ports.fileSystem, path), baseOffset)) {
+    for (const entry of parseTimeEntries(await readOrEmpty(dependencies.fileSystem, path), baseOffset)) {
       if (entry.offset >= fromOffset) yield { type: 'time-entry', entry }
     }
-  } else if (isSmallFile(plainName)) {
+  } else if (isStateFile(plainName)) {
     yield {
       type: 'small-file',
       name,
-      content: await readSmallFileOf(ports, { directory, name, as: plainName }),
+      content: await readStateFile(dependencies, { directory, name, as: plainName }),
     }
   } else if (isLockName(name)) {
-    yield { type: 'lock', text: ports.cpu.decodeUtf8(await contentOf(ports.fileSystem, path)).trim() }
-  } else throw unknownName(path)
+    yield {
+      type: 'lock',
+      text: dependencies.cpu.decodeUtf8(await readOrEmpty(dependencies.fileSystem, path)).trim(),
+    }
+  } else throw unknownFileError(path)
 }
 
-function unknownName(path: string): VltavaError {
+function unknownFileError(path: string): VltavaError {
   return new VltavaError(
     'INVALID_ARGUMENT',
     `${path}: the name is none of a file of Vltava's. Files are told apart by their names: <base offset in 20 digits>.log, ` +
@@ -93,7 +96,7 @@ async function isDirectory(fileSystem: FileSystem, path: string): Promise<boolea
   }
 }
 
-async function contentOf(fileSystem: FileSystem, path: string): Promise<Uint8Array> {
+async function readOrEmpty(fileSystem: FileSystem, path: string): Promise<Uint8Array> {
   return (await readSmallFile(fileSystem, path)) ?? new Uint8Array(0)
 }
 
@@ -147,13 +150,13 @@ async function startPosition(
   if (fromOffset <= baseOffset) return 0
   const { offsetIndex } = segmentFiles(directoryOf(path), baseOffset)
   const bytes = await readSmallFile(fileSystem, offsetIndex)
-  const entry = offsetEntriesOf(bytes ?? new Uint8Array(0), baseOffset).findLast(
+  const entry = parseOffsetEntries(bytes ?? new Uint8Array(0), baseOffset).findLast(
     ({ offset }) => offset <= fromOffset,
   )
   if (entry === undefined) return 0
   const endPosition = await handle.size()
   const first = await walkBatches({ handle, cpu, position: entry.position, endPosition }).next()
-  const isThere =
+  const isEntryValid =
     first.done !== true && first.value.kind === 'batch' && first.value.baseOffset === entry.offset
-  return isThere ? entry.position : 0
+  return isEntryValid ? entry.position : 0
 }

@@ -4,7 +4,7 @@ import { viewOf } from '../../base/bytes.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ScannedBatch } from '../segment/batch-scan.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
-import { checkedEntries, isTrailer, TIME_INDEX_ENTRY_BYTES } from '../segment/time-index.ts'
+import { isTrailer, TIME_INDEX_ENTRY_BYTES, verifiedEntryBytes } from '../segment/time-index.ts'
 
 export interface OffsetEntry {
   readonly offset: Offset
@@ -23,7 +23,7 @@ export interface IndexProblem {
 }
 
 /** Parses all complete entries of an offset index file, without validating them. */
-export function offsetEntriesOf(bytes: Uint8Array, baseOffset: Offset): OffsetEntry[] {
+export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): OffsetEntry[] {
   const view = viewOf(bytes)
   const entries: OffsetEntry[] = []
   for (let at = 0; at + OFFSET_INDEX_ENTRY_BYTES <= bytes.length; at += OFFSET_INDEX_ENTRY_BYTES) {
@@ -33,7 +33,7 @@ export function offsetEntriesOf(bytes: Uint8Array, baseOffset: Offset): OffsetEn
 }
 
 /** Parses all complete entries of a time index file except the checksum, without validating them. */
-export function timeEntriesOf(bytes: Uint8Array, baseOffset: Offset): TimeEntry[] {
+export function parseTimeEntries(bytes: Uint8Array, baseOffset: Offset): TimeEntry[] {
   const view = viewOf(bytes)
   const entries: TimeEntry[] = []
   for (let at = 0; at + TIME_INDEX_ENTRY_BYTES <= bytes.length; at += TIME_INDEX_ENTRY_BYTES) {
@@ -47,36 +47,37 @@ export function timeEntriesOf(bytes: Uint8Array, baseOffset: Offset): TimeEntry[
 /** Call `addBatch` for each batch of the segment in order, then `finish`. */
 export class OffsetIndexCheck {
   readonly #entries: readonly OffsetEntry[]
-  readonly #partBytes: number
+  readonly #trailingBytes: number
   #next = 0
   #problem: IndexProblem | null = null
 
   constructor(bytes: Uint8Array, baseOffset: Offset) {
-    this.#entries = offsetEntriesOf(bytes, baseOffset)
-    this.#partBytes = bytes.length % OFFSET_INDEX_ENTRY_BYTES
+    this.#entries = parseOffsetEntries(bytes, baseOffset)
+    this.#trailingBytes = bytes.length % OFFSET_INDEX_ENTRY_BYTES
   }
 
-  take(batch: ScannedBatch): void {
+  addBatch(batch: ScannedBatch): void {
     const entry = this.#entries[this.#next]
     if (entry === undefined || entry.position > batch.position) return
-    if (entry.position < batch.position) this.#refuse(`no batch begins at its position ${entry.position}`)
+    if (entry.position < batch.position)
+      this.#recordProblem(`no batch begins at its position ${entry.position}`)
     else if (entry.offset !== batch.baseOffset) {
-      this.#refuse(`it says offset ${entry.offset}, but the batch there has ${batch.baseOffset}`)
+      this.#recordProblem(`it says offset ${entry.offset}, but the batch there has ${batch.baseOffset}`)
     }
     this.#next++
   }
 
   finish(): IndexProblem | null {
     const entry = this.#entries[this.#next]
-    if (entry !== undefined) this.#refuse(`no batch begins at its position ${entry.position}`)
-    if (this.#partBytes > 0) {
+    if (entry !== undefined) this.#recordProblem(`no batch begins at its position ${entry.position}`)
+    if (this.#trailingBytes > 0) {
       this.#next = this.#entries.length
-      this.#refuse('the file ends within an entry')
+      this.#recordProblem('the file ends within an entry')
     }
     return this.#problem
   }
 
-  #refuse(what: string): void {
+  #recordProblem(what: string): void {
     this.#problem ??= { position: this.#next * OFFSET_INDEX_ENTRY_BYTES, what }
   }
 }
@@ -84,40 +85,41 @@ export class OffsetIndexCheck {
 /** Call `addBatch` for each batch of the segment in order, then `finish`. */
 export class TimeIndexCheck {
   readonly #entries: readonly TimeEntry[]
-  readonly #partBytes: number
-  readonly #isChecked: boolean
+  readonly #trailingBytes: number
+  readonly #hasValidChecksum: boolean
   #next = 0
   #maxTimestampMs = -1
   #problem: IndexProblem | null = null
 
   constructor(bytes: Uint8Array, baseOffset: Offset) {
-    this.#entries = timeEntriesOf(bytes, baseOffset)
-    this.#partBytes = bytes.length % TIME_INDEX_ENTRY_BYTES
-    this.#isChecked = bytes.length === 0 || checkedEntries(bytes) !== null
+    this.#entries = parseTimeEntries(bytes, baseOffset)
+    this.#trailingBytes = bytes.length % TIME_INDEX_ENTRY_BYTES
+    this.#hasValidChecksum = bytes.length === 0 || verifiedEntryBytes(bytes) !== null
   }
 
-  take(batch: ScannedBatch): void {
-    this.#passTo(batch.baseOffset)
+  addBatch(batch: ScannedBatch): void {
+    this.#checkUpTo(batch.baseOffset)
     this.#maxTimestampMs = Math.max(this.#maxTimestampMs, batch.maxTimestampMs)
   }
 
   finish(endOffset: Offset): IndexProblem | null {
-    this.#passTo(endOffset)
+    this.#checkUpTo(endOffset)
     const entry = this.#entries[this.#next]
-    if (entry !== undefined) this.#refuse(`its offset ${entry.offset} lies beyond the end ${endOffset}`)
-    if (this.#partBytes > 0) {
+    if (entry !== undefined)
+      this.#recordProblem(`its offset ${entry.offset} lies beyond the end ${endOffset}`)
+    if (this.#trailingBytes > 0) {
       this.#next = this.#entries.length
-      this.#refuse('the file ends within an entry')
+      this.#recordProblem('the file ends within an entry')
     }
-    if (!this.#isChecked) {
+    if (!this.#hasValidChecksum) {
       this.#next = this.#entries.length
-      this.#refuse('its checksum is missing or wrong')
+      this.#recordProblem('its checksum is missing or wrong')
     }
     return this.#problem
   }
 
   /** Checks the entries up to `offset`. All batches below it must have been added. */
-  #passTo(offset: Offset): void {
+  #checkUpTo(offset: Offset): void {
     for (;;) {
       const entry = this.#entries[this.#next]
       if (entry === undefined || entry.offset > offset) return
@@ -126,15 +128,17 @@ export class TimeIndexCheck {
         before !== undefined &&
         (entry.offset <= before.offset || entry.timestampMs <= before.timestampMs)
       ) {
-        this.#refuse('it does not ascend')
+        this.#recordProblem('it does not ascend')
       } else if (entry.timestampMs < this.#maxTimestampMs) {
-        this.#refuse(`a record below offset ${entry.offset} is later than its time ${entry.timestampMs}`)
+        this.#recordProblem(
+          `a record below offset ${entry.offset} is later than its time ${entry.timestampMs}`,
+        )
       }
       this.#next++
     }
   }
 
-  #refuse(what: string): void {
+  #recordProblem(what: string): void {
     this.#problem ??= { position: this.#next * TIME_INDEX_ENTRY_BYTES, what }
   }
 }

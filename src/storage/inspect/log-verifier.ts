@@ -8,7 +8,7 @@ import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import type { FoundBatch } from './batch-walk.ts'
 import type { FindingList } from './findings.ts'
 import { type CheckedSegment, type EpochRun, RESTORE_ADVICE, verifySegment } from './segment-check.ts'
-import { isSmallFile, readSmallFileOf } from './small-files.ts'
+import { isStateFile, readStateFile } from './small-files.ts'
 
 /** Shared by all checks of one `log verify` run. */
 export interface VerifyContext {
@@ -73,7 +73,7 @@ class LogCheck {
     }
     // Re-read the epochs if a broker is running: it may have started an epoch since, and writes the file before the batches.
     this.#checkEpochs(this.#context.isInUse ? await this.#readEpochs() : stored, runs, endOffset)
-    this.#checkMarks(baseOffsets.length, endOffset)
+    this.#checkAgainstCheckpoints(baseOffsets.length, endOffset)
     return {
       segments: baseOffsets.length,
       logStartOffset: baseOffsets[0] ?? 0,
@@ -91,22 +91,22 @@ class LogCheck {
     for (const { name, isDirectory } of entries) {
       const baseOffset = isDirectory ? null : baseOffsetOfLogFile(name)
       if (baseOffset !== null) baseOffsets.push(baseOffset)
-      else if (!isDirectory && isSmallFile(name)) continue
-      else this.#reportForeign(name, { isDirectory, logs })
+      else if (!isDirectory && isStateFile(name)) continue
+      else this.#reportUnexpectedFile(name, { isDirectory, logs })
     }
     return baseOffsets.sort((a, b) => a - b)
   }
 
-  #reportForeign(
+  #reportUnexpectedFile(
     name: string,
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
   ): void {
-    const what = this.#meaningOf(name, { isDirectory, logs })
-    if (what !== null) this.#note(name, what)
+    const what = this.#describeFile(name, { isDirectory, logs })
+    if (what !== null) this.#addNote(name, what)
   }
 
   /** Explains a file that is not a segment's log file. @returns null if the file is expected. */
-  #meaningOf(
+  #describeFile(
     name: string,
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
   ): string | null {
@@ -126,7 +126,7 @@ class LogCheck {
     return 'is no file of a log; it is left alone'
   }
 
-  #note(name: string, what: string): void {
+  #addNote(name: string, what: string): void {
     const path = joinPath(this.#log.directory, name)
     this.#context.findings.add({ severity: 'note', path, position: null, offset: null, what, advice: null })
   }
@@ -144,12 +144,12 @@ class LogCheck {
       return await verifySegment({ ...this.#context, ...segment, files, recoveryPoint })
     } catch (error) {
       if (isNotFound(error)) {
-        this.#note(files.log.slice(directory.length + 1), 'was removed while the check ran')
+        this.#addNote(files.log.slice(directory.length + 1), 'was removed while the check ran')
         return null
       }
       if (fileErrorCodeOf(error) !== 'EIO') throw error
       const what = `the disk cannot read it: ${String(error)}`
-      this.#add({ path: files.log, offset: segment.baseOffset, what })
+      this.#addCorruption({ path: files.log, offset: segment.baseOffset, what })
       return null
     }
   }
@@ -157,7 +157,7 @@ class LogCheck {
   /** @returns null if the file is missing or corrupt. */
   async #readEpochs(): Promise<EpochHistory | null> {
     const { directory } = this.#log
-    const file = await readSmallFileOf(this.#context, { directory, name: 'leader-epochs' })
+    const file = await readStateFile(this.#context, { directory, name: 'leader-epochs' })
     const entries = file.status === 'ok' ? decodeEpochs(file.data) : null
     return entries === null ? null : new EpochHistory(entries)
   }
@@ -173,7 +173,7 @@ class LogCheck {
         // The file omits epochs below the log start offset, but they cannot be newer than its first entry.
         if (epoch === -1 && run.epoch <= (first?.epoch ?? run.epoch)) continue
         const what = `the batches of the offsets ${run.startOffset} to ${run.lastOffset} have the leader epoch ${run.epoch}, but leader-epochs says ${epoch} at offset ${offset}`
-        this.#add({ path: run.path, position: run.position, offset, what })
+        this.#addCorruption({ path: run.path, position: run.position, offset, what })
         break
       }
     }
@@ -189,11 +189,11 @@ class LogCheck {
     })
   }
 
-  #checkMarks(segments: number, endOffset: Offset): void {
+  #checkAgainstCheckpoints(segments: number, endOffset: Offset): void {
     const { directory, recoveryPoint, highWatermark } = this.#log
     if (segments === 0) {
       const what = `there is no segment, but all below offset ${recoveryPoint} had been flushed`
-      if (recoveryPoint > 0) this.#add({ path: directory, offset: 0, what })
+      if (recoveryPoint > 0) this.#addCorruption({ path: directory, offset: 0, what })
       return
     }
     if (highWatermark === null || highWatermark <= endOffset) return
@@ -208,7 +208,7 @@ class LogCheck {
     })
   }
 
-  #add(finding: {
+  #addCorruption(finding: {
     readonly path: string
     readonly position?: number
     readonly offset: Offset

@@ -3,12 +3,12 @@ import type { Cpu } from '../../base/cpu.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import { expandStored } from '../../record/batch-validation.ts'
+import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
 import type { ScannedBatch, ScanPoint } from '../segment/batch-scan.ts'
 import type { SegmentFiles } from '../segment/segment-files.ts'
-import { findRecordsBehindDamage } from '../segment/torn-tail.ts'
+import { findBatchAfterCorruption } from '../segment/torn-tail.ts'
 import { type FoundBatch, type FoundGarbage, walkBatches } from './batch-walk.ts'
 import type { FindingList } from './findings.ts'
 import { type IndexProblem, OffsetIndexCheck, TimeIndexCheck } from './index-check.ts'
@@ -16,7 +16,8 @@ import { type IndexProblem, OffsetIndexCheck, TimeIndexCheck } from './index-che
 export const RESTORE_ADVICE =
   'Stop the broker, keep a copy of the directory of this partition, remove it and start the broker again while another ' +
   'replica leads: it copies the log from there.'
-const INDEX = 'Nothing to do: reads check every entry that they follow. Without the file, it is made again.'
+const INDEX_ADVICE =
+  'Nothing to do: reads check every entry that they follow. Without the file, it is made again.'
 
 /** Consecutive batches of one leader epoch. */
 export interface EpochRun {
@@ -101,9 +102,9 @@ class SegmentCheck {
   readonly #runs: EpochRun[] = []
   #end: ScanPoint
   /** If set, index errors are not reported: entries that point into the corruption would be reported twice. */
-  #isBroken = false
+  #hasCorruption = false
   /** Whether invalid bytes precede this batch, so that the offset gap is already reported. */
-  #isBehindGarbage = false
+  #isAfterGarbage = false
 
   constructor(options: SegmentCheckOptions, input: SegmentInput) {
     this.#options = options
@@ -116,23 +117,23 @@ class SegmentCheck {
     const { handle, sizeBytes } = this.#input
     for await (const found of walkBatches({ handle, cpu, position: 0, endPosition: sizeBytes })) {
       signal.throwIfAborted()
-      const problem = this.#problemOf(found)
+      const problem = this.#validateBatch(found)
       if (problem !== null) {
-        this.#isBroken = true
-        if (await this.#isTornFrom(problem)) break
-        this.#reportDamage(found, problem)
+        this.#hasCorruption = true
+        if (await this.#detectTornTail(problem)) break
+        this.#reportCorruption(found, problem)
       } else if (found.kind === 'batch') this.#checkCompressed(found)
-      if (found.kind === 'batch') this.#take(found)
-      this.#isBehindGarbage = found.kind === 'garbage'
+      if (found.kind === 'batch') this.#addBatch(found)
+      this.#isAfterGarbage = found.kind === 'garbage'
     }
     this.#checkEnd()
     this.#reportIndexes()
     return { endOffset: this.#end.offset, leaderEpoch: this.#end.leaderEpoch, runs: this.#runs }
   }
 
-  #problemOf(found: FoundBatch | FoundGarbage): string | null {
+  #validateBatch(found: FoundBatch | FoundGarbage): string | null {
     if (found.kind === 'garbage') return found.reason
-    const offset = this.#isBehindGarbage ? found.baseOffset : this.#end.offset
+    const offset = this.#isAfterGarbage ? found.baseOffset : this.#end.offset
     const problem = continuityProblem(found, { ...this.#end, offset })
     if (problem !== null) return problem
     return found.isCrcRight ? null : 'its checksum is wrong'
@@ -140,7 +141,7 @@ class SegmentCheck {
 
   #checkCompressed({ bytes, at, sizeBytes, position, baseOffset, nextOffset }: FoundBatch): void {
     const { cpu, findings, files } = this.#options
-    const stored = expandStored(bytes.subarray(at, at + sizeBytes), cpu)
+    const stored = decompressStoredBatch(bytes.subarray(at, at + sizeBytes), cpu)
     if (!(stored instanceof VltavaError)) return
     findings.add({
       severity: 'damage',
@@ -152,7 +153,7 @@ class SegmentCheck {
     })
   }
 
-  #take(batch: FoundBatch): void {
+  #addBatch(batch: FoundBatch): void {
     const { files, onBatch } = this.#options
     const { baseOffset, nextOffset, leaderEpoch, position, sizeBytes } = batch
     const last = this.#runs.at(-1)
@@ -166,24 +167,24 @@ class SegmentCheck {
         lastOffset: nextOffset - 1,
       })
     }
-    this.#input.offsetIndex?.take(batch)
-    this.#input.timeIndex?.take(batch)
+    this.#input.offsetIndex?.addBatch(batch)
+    this.#input.timeIndex?.addBatch(batch)
     this.#end = { position: position + sizeBytes, offset: nextOffset, leaderEpoch }
     onBatch(batch)
   }
 
   /** Decides, as recovery does, whether the rest of the file is a torn tail, and if so reports it. */
-  async #isTornFrom(problem: string): Promise<boolean> {
+  async #detectTornTail(problem: string): Promise<boolean> {
     const { nextBaseOffset, recoveryPoint, findings, files, isInUse } = this.#options
     const { handle, sizeBytes } = this.#input
     const { position, offset } = this.#end
     if (nextBaseOffset !== null || offset < recoveryPoint) return false
-    const later = await findRecordsBehindDamage({
+    const later = await findBatchAfterCorruption({
       handle,
       sizeBytes,
-      segmentOffset: this.#options.baseOffset,
-      damage: this.#end,
-      soundness: this.#options,
+      segmentBaseOffset: this.#options.baseOffset,
+      corruption: this.#end,
+      validation: this.#options,
     })
     if (later !== null) return false
     const meaning = isInUse
@@ -200,15 +201,15 @@ class SegmentCheck {
     return true
   }
 
-  #reportDamage(found: FoundBatch | FoundGarbage, problem: string): void {
+  #reportCorruption(found: FoundBatch | FoundGarbage, problem: string): void {
     const { findings, files } = this.#options
     const { position } = found
-    const place =
+    const location =
       found.kind === 'batch'
         ? `the batch of the offsets ${found.baseOffset} to ${found.nextOffset - 1}`
         : `${found.endPosition - position} bytes are no batch`
     const offset = Math.min(this.#end.offset, found.kind === 'batch' ? found.baseOffset : this.#end.offset)
-    const what = `${place}: ${problem}`
+    const what = `${location}: ${problem}`
     findings.add({ severity: 'damage', path: files.log, position, offset, what, advice: RESTORE_ADVICE })
   }
 
@@ -234,24 +235,24 @@ class SegmentCheck {
     if (offsetIndex === null || timeIndex === null) {
       // The active segment has no index files before the first checkpoint.
       if (nextBaseOffset === null || sizeBytes === 0) return
-      if (offsetIndex === null) this.#addIndex(files.offsetIndex, null)
-      if (timeIndex === null) this.#addIndex(files.timeIndex, null)
+      if (offsetIndex === null) this.#addIndexFinding(files.offsetIndex, null)
+      if (timeIndex === null) this.#addIndexFinding(files.timeIndex, null)
     }
-    if (this.#isBroken) return
+    if (this.#hasCorruption) return
     const offsetProblem = offsetIndex?.finish() ?? null
-    if (offsetProblem !== null) this.#addIndex(files.offsetIndex, offsetProblem)
+    if (offsetProblem !== null) this.#addIndexFinding(files.offsetIndex, offsetProblem)
     const timeProblem = timeIndex?.finish(this.#end.offset) ?? null
-    if (timeProblem !== null) this.#addIndex(files.timeIndex, timeProblem)
+    if (timeProblem !== null) this.#addIndexFinding(files.timeIndex, timeProblem)
   }
 
-  #addIndex(path: string, problem: IndexProblem | null): void {
+  #addIndexFinding(path: string, problem: IndexProblem | null): void {
     this.#options.findings.add({
       severity: problem === null ? 'note' : 'warning',
       path,
       position: problem?.position ?? null,
       offset: null,
       what: problem === null ? 'is missing; it is made again' : `an entry is wrong: ${problem.what}`,
-      advice: problem === null ? null : INDEX,
+      advice: problem === null ? null : INDEX_ADVICE,
     })
   }
 }

@@ -9,9 +9,9 @@ import { AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { joinPath } from '../files/file-system.ts'
 import { COMPACTION_VERSION, decodeCompaction } from '../upkeep/compaction-state.ts'
-import { decodeDamage } from '../upkeep/damaged-ranges.ts'
+import { decodeCorruptRanges } from '../upkeep/damaged-ranges.ts'
 
-interface SmallFileKind {
+interface StateFileKind {
   readonly format: string
   readonly version: number
   /** Advice for the operator if this file is corrupt. */
@@ -28,7 +28,7 @@ const BROKER_EPOCH = {
   isValid: (data: unknown) => isObject(data) && isCount(data['brokerEpoch']),
 } as const
 
-const SMALL_FILES: ReadonlyMap<string, SmallFileKind> = new Map<string, SmallFileKind>([
+const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFileKind>([
   [
     'meta.json',
     {
@@ -93,7 +93,7 @@ const SMALL_FILES: ReadonlyMap<string, SmallFileKind> = new Map<string, SmallFil
       version: 1,
       isVital: false,
       whenDamaged: 'Reads and the scrub find the damage again; nothing to do.',
-      isValid: (data) => decodeDamage(data) !== null,
+      isValid: (data) => decodeCorruptRanges(data) !== null,
     },
   ],
   [
@@ -152,17 +152,17 @@ export type SmallFile =
       readonly whenDamaged: string
     }
 
-export function isSmallFile(name: string): boolean {
-  return SMALL_FILES.has(name)
+export function isStateFile(name: string): boolean {
+  return STATE_FILES.has(name)
 }
 
 /** Reads a state file, and validates its checksum and schema. */
-export async function readSmallFileOf(
+export async function readStateFile(
   { fileSystem, cpu }: { readonly fileSystem: FileSystem; readonly cpu: Cpu },
-  place: { readonly directory: string; readonly name: string; readonly as?: string },
+  location: { readonly directory: string; readonly name: string; readonly as?: string },
 ): Promise<SmallFile> {
-  const { directory, name, as = name } = place
-  const kind = SMALL_FILES.get(as)!
+  const { directory, name, as = name } = location
+  const kind = STATE_FILES.get(as)!
   const { format, version, isVital, whenDamaged } = kind
   const path = joinPath(directory, name)
   const content = await new AtomicFile({ fileSystem, cpu, path, format, version }).read()
@@ -174,7 +174,7 @@ export async function readSmallFileOf(
 }
 
 /** The offsets in a checkpoint file by partition key; empty if the file is absent or corrupt. */
-export function offsetsOf(file: SmallFile): ReadonlyMap<string, Offset> {
+export function checkpointOffsets(file: SmallFile): ReadonlyMap<string, Offset> {
   return new Map(file.status === 'ok' && isOffsets(file.data) ? file.data : [])
 }
 

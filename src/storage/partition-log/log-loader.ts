@@ -1,6 +1,5 @@
 // Loads a log from its directory (Kafka: LogLoader): finishes operations that a crash interrupted, recovers the active segment,
 // and reconciles the state files with the segments.
-
 import type { Log } from '../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -16,8 +15,8 @@ import { findLogFiles } from '../segment/segment-files.ts'
 import { type RecoveredSegment } from '../segment/segment-recovery.ts'
 import { recoverSwaps } from '../segment/segment-swap.ts'
 import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../upkeep/compaction-state.ts'
-import { DamageFile, type StoredDamage } from '../upkeep/damaged-ranges.ts'
-import { type FoundDamage, findDamage, rangeOf } from '../upkeep/log-health.ts'
+import { CorruptRangesFile, type StoredCorruption } from '../upkeep/damaged-ranges.ts'
+import { findCorruption, type LoadedCorruption, toCorruptRange } from '../upkeep/log-health.ts'
 import { type LogEnvironment, PartitionLog, type PartitionLogOptions } from './partition-log.ts'
 import { replayState } from './state-replay.ts'
 
@@ -27,11 +26,11 @@ export interface OpenLogOptions extends PartitionLogOptions {
   /** All records below this offset were flushed; 0 if unknown. */
   readonly recoveryPoint: Offset
   /** Whether to open a corrupt log, to be repaired from another replica. False for the metadata log, which has no repair. */
-  readonly toleratesDamage: boolean
+  readonly toleratesCorruption: boolean
   /** Whether to track idempotent producers. Default true; false for the metadata log. */
   readonly hasProducers?: boolean
   /** Whether the log was closed cleanly, so that it ends at the recovery point. */
-  readonly endIsKnown: boolean
+  readonly wasClosedCleanly: boolean
 }
 
 const EPOCHS_VERSION = 1
@@ -50,7 +49,7 @@ class LogLoader {
   readonly #options: OpenLogOptions
   readonly #log: Log
   readonly #epochsFile: AtomicFile
-  readonly #damageFile: DamageFile
+  readonly #corruptRangesFile: CorruptRangesFile
 
   constructor(environment: LogEnvironment, options: OpenLogOptions) {
     const { fileSystem, cpu } = environment
@@ -59,16 +58,16 @@ class LogLoader {
     this.#options = options
     this.#log = environment.log.child({ topicId, partition })
     this.#epochsFile = this.#atomicFile('leader-epochs', EPOCHS_VERSION)
-    this.#damageFile = new DamageFile({ fileSystem, cpu, log: this.#log, directory: path })
+    this.#corruptRangesFile = new CorruptRangesFile({ fileSystem, cpu, log: this.#log, directory: path })
   }
 
   async load(): Promise<PartitionLog> {
     const names = await this.#fileNames()
-    const marks = await this.#readCompaction(names)
-    const segments = this.#findSegments(names)
-    const log = await this.#recover(segments, marks, names)
+    const compactionState = await this.#readCompaction(names)
+    const localLog = this.#createLocalLog(names)
+    const log = await this.#recover(localLog, compactionState, names)
     try {
-      await replayState(log.producers.manager, log, segments)
+      await replayState(log.producers.manager, log, localLog)
       return log
     } catch (error) {
       await log.close({ flush: false })
@@ -77,93 +76,93 @@ class LogLoader {
   }
 
   async #recover(
-    segments: LocalLog,
-    marks: CompactionState,
+    localLog: LocalLog,
+    compactionState: CompactionState,
     names: readonly string[],
   ): Promise<PartitionLog> {
-    await segments.open()
+    await localLog.open()
     try {
       const storedEpochs = await this.#readEpochs()
-      const known = await this.#damageFile.read()
-      let { tailDropped } = known
-      const recovered = await segments.recover({
+      const storedCorruption = await this.#corruptRangesFile.read()
+      let { tailDropped } = storedCorruption
+      const recovered = await localLog.recover({
         recoveryPoint: this.#options.recoveryPoint,
         epochs: storedEpochs === null ? null : new EpochHistory(storedEpochs),
         cpu: this.#environment.cpu,
-        toleratesDamage: this.#options.toleratesDamage,
-        beforeCut: async () => {
-          if (!this.#reportsCuts) return
+        toleratesCorruption: this.#options.toleratesCorruption,
+        beforeTruncate: async () => {
+          if (!this.#reportsDroppedTail) return
           tailDropped = true
           // Persist this first, because the truncation leaves no trace.
-          await this.#damageFile.write({ ...known, tailDropped })
+          await this.#corruptRangesFile.write({ ...storedCorruption, tailDropped })
         },
       })
-      this.#report(recovered)
-      const startOffset = Math.max(segments.first.baseOffset, this.#options.logStart.offset)
+      this.#logDroppedTail(recovered)
+      const startOffset = Math.max(localLog.first.baseOffset, this.#options.logStart.offset)
       if (startOffset > recovered.endOffset) {
         // The remaining records are all deleted ones; those above the log start were never flushed.
         this.#log.warn('log-lost-above-start', { startOffset, logEndOffset: recovered.endOffset })
-        await segments.restartAt(startOffset)
+        await localLog.restartAt(startOffset)
       }
-      const epochs = await this.#settleEpochs(segments, storedEpochs, startOffset)
-      await marks.settle(recovered.endOffset)
-      const damage = await this.#settleDamage(segments, {
+      const epochs = await this.#reconcileEpochs(localLog, storedEpochs, startOffset)
+      await compactionState.rewriteIfCorrupt(recovered.endOffset)
+      const corruption = await this.#loadCorruption(localLog, {
         epochs,
         recovered,
         startOffset,
-        known: { ...known, tailDropped },
+        storedCorruption: { ...storedCorruption, tailDropped },
       })
-      if (recovered.isEndLost) await segments.rollCorrupt()
+      if (recovered.isEndLost) await localLog.rollCorrupt()
       const { droppedTail } = recovered
       const { hasProducers = true } = this.#options
       const producers = new LogProducers(this.#environment.producerBudget, {
-        segments,
+        segments: localLog,
         epochs: epochs.view,
         clock: this.#environment.clock,
         file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
         hasFile: names.includes(PRODUCER_STATE_FILE),
       })
-      const loaded = { segments, epochs, producers, marks, startOffset, damage, droppedTail }
+      const loaded = { localLog, epochs, producers, compactionState, startOffset, corruption, droppedTail }
       return new PartitionLog(this.#environment, this.#options, loaded)
     } catch (error) {
-      await segments.close()
+      await localLog.close()
       throw error
     }
   }
 
   /** Not after a clean shutdown, which loses nothing, nor for the metadata log, which has no ISR. */
-  get #reportsCuts(): boolean {
-    return this.#options.toleratesDamage && !this.#options.endIsKnown
+  get #reportsDroppedTail(): boolean {
+    return this.#options.toleratesCorruption && !this.#options.wasClosedCleanly
   }
 
   /** Collects the corruption found by recovery, and re-verifies the segments that were corrupt before. */
-  async #settleDamage(
-    segments: LocalLog,
+  async #loadCorruption(
+    localLog: LocalLog,
     opened: {
       readonly epochs: LeaderEpochsFile
       readonly recovered: RecoveredSegment
       readonly startOffset: Offset
-      readonly known: StoredDamage
+      readonly storedCorruption: StoredCorruption
     },
-  ): Promise<FoundDamage> {
-    const { epochs, recovered, startOffset, known } = opened
-    const { tailDropped } = known
+  ): Promise<LoadedCorruption> {
+    const { epochs, recovered, startOffset, storedCorruption } = opened
+    const { tailDropped } = storedCorruption
     const { cpu } = this.#environment
-    const { active } = segments
-    const found = recovered.damages.map((damage) => rangeOf(active, damage))
-    const endLost = known.endLost || (recovered.isEndLost && !this.#options.endIsKnown)
-    for (const segment of segments.all) {
-      const isKnown = known.ranges.some(([offset]) => segments.floor(offset) === segment)
-      if (!isKnown || (segment === active && found.length > 0)) continue
-      found.push(...(await findDamage(segment, { cpu, epochs: epochs.view })))
+    const { active } = localLog
+    const found = recovered.corruptions.map((corruption) => toCorruptRange(active, corruption))
+    const endLost = storedCorruption.endLost || (recovered.isEndLost && !this.#options.wasClosedCleanly)
+    for (const segment of localLog.all) {
+      const wasCorrupt = storedCorruption.ranges.some(([offset]) => localLog.floor(offset) === segment)
+      if (!wasCorrupt || (segment === active && found.length > 0)) continue
+      found.push(...(await findCorruption(segment, { cpu, epochs: epochs.view })))
     }
     // Keep ranges below the log start offset if they are in its segment: reads must still skip them.
-    const firstBase = segments.floor(startOffset)?.baseOffset ?? startOffset
+    const firstBase = localLog.floor(startOffset)?.baseOffset ?? startOffset
     const ranges = found.filter(({ endOffset }) => endOffset > firstBase)
     ranges.sort((a, b) => a.offset - b.offset)
-    const stored = ranges.map((one) => [one.offset, one.endOffset] as const)
-    await this.#damageFile.write({ ranges: stored, endLost, tailDropped })
-    return { file: this.#damageFile, ranges, endLost, tailDropped }
+    const stored = ranges.map((range) => [range.offset, range.endOffset] as const)
+    await this.#corruptRangesFile.write({ ranges: stored, endLost, tailDropped })
+    return { file: this.#corruptRangesFile, ranges, endLost, tailDropped }
   }
 
   #atomicFile(format: string, version: number): AtomicFile {
@@ -190,7 +189,7 @@ class LogLoader {
       : CompactionState.none(file)
   }
 
-  #findSegments(names: readonly string[]): LocalLog {
+  #createLocalLog(names: readonly string[]): LocalLog {
     const { fileSystem, cache, cpu, failure, removals } = this.#environment
     const { path, recoveryPoint, logStart, settings } = this.#options
     const { baseOffsets, leftovers } = findLogFiles(names, { path, startOffset: logStart.offset })
@@ -210,9 +209,9 @@ class LogLoader {
       indexIntervalBytes,
     }
     // Without segments the log is new, or a crash interrupted a full truncation.
-    const segments = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)
-    segments.removeFilesLater(leftovers, 0)
-    return segments
+    const localLog = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)
+    localLog.removeFilesLater(leftovers, 0)
+    return localLog
   }
 
   /** @returns null if the file is absent or corrupt; the epochs can be rebuilt from the batches. */
@@ -236,7 +235,7 @@ class LogLoader {
     }
   }
 
-  #report({ droppedTail }: RecoveredSegment): void {
+  #logDroppedTail({ droppedTail }: RecoveredSegment): void {
     if (droppedTail === null) return
     const { offset, bytes, reason } = droppedTail
     this.#log.info('log-tail-truncated', {
@@ -248,15 +247,15 @@ class LogLoader {
   }
 
   /** Rebuilds the epochs if their file is lost, and drops those outside the log. */
-  async #settleEpochs(
-    segments: LocalLog,
+  async #reconcileEpochs(
+    localLog: LocalLog,
     stored: EpochEntry[] | null,
     startOffset: Offset,
   ): Promise<LeaderEpochsFile> {
-    const entries = stored ?? (await this.#epochsOfBatches(segments))
+    const entries = stored ?? (await this.#rebuildEpochs(localLog))
     const history = new EpochHistory(entries)
     history.truncateFromStart(startOffset)
-    history.truncateFromEnd(segments.active.endOffset)
+    history.truncateFromEnd(localLog.active.endOffset)
     const isLost = stored === null && history.entries.length > 0
     if (isLost || !sameEntries(history.entries, entries)) {
       await this.#epochsFile.write(encodeEpochs(history.entries))
@@ -265,12 +264,12 @@ class LogLoader {
   }
 
   /** Rebuilds the leader epochs from the headers of all batches. */
-  async #epochsOfBatches(segments: LocalLog): Promise<EpochEntry[]> {
+  async #rebuildEpochs(localLog: LocalLog): Promise<EpochEntry[]> {
     const entries: EpochEntry[] = []
-    for (const segment of segments.all) {
+    for (const segment of localLog.all) {
       if (segment.endOffset === segment.baseOffset) continue
       await segment.use(async (open) => {
-        const { end, damage } = await scanBatches({
+        const { end, corruption } = await scanBatches({
           handle: open.handle,
           start: { position: 0, offset: segment.baseOffset, leaderEpoch: entries.at(-1)?.epoch ?? -1 },
           endPosition: open.sizeBytes,
@@ -281,7 +280,7 @@ class LogLoader {
             return undefined
           },
         })
-        if (damage !== null) throw new CorruptLogError(open.path, end, damage)
+        if (corruption !== null) throw new CorruptLogError(open.path, end, corruption)
       })
     }
     if (entries.length > 0) this.#log.info('leader-epochs-rebuilt', { epochs: entries.length })

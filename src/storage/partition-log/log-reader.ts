@@ -1,12 +1,11 @@
 // Reads one log, from the tail cache or else from the segments. Segment reads stop before corrupt ranges, and are retried if a
 // truncation, deletion or compaction changed the files meanwhile.
-
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
 import { storageError } from '../files/storage-failure.ts'
-import type { HotTail, ReadRange } from '../segment/hot-tail.ts'
+import type { ReadRange, TailCache } from '../segment/hot-tail.ts'
 import type { LogSegments } from '../segment/log-segment.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
 import { readFromSegment } from '../segment/segment-reader.ts'
@@ -20,7 +19,7 @@ interface LogReaderOptions {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
   readonly segments: LogSegments
-  readonly tail: HotTail
+  readonly tailCache: TailCache
   readonly writer: LogWriter
   readonly trim: LogTrim
   readonly health: LogHealth
@@ -35,14 +34,14 @@ export class LogReader {
 
   /** @param range must not be empty. */
   read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]> {
-    return this.#options.tail.read(range) ?? this.#readFiles(range)
+    return this.#options.tailCache.read(range) ?? this.#readFiles(range)
   }
 
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
     const { segments, trim, health } = this.#options
-    return this.#retrying(search.endOffset, (endOffset) =>
-      findTimestamp(segments, { ...search, endOffset, startOffset: trim.readableFrom }, (damaged) =>
-        health.check(damaged),
+    return this.#retryOnChange(search.endOffset, (endOffset) =>
+      findTimestamp(segments, { ...search, endOffset, startOffset: trim.readableFrom }, (segment) =>
+        health.check(segment),
       ),
     )
   }
@@ -57,7 +56,7 @@ export class LogReader {
   }
 
   #readFiles(range: ReadRange): Promise<Uint8Array[]> {
-    return this.#retrying(range.endOffset, (endOffset) => {
+    return this.#retryOnChange(range.endOffset, (endOffset) => {
       this.checkOffset(range.offset)
       return range.offset >= endOffset ? Promise.resolve([]) : this.#readSegment({ ...range, endOffset })
     })
@@ -70,24 +69,24 @@ export class LogReader {
       const segment = segments.floor(range.offset)
       if (segment === undefined) throw new VltavaError('OFFSET_OUT_OF_RANGE')
       const segmentEndOffset = segments.next(segment)?.baseOffset ?? Number.POSITIVE_INFINITY
-      const soundEndOffset = health.soundEndOffset(range.offset)
+      const nextCorruptOffset = health.nextCorruptOffset(range.offset)
       try {
         return await readFromSegment(segment, {
-          range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, soundEndOffset) },
+          range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, nextCorruptOffset) },
           segmentEndOffset,
-          soundness: health.soundness,
-          resume: health.resumeBefore(segment, range.offset),
+          validation: health.validation,
+          resume: health.resumePoint(segment, range.offset),
         })
       } catch (error) {
-        const isDamage = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'
-        if (!isDamage || attempt === READ_ATTEMPTS_MAX) throw error
+        const isCorruption = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'
+        if (!isCorruption || attempt === READ_ATTEMPTS_MAX) throw error
         await health.check(segment)
       }
     }
   }
 
   /** Repeats a read until no segment changed while it ran. */
-  async #retrying<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
+  async #retryOnChange<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
     const { segments, writer } = this.#options
     for (;;) {
       const { generation } = segments

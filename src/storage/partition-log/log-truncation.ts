@@ -6,7 +6,6 @@
 //   3. Truncate the segment that holds the new log end offset.
 //   4. Truncate the leader epochs; recovery drops epochs beyond the log end offset.
 //   5. If the log was emptied, remove its compaction state.
-
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { DerivedStateManager } from '../append/derived-state.ts'
@@ -15,7 +14,7 @@ import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import type { HotTail } from '../segment/hot-tail.ts'
+import type { TailCache } from '../segment/hot-tail.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { SegmentView } from '../segment/log-segment.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
@@ -24,10 +23,10 @@ import type { LogHealth } from '../upkeep/log-health.ts'
 import type { LogTrim } from '../upkeep/log-trim.ts'
 
 interface LogTruncationOptions {
-  readonly segments: LocalLog
+  readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
-  readonly marks: CompactionState
-  readonly tail: HotTail
+  readonly compactionState: CompactionState
+  readonly tailCache: TailCache
   readonly derived: DerivedStateManager
   readonly writer: LogWriter
   readonly flusher: Flusher
@@ -58,14 +57,14 @@ export class LogTruncation {
    */
   truncateTo(offset: Offset): Promise<void> {
     return this.#run(async () => {
-      const { epochs, marks, trim, writer } = this.#options
+      const { epochs, compactionState, trim, writer } = this.#options
       if (offset < writer.endOffset) {
-        const cut = offset < marks.compactedBelow ? null : await this.#findCut(offset)
-        if (cut === null || cut.offset < trim.startOffset) {
-          await this.#empty(trim.startOffset)
+        const boundary = offset < compactionState.compactedBelow ? null : await this.#findBoundary(offset)
+        if (boundary === null || boundary.offset < trim.startOffset) {
+          await this.#emptyLog(trim.startOffset)
           return
         }
-        await this.#cutAt(cut, offset)
+        await this.#truncateAt(boundary, offset)
       }
       await epochs.truncateFromEnd(Math.min(offset, writer.endOffset))
       writer.epochsChanged()
@@ -79,8 +78,8 @@ export class LogTruncation {
   truncateFully(offset: Offset, { keepsStart }: { readonly keepsStart: boolean }): Promise<void> {
     return this.#run(async () => {
       const { trim } = this.#options
-      if (keepsStart) await trim.keepStart()
-      await this.#empty(offset, keepsStart)
+      if (keepsStart) await trim.checkpointStart()
+      await this.#emptyLog(offset, keepsStart)
     })
   }
 
@@ -92,13 +91,13 @@ export class LogTruncation {
     this.#isRunning = true
     try {
       await writer.run(async () => {
-        await flusher.hold()
+        await flusher.pause()
         try {
           await truncate()
         } catch (error) {
           throw storageError(error)
         } finally {
-          flusher.release()
+          flusher.resume()
         }
       })
     } finally {
@@ -106,27 +105,28 @@ export class LogTruncation {
     }
   }
 
-  /** @param cut the start of the batch that contains the requested `offset`. */
-  async #cutAt(cut: OffsetPosition, offset: Offset): Promise<void> {
-    const { segments, derived, health, flusher } = this.#options
-    const kept = segments.floor(offset)!
-    await this.#lowerRecoveryPoint(cut.offset)
-    health.truncateTo(cut.offset)
-    this.#lowerEnd(cut.offset)
-    derived.truncateTo(cut.offset)
-    await segments.truncateTo(kept, cut)
-    flusher.reset(cut.offset)
+  /** @param boundary the start of the batch that contains the requested `offset`. */
+  async #truncateAt(boundary: OffsetPosition, offset: Offset): Promise<void> {
+    const { localLog, derived, health, flusher } = this.#options
+    const lastKept = localLog.floor(offset)!
+    await this.#lowerRecoveryPoint(boundary.offset)
+    health.truncateTo(boundary.offset)
+    this.#lowerEndOffset(boundary.offset)
+    derived.truncateTo(boundary.offset)
+    await localLog.truncateTo(lastKept, boundary)
+    flusher.reset(boundary.offset)
   }
 
   /** Replaces all segments by an empty one. */
-  async #empty(endOffset: Offset, keepsStart = false): Promise<void> {
-    const { segments, epochs, derived, marks, tail, writer, flusher, trim, health, failure } = this.#options
+  async #emptyLog(endOffset: Offset, keepsStart = false): Promise<void> {
+    const { localLog, epochs, derived, compactionState, tailCache, writer, flusher, trim, health, failure } =
+      this.#options
     await this.#lowerRecoveryPoint(0)
     health.truncateTo(0)
-    this.#lowerEnd(endOffset)
-    tail.truncate(0)
+    this.#lowerEndOffset(endOffset)
+    tailCache.truncate(0)
     flusher.lower(0)
-    await segments.truncateFully(endOffset, async () => {
+    await localLog.truncateFully(endOffset, async () => {
       await derived.truncateFully(endOffset)
       if (!keepsStart) await trim.restartAt(endOffset)
     })
@@ -139,7 +139,7 @@ export class LogTruncation {
     }
     flusher.reset(endOffset)
     writer.epochsChanged()
-    await marks.reset()
+    await compactionState.reset()
   }
 
   /** If this fails, such as on a full disk, the log is unchanged and the truncation can be retried. */
@@ -156,26 +156,26 @@ export class LogTruncation {
     }
   }
 
-  #lowerEnd(endOffset: Offset): void {
-    const { writer, flusher, tail } = this.#options
-    writer.rebase(endOffset)
+  #lowerEndOffset(endOffset: Offset): void {
+    const { writer, flusher, tailCache } = this.#options
+    writer.resetEndOffset(endOffset)
     flusher.lower(endOffset)
-    tail.truncate(endOffset)
+    tailCache.truncate(endOffset)
   }
 
   /** Finds the start of the batch that contains the offset. A corrupt range counts as one batch. */
-  async #findCut(offset: Offset): Promise<OffsetPosition> {
-    const { segments, health } = this.#options
-    const segment = segments.floor(offset)
+  async #findBoundary(offset: Offset): Promise<OffsetPosition> {
+    const { localLog, health } = this.#options
+    const segment = localLog.floor(offset)
     assert(segment !== undefined, `offset ${offset} is below the start of the log`)
     for (let isChecked = false; ; isChecked = true) {
-      const damaged = health.damagedRanges.find((range) => range.offset <= offset && offset < range.endOffset)
-      if (damaged !== undefined && damaged.segmentBase === segment.baseOffset) return damaged
-      const resume = health.resumeBefore(segment, offset)
+      const corrupt = health.damagedRanges.find((range) => range.offset <= offset && offset < range.endOffset)
+      if (corrupt !== undefined && corrupt.segmentBaseOffset === segment.baseOffset) return corrupt
+      const resume = health.resumePoint(segment, offset)
       try {
-        const cut = await segment.use((open) => findBatchStart(open, offset, resume))
+        const boundary = await segment.use((open) => findBatchStart(open, offset, resume))
         // Leaders truncate at batch boundaries, so a batch that spans the offset probably has a corrupt header: verify once.
-        if (cut.offset === offset || isChecked) return cut
+        if (boundary.offset === offset || isChecked) return boundary
       } catch (error) {
         if (isChecked || !(error instanceof CorruptLogError)) throw error
       }
@@ -190,7 +190,7 @@ async function findBatchStart(
   offset: Offset,
   resume: OffsetPosition | null,
 ): Promise<OffsetPosition> {
-  const walk = (start: OffsetPosition) =>
+  const scan = (start: OffsetPosition) =>
     scanBatches({
       handle: open.handle,
       start: { ...start, leaderEpoch: -1 },
@@ -200,12 +200,12 @@ async function findBatchStart(
     })
   const floor = open.offsetIndex.floor(offset)
   const start = resume !== null && resume.offset > floor.offset ? resume : floor
-  let { end, damage } = await walk(start)
-  if (damage !== null && end.position === start.position && start === floor) {
+  let { end, corruption } = await scan(start)
+  if (corruption !== null && end.position === start.position && start === floor) {
     // The index entry does not point at a batch; scan again without the index.
     await open.dropOffsetIndex()
-    ;({ end, damage } = await walk(resume ?? { position: 0, offset: open.baseOffset }))
+    ;({ end, corruption } = await scan(resume ?? { position: 0, offset: open.baseOffset }))
   }
-  if (damage === null) return end
-  throw new CorruptLogError(open.path, end, damage)
+  if (corruption === null) return end
+  throw new CorruptLogError(open.path, end, corruption)
 }

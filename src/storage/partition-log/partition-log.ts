@@ -7,17 +7,16 @@
 //   - reads: LogReader
 //   - deletions: LogTrim at the start of the log, LogTruncation at its end
 //   - maintenance: LogCompaction, RetainedSegments, LogHealth, LogRepair
-
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
-import type { PlacedBatch } from '../../log/producer-table.ts'
+import type { BatchMetadata } from '../../log/producer-table.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Append, Appended, LeaderAppended } from '../append/append-queue.ts'
-import { checkContinues, stampBatches } from '../append/batch-checks.ts'
+import { checkContiguous, stampBatches } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
@@ -25,9 +24,9 @@ import type { LogObserver, LogSettings } from '../append/log-settings.ts'
 import { LogWriter } from '../append/log-writer.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
 import type { DelayedRemovals } from '../files/delayed-removals.ts'
-import { ALL_ROOM, type RecordRoom } from '../files/disk-room.ts'
+import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-room.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
-import { HotTail, type ReadRange, type TailBudget } from '../segment/hot-tail.ts'
+import { type ReadRange, TailCache, type TailCacheBudget } from '../segment/hot-tail.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { PooledFileSystem } from '../segment/pooled-files.ts'
@@ -35,7 +34,7 @@ import type { SegmentCache } from '../segment/segment-cache.ts'
 import type { DroppedTail } from '../segment/segment-recovery.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
 import { LogCompaction } from '../upkeep/log-compaction.ts'
-import { type FoundDamage, LogHealth } from '../upkeep/log-health.ts'
+import { type LoadedCorruption, LogHealth } from '../upkeep/log-health.ts'
 import { LogRepair } from '../upkeep/log-repair.ts'
 import { type LogStartCheckpoint, LogTrim } from '../upkeep/log-trim.ts'
 import { RetainedSegments } from '../upkeep/retained-segments.ts'
@@ -51,7 +50,7 @@ export interface LogEnvironment {
   readonly log: Log
   readonly failure: StorageFailure
   readonly cache: SegmentCache
-  readonly budget: TailBudget
+  readonly tailCacheBudget: TailCacheBudget
   readonly producerBudget: ProducerBudget
   readonly removals: DelayedRemovals
 }
@@ -65,17 +64,17 @@ export interface PartitionLogOptions {
   readonly logStart: LogStartCheckpoint
   readonly observer?: LogObserver
   /** Default: no disk space limit. */
-  readonly room?: RecordRoom
+  readonly diskSpace?: DiskSpaceLimit
 }
 
 /** The state recovered by the LogLoader. */
 interface LoadedLog {
-  readonly segments: LocalLog
+  readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly producers: LogProducers
-  readonly marks: CompactionState
+  readonly compactionState: CompactionState
   readonly startOffset: Offset
-  readonly damage: FoundDamage
+  readonly corruption: LoadedCorruption
   readonly droppedTail: DroppedTail | null
 }
 
@@ -89,7 +88,7 @@ export class PartitionLog {
   readonly retained: RetainedSegments
   readonly health: LogHealth
   readonly repair: LogRepair
-  readonly #segments: LocalLog
+  readonly #localLog: LocalLog
   readonly #epochs: LeaderEpochsFile
   readonly #failure: StorageFailure
   readonly #observer: LogObserver
@@ -103,59 +102,66 @@ export class PartitionLog {
 
   /** Use `openLog` instead. The option objects below avoid spreads, which would give each its own V8 hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
-    const { failure, clock, budget } = environment
-    const { topicId, partition, settings, lowerRecoveryPoint, observer = {}, room = ALL_ROOM } = options
-    const { segments, epochs, producers, marks, startOffset, droppedTail } = loaded
+    const { failure, clock, tailCacheBudget } = environment
+    const {
+      topicId,
+      partition,
+      settings,
+      lowerRecoveryPoint,
+      observer = {},
+      diskSpace = NO_SPACE_LIMIT,
+    } = options
+    const { localLog, epochs, producers, compactionState, startOffset, droppedTail } = loaded
     const derived = producers.manager
-    const tail = new HotTail(budget)
-    const flusher = new Flusher({ segments, failure, clock, observer })
+    const tailCache = new TailCache(tailCacheBudget)
+    const flusher = new Flusher({ localLog, failure, clock, observer })
     const writer = new LogWriter({
-      segments,
+      localLog,
       epochs,
       derived,
-      tail,
+      tailCache,
       flusher,
       failure,
       settings,
       clock,
-      room,
+      diskSpace,
       observer,
       onQueueFailed: () => producers.state.dropQueued(),
     })
     const checkpoint = options.logStart
-    const trim = new LogTrim({ segments, epochs, derived, writer, checkpoint, startOffset })
-    const health = new LogHealth({ segments, epochs, trim, observer, found: loaded.damage })
+    const trim = new LogTrim({ localLog, epochs, derived, writer, checkpoint, startOffset })
+    const health = new LogHealth({ segments: localLog, epochs, trim, observer, found: loaded.corruption })
     this.topicId = topicId
     this.partition = partition
     this.droppedTail = droppedTail
     this.producers = producers
     this.compaction = new LogCompaction({
-      segments,
+      localLog,
       epochs,
       derived: producers,
-      marks,
-      tail,
+      compactionState,
+      tailCache,
       writer,
       health,
       failure,
     })
-    this.retained = new RetainedSegments(segments, clock)
+    this.retained = new RetainedSegments(localLog, clock)
     this.health = health
-    this.repair = new LogRepair({ segments, derived, marks, writer, health })
-    this.#segments = segments
+    this.repair = new LogRepair({ localLog, derived, compactionState, writer, health })
+    this.#localLog = localLog
     this.#epochs = epochs
     this.#failure = failure
     this.#observer = observer
     this.#flusher = flusher
     this.#writer = writer
-    this.#reader = new LogReader({ topicId, partition, segments, tail, writer, trim, health })
+    this.#reader = new LogReader({ topicId, partition, segments: localLog, tailCache, writer, trim, health })
     this.#trim = trim
     this.#truncation = new LogTruncation({
-      segments,
+      localLog,
       epochs,
       derived,
-      marks,
-      tail,
+      compactionState,
+      tailCache,
       writer,
       flusher,
       trim,
@@ -181,11 +187,11 @@ export class PartitionLog {
 
   /** The first offset in the local segments, never below `logStartOffset`. */
   get localLogStartOffset(): Offset {
-    return Math.max(this.logStartOffset, this.#segments.first.baseOffset)
+    return Math.max(this.logStartOffset, this.#localLog.first.baseOffset)
   }
 
   get segmentCount(): number {
-    return this.#segments.all.length
+    return this.#localLog.all.length
   }
 
   get settings(): LogSettings {
@@ -209,7 +215,7 @@ export class PartitionLog {
 
   /** Delays the next write until pending socket reads are handled, so that their appends share it. */
   gatherAppends(): void {
-    this.#writer.gather()
+    this.#writer.coalesceAppends()
   }
 
   /**
@@ -223,7 +229,7 @@ export class PartitionLog {
    */
   appendAsLeader(batches: Uint8Array, leaderEpoch: LeaderEpoch, isPipelined = false): LeaderAppended {
     const original = this.producers.state.check(batches, isPipelined)
-    if (original !== null) return this.#duplicateOf(original)
+    if (original !== null) return this.#duplicateResult(original)
     this.#checkAppend(batches)
     const { assignedEndOffset, assignedEpoch } = this.#writer
     assert(
@@ -252,7 +258,7 @@ export class PartitionLog {
   appendAsFollower(batches: Uint8Array): Appended {
     this.#checkAppend(batches)
     const { assignedEndOffset, assignedEpoch } = this.#writer
-    return this.#append(checkContinues(batches, { offset: assignedEndOffset, leaderEpoch: assignedEpoch }))
+    return this.#append(checkContiguous(batches, { offset: assignedEndOffset, leaderEpoch: assignedEpoch }))
   }
 
   /**
@@ -321,12 +327,12 @@ export class PartitionLog {
    * @param offset the caller must keep it at or below the high watermark.
    */
   trimTo(offset: Offset): Promise<void> {
-    return this.#exclusively(() => this.#moveStart(offset))
+    return this.#exclusively(() => this.#advanceLogStart(offset))
   }
 
   /** Like `trimTo`, but deletes whole segments only, so the log may start below `offset`. */
   trimSegmentsTo(offset: Offset): Promise<void> {
-    return this.#exclusively(() => this.#moveStart(this.#segments.floor(offset)?.baseOffset ?? 0))
+    return this.#exclusively(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
   }
 
   /** Rolls the active segment when it is older than `segment.ms`. */
@@ -343,7 +349,7 @@ export class PartitionLog {
   writeIndexes(): Promise<void> {
     return this.#writer.run(async () => {
       // A checkpoint may call this while the log is closing, when no segment is open for writing.
-      if (!this.#isClosed) await this.#segments.writeIndexes()
+      if (!this.#isClosed) await this.#localLog.writeIndexes()
     })
   }
 
@@ -360,19 +366,19 @@ export class PartitionLog {
       try {
         if (options.flush) {
           await this.#flusher.flush()
-          await this.#segments.writeIndexes()
+          await this.#localLog.writeIndexes()
         }
       } finally {
-        await this.#flusher.hold()
+        await this.#flusher.pause()
         this.#unsubscribe()
         await this.producers.close({ save: options.flush })
         await this.health.close()
-        await this.#segments.close()
+        await this.#localLog.close()
       }
     })
   }
 
-  #duplicateOf({ baseOffset, count, leaderEpoch }: PlacedBatch): LeaderAppended {
+  #duplicateResult({ baseOffset, count, leaderEpoch }: BatchMetadata): LeaderAppended {
     const endOffset = baseOffset + count
     return {
       baseOffset,
@@ -397,14 +403,14 @@ export class PartitionLog {
     return { baseOffset, endOffset, written: this.#writer.append(append) }
   }
 
-  async #moveStart(offset: Offset): Promise<void> {
+  async #advanceLogStart(offset: Offset): Promise<void> {
     const before = this.#trim.startOffset
     try {
       await this.#trim.trimTo(offset)
     } finally {
       const { startOffset } = this.#trim
       if (startOffset > before) {
-        this.health.startMoved(startOffset)
+        this.health.onLogStartAdvanced(startOffset)
         this.#observer.onStartMoved?.(startOffset)
       }
     }

@@ -1,5 +1,4 @@
 // Rebuilds derived state when a log is opened, from its snapshot and the batches after it (STO-35).
-
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { nextOffsetOf } from '../../record/batch-format.ts'
@@ -15,7 +14,7 @@ const READ_BYTES = 1024 * 1024
  * How far back a log without a snapshot is replayed. A log of this release has a snapshot before it is this long; one of release
  * 0.1.0 can have terabytes, but no idempotent batches from before the upgrade.
  */
-const WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
+const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 
 /** Skips corrupt ranges; LogRepair applies their batches later. @throws file system errors. */
 export async function replayState(
@@ -24,14 +23,15 @@ export async function replayState(
   segments: LogSegments,
 ): Promise<void> {
   const { logStartOffset, logEndOffset: endOffset } = log
-  let offset = (await derived.load(logStartOffset)) ?? Math.max(logStartOffset, await recentOffset(segments))
+  let offset =
+    (await derived.load(logStartOffset)) ?? Math.max(logStartOffset, await findReplayStart(segments))
   while (offset < endOffset) {
-    const parts = await soundBatchesAt(log, offset)
+    const parts = await readValidBatches(log, offset)
     if (parts.length === 0) {
-      const damaged = log.health.damagedRanges.find(
+      const corrupt = log.health.damagedRanges.find(
         (range) => range.offset <= offset && offset < range.endOffset,
       )
-      offset = damaged?.endOffset ?? segments.floor(offset)!.endOffset
+      offset = corrupt?.endOffset ?? segments.floor(offset)!.endOffset
     }
     for (const bytes of parts) {
       forEachBatch(bytes, (position) => {
@@ -43,7 +43,7 @@ export async function replayState(
 }
 
 /** @returns no batches if the offset is in a corrupt range. */
-async function soundBatchesAt(log: PartitionLog, offset: Offset): Promise<readonly Uint8Array[]> {
+async function readValidBatches(log: PartitionLog, offset: Offset): Promise<readonly Uint8Array[]> {
   try {
     return await log.read({
       offset,
@@ -59,8 +59,8 @@ async function soundBatchesAt(log: PartitionLog, offset: Offset): Promise<readon
   }
 }
 
-async function recentOffset(segments: LogSegments): Promise<Offset> {
-  let leftBytes = WITHOUT_SNAPSHOT_MAX_BYTES
+async function findReplayStart(segments: LogSegments): Promise<Offset> {
+  let leftBytes = REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES
   for (const segment of segments.all.toReversed()) {
     const found = await segment.use(async (open) => {
       leftBytes -= open.sizeBytes

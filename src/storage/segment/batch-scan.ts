@@ -53,14 +53,14 @@ interface ScanOptions {
   /** Whether each batch must continue the offsets and leader epochs of the previous one. Default true. */
   readonly checksContinuity?: boolean
   /** Returns undefined to continue, 'stop' to end the scan before this batch, or the reason why the batch is corrupt. */
-  readonly visit: (batch: ScannedBatch) => 'stop' | { readonly damage: string } | undefined
+  readonly visit: (batch: ScannedBatch) => 'stop' | { readonly corruption: string } | undefined
 }
 
 export interface ScanResult {
   /** The point after the last accepted batch. */
   readonly end: ScanPoint
   /** Why the bytes at `end` are invalid; null if the file ends there or `visit` stopped the scan. */
-  readonly damage: string | null
+  readonly corruption: string | null
 }
 
 const WHOLE_CHUNK_BYTES = 1024 * 1024
@@ -91,32 +91,33 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   }
 
   while (end.position < endPosition) {
-    if (!(await fill(HEADER_BYTES))) return { end, damage: 'the file ends within a batch header' }
-    const batch = readScanned({ bytes, at: end.position - bytesPosition, position: end.position })
-    if (typeof batch === 'string') return { end, damage: batch }
+    if (!(await fill(HEADER_BYTES))) return { end, corruption: 'the file ends within a batch header' }
+    const batch = parseBatchHeader({ bytes, at: end.position - bytesPosition, position: end.position })
+    if (typeof batch === 'string') return { end, corruption: batch }
     const problem = checksContinuity ? continuityProblem(batch, end) : null
-    if (problem !== null) return { end, damage: problem }
-    if (batch.position + batch.sizeBytes > endPosition) return { end, damage: 'the file ends within a batch' }
-    if (wholeBatches && !(await fill(batch.sizeBytes))) return { end, damage: 'the file got shorter' }
+    if (problem !== null) return { end, corruption: problem }
+    if (batch.position + batch.sizeBytes > endPosition)
+      return { end, corruption: 'the file ends within a batch' }
+    if (wholeBatches && !(await fill(batch.sizeBytes))) return { end, corruption: 'the file got shorter' }
     const verdict = visit({ ...batch, bytes, at: end.position - bytesPosition })
-    if (verdict === 'stop') return { end, damage: null }
-    if (verdict !== undefined) return { end, damage: verdict.damage }
+    if (verdict === 'stop') return { end, corruption: null }
+    if (verdict !== undefined) return { end, corruption: verdict.corruption }
     end = {
       position: batch.position + batch.sizeBytes,
       offset: batch.nextOffset,
       leaderEpoch: batch.leaderEpoch,
     }
   }
-  return { end, damage: null }
+  return { end, corruption: null }
 }
 
 /** Parses a batch header from untrusted bytes. @returns the reason if they are not a valid header. */
-export function readScanned(place: {
+export function parseBatchHeader(source: {
   readonly bytes: Uint8Array
   readonly at: number
   readonly position: number
 }): ScannedBatch | string {
-  const { bytes, at, position } = place
+  const { bytes, at, position } = source
   const magic = magicOf(bytes, at)
   if (magic !== MAGIC) return `its magic is ${magic} instead of ${MAGIC}`
   const sizeBytes = batchSizeOf(bytes, at)
@@ -154,19 +155,19 @@ function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | n
 }
 
 /** What is needed to validate the checksum and leader epoch of a batch. */
-export interface Soundness {
+export interface ValidationContext {
   readonly cpu: Cpu
   /** The leader epochs of the log; null if their file is lost, which skips the epoch check. */
   readonly epochs: EpochView | null
 }
 
 /** Validates the checksum and the leader epoch. @returns the reason if either is wrong, else null. */
-export function problemOf(
+export function validateStoredBatch(
   batch: Pick<ScannedBatch, 'bytes' | 'at' | 'sizeBytes' | 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
-  { cpu, epochs }: Soundness,
+  { cpu, epochs }: ValidationContext,
 ): string | null {
   if (!hasValidCrc(batch, cpu)) return 'its checksum is wrong'
-  return epochs === null ? null : epochProblemOf(batch, epochs)
+  return epochs === null ? null : validateLeaderEpoch(batch, epochs)
 }
 
 export function hasValidCrc(
@@ -177,7 +178,7 @@ export function hasValidCrc(
 }
 
 /** The checksum does not cover the leader epoch, so compare it with the epochs file, which is written before the records. */
-function epochProblemOf(
+function validateLeaderEpoch(
   batch: Pick<ScannedBatch, 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
   epochs: EpochView,
 ): string | null {
@@ -187,8 +188,8 @@ function epochProblemOf(
   if (first === undefined) return null
   if (baseOffset < first.startOffset) {
     // Epochs below the log start offset are unknown, but cannot be newer than the first known one.
-    const isRight = nextOffset > first.startOffset ? leaderEpoch === first.epoch : leaderEpoch <= first.epoch
-    return isRight
+    const isValid = nextOffset > first.startOffset ? leaderEpoch === first.epoch : leaderEpoch <= first.epoch
+    return isValid
       ? null
       : `its leader epoch is ${leaderEpoch}, and ${first.epoch} begins at ${first.startOffset}`
   }
@@ -199,7 +200,7 @@ function epochProblemOf(
 /** Possibly acknowledged records are corrupt. The log is left unchanged; the replica must be repaired before it may lead. */
 export class CorruptLogError extends Error {
   override readonly name = 'CorruptLogError'
-  readonly damage: { readonly path: string; readonly position: number; readonly offset: Offset }
+  readonly corruption: { readonly path: string; readonly position: number; readonly offset: Offset }
 
   /** @param start the file position of the corruption, and the first unreadable offset. */
   constructor(path: string, start: { readonly position: number; readonly offset: Offset }, reason: string) {
@@ -208,6 +209,6 @@ export class CorruptLogError extends Error {
       `The log ${path} is damaged at position ${position}, offset ${offset}: ${reason}. It was left as it is; ` +
         'restore the replica from another one.',
     )
-    this.damage = { path, position, offset }
+    this.corruption = { path, position, offset }
   }
 }

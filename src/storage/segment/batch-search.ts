@@ -13,12 +13,12 @@ import {
 import { readFully, readRange } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
 import {
-  problemOf,
-  readScanned,
+  parseBatchHeader,
   type ScannedBatch,
   type ScanPoint,
-  type Soundness,
   scanBatches,
+  type ValidationContext,
+  validateStoredBatch,
 } from './batch-scan.ts'
 import { RELATIVE_OFFSET_MAX } from './offset-index.ts'
 
@@ -30,10 +30,10 @@ export interface BatchSearch {
   readonly handle: ReadableFile
   readonly sizeBytes: number
   /** The base offset of the segment. */
-  readonly segmentOffset: Offset
+  readonly segmentBaseOffset: Offset
   /** Where the corruption starts: the end of the last valid batch. */
-  readonly damage: ScanPoint
-  readonly soundness: Soundness
+  readonly corruption: ScanPoint
+  readonly validation: ValidationContext
   /**
    * A chain of valid batches that reaches this offset is accepted, whatever follows. Default: it must reach the end of the file.
    */
@@ -45,7 +45,7 @@ export interface BatchSearch {
  * record value does not qualify, because the rest of the record follows it.
  */
 export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch | null> {
-  for await (const batch of headersBehind(search)) if (await reachesEnd(search, batch)) return batch
+  for await (const batch of candidateHeaders(search)) if (await reachesEnd(search, batch)) return batch
   return null
 }
 
@@ -54,84 +54,86 @@ export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch 
  * bytes after it.
  */
 export async function findFramedBatch(search: BatchSearch): Promise<ScannedBatch | null> {
-  const { handle, sizeBytes, damage, soundness } = search
-  const header = await readHeader(handle, damage.position)
+  const { handle, sizeBytes, corruption, validation } = search
+  const header = await readHeader(handle, corruption.position)
   if (header === null) return null
-  const damagedBytes = batchSizeOf(header, 0)
-  if (damagedBytes < HEADER_BYTES || damagedBytes > BATCH_ABSOLUTE_MAX_BYTES) return null
-  const next = await readHeaderAt(search, damage.position + damagedBytes)
+  const corruptBytes = batchSizeOf(header, 0)
+  if (corruptBytes < HEADER_BYTES || corruptBytes > BATCH_ABSOLUTE_MAX_BYTES) return null
+  const next = await readHeaderAt(search, corruption.position + corruptBytes)
   if (next === null || next.position + next.sizeBytes > sizeBytes) return null
-  if (next.baseOffset <= damage.offset || next.leaderEpoch < damage.leaderEpoch) return null
+  if (next.baseOffset <= corruption.offset || next.leaderEpoch < corruption.leaderEpoch) return null
   const endPosition = next.position + next.sizeBytes
   const bytes = await readRange(handle, { position: next.position, endPosition })
   const batch = { ...next, bytes, at: 0 }
-  if (bytes.length !== next.sizeBytes || problemOf(batch, soundness) !== null) return null
+  if (bytes.length !== next.sizeBytes || validateStoredBatch(batch, validation) !== null) return null
   // The checksum does not cover the base offset. If the corrupt header does not confirm it, the following batch must.
-  if (next.baseOffset === damage.offset + lastOffsetDeltaOf(header, 0) + 1) return batch
-  const behind = await readHeaderAt(search, endPosition)
-  if (behind !== null) return behind.baseOffset === next.nextOffset ? batch : null
+  if (next.baseOffset === corruption.offset + lastOffsetDeltaOf(header, 0) + 1) return batch
+  const following = await readHeaderAt(search, endPosition)
+  if (following !== null) return following.baseOffset === next.nextOffset ? batch : null
   // A record takes more than a byte, so a batch has fewer offsets than bytes.
-  return next.baseOffset < damage.offset + damagedBytes ? batch : null
+  return next.baseOffset < corruption.offset + corruptBytes ? batch : null
 }
 
 /** The header at a position; null if it is invalid or cannot belong to this segment. */
 async function readHeaderAt(
-  { handle, sizeBytes, segmentOffset }: BatchSearch,
+  { handle, sizeBytes, segmentBaseOffset }: BatchSearch,
   position: number,
 ): Promise<ScannedBatch | null> {
   if (position + HEADER_BYTES > sizeBytes) return null
   const bytes = await readHeader(handle, position)
-  const batch = bytes === null ? null : readScanned({ bytes, at: 0, position })
-  return batch === null || typeof batch === 'string' || !isWithinReach(batch, segmentOffset) ? null : batch
+  const batch = bytes === null ? null : parseBatchHeader({ bytes, at: 0, position })
+  return batch === null || typeof batch === 'string' || !fitsSegmentIndex(batch, segmentBaseOffset)
+    ? null
+    : batch
 }
 
 /** Whether the offsets of the batch fit the 31-bit relative offsets of this segment's index. */
-function isWithinReach({ nextOffset }: ScannedBatch, segmentOffset: Offset): boolean {
-  return nextOffset - segmentOffset <= RELATIVE_OFFSET_MAX
+function fitsSegmentIndex({ nextOffset }: ScannedBatch, segmentBaseOffset: Offset): boolean {
+  return nextOffset - segmentBaseOffset <= RELATIVE_OFFSET_MAX
 }
 
 /**
  * Finds the end of a corrupt batch by its checksum, which works if only its length or other fields outside the checksum are
  * corrupt. @returns the following batch, which need not be valid.
  */
-export async function findBehindChecksum(search: BatchSearch): Promise<ScannedBatch | null> {
-  const { handle, damage, soundness } = search
-  const header = await readHeader(handle, damage.position)
+export async function findBatchByChecksum(search: BatchSearch): Promise<ScannedBatch | null> {
+  const { handle, corruption, validation } = search
+  const header = await readHeader(handle, corruption.position)
   if (header === null) return null
-  const nextOffset = damage.offset + lastOffsetDeltaOf(header, 0) + 1
+  const nextOffset = corruption.offset + lastOffsetDeltaOf(header, 0) + 1
   let tries = 0
-  for await (const batch of headersBehind(search)) {
-    if (batch.position - damage.position > BATCH_ABSOLUTE_MAX_BYTES) return null
+  for await (const batch of candidateHeaders(search)) {
+    if (batch.position - corruption.position > BATCH_ABSOLUTE_MAX_BYTES) return null
     if (batch.baseOffset !== nextOffset) continue
     if (++tries > CHECKSUM_TRIES_MAX) return null
-    const bytes = await readRange(handle, { position: damage.position, endPosition: batch.position })
-    if (soundness.cpu.crc32c(bytes.subarray(ATTRIBUTES_POSITION)) === crcOf(bytes, 0)) return batch
+    const bytes = await readRange(handle, { position: corruption.position, endPosition: batch.position })
+    if (validation.cpu.crc32c(bytes.subarray(ATTRIBUTES_POSITION)) === crcOf(bytes, 0)) return batch
   }
   return null
 }
 
 /** The headers after the corruption that could continue this segment. */
-function headersBehind(search: BatchSearch): AsyncGenerator<ScannedBatch> {
-  const { damage, segmentOffset } = search
+function candidateHeaders(search: BatchSearch): AsyncGenerator<ScannedBatch> {
+  const { corruption, segmentBaseOffset } = search
   return findHeaders(
     search,
-    (batch) => batch.leaderEpoch >= damage.leaderEpoch && isWithinReach(batch, segmentOffset),
+    (batch) => batch.leaderEpoch >= corruption.leaderEpoch && fitsSegmentIndex(batch, segmentBaseOffset),
   )
 }
 
 /** Searches byte by byte after the corruption for plausible headers of batches that fit into the file. */
 export async function* findHeaders(
-  { handle, sizeBytes, damage }: Pick<BatchSearch, 'handle' | 'sizeBytes' | 'damage'>,
+  { handle, sizeBytes, corruption }: Pick<BatchSearch, 'handle' | 'sizeBytes' | 'corruption'>,
   accepts: (batch: ScannedBatch) => boolean = () => true,
 ): AsyncGenerator<ScannedBatch> {
-  const chunk = new Uint8Array(Math.min(CHUNK_BYTES, sizeBytes - damage.position))
-  let chunkPosition = damage.position + 1
+  const chunk = new Uint8Array(Math.min(CHUNK_BYTES, sizeBytes - corruption.position))
+  let chunkPosition = corruption.position + 1
   while (sizeBytes - chunkPosition >= HEADER_BYTES) {
     const filled = await readFully(handle, chunk, chunkPosition)
     for (let at = 0; at + HEADER_BYTES <= filled; at++) {
       if (chunk[at + MAGIC_POSITION] !== MAGIC) continue
-      const batch = readScanned({ bytes: chunk, at, position: chunkPosition + at })
-      if (typeof batch === 'string' || batch.baseOffset < damage.offset) continue
+      const batch = parseBatchHeader({ bytes: chunk, at, position: chunkPosition + at })
+      if (typeof batch === 'string' || batch.baseOffset < corruption.offset) continue
       if (batch.position + batch.sizeBytes <= sizeBytes && accepts(batch)) yield batch
     }
     if (filled < chunk.length) return
@@ -146,25 +148,25 @@ async function readHeader(handle: ReadableFile, position: number): Promise<Uint8
 
 /** Whether valid batches chain from `first` to the end. Checks the framing first, because checksums are expensive. */
 async function reachesEnd(search: BatchSearch, first: ScannedBatch): Promise<boolean> {
-  const { handle, sizeBytes, soundness, untilOffset = Number.POSITIVE_INFINITY } = search
+  const { handle, sizeBytes, validation, untilOffset = Number.POSITIVE_INFINITY } = search
   const start = { position: first.position, offset: first.baseOffset, leaderEpoch: first.leaderEpoch }
   // The first batch alone proves nothing: its base offset may be corrupt.
-  const isEnough = ({ baseOffset, position }: ScannedBatch): boolean =>
+  const isPastTarget = ({ baseOffset, position }: ScannedBatch): boolean =>
     baseOffset === untilOffset || (baseOffset > untilOffset && position > first.position)
   const framing = { handle, start, endPosition: sizeBytes }
   const framed = await scanBatches({
     ...framing,
     wholeBatches: false,
-    visit: (batch) => (isEnough(batch) ? 'stop' : undefined),
+    visit: (batch) => (isPastTarget(batch) ? 'stop' : undefined),
   })
-  if (framed.damage !== null && framed.end.offset < untilOffset) return false
+  if (framed.corruption !== null && framed.end.offset < untilOffset) return false
   const checked = await scanBatches({
     ...framing,
     wholeBatches: true,
     visit(batch) {
-      if (isEnough(batch)) return 'stop'
-      return problemOf(batch, soundness) === null ? undefined : { damage: 'unsound' }
+      if (isPastTarget(batch)) return 'stop'
+      return validateStoredBatch(batch, validation) === null ? undefined : { corruption: 'unsound' }
     },
   })
-  return checked.damage === null || checked.end.offset >= untilOffset
+  return checked.corruption === null || checked.end.offset >= untilOffset
 }

@@ -1,6 +1,5 @@
 // Verifies the framing, magic, offsets, leader epochs and checksums of all or part of a segment. After corruption it resumes at
 // the next valid batch, so that one flipped bit costs one batch, not the rest of the segment.
-
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import {
@@ -11,12 +10,18 @@ import {
   lastOffsetDeltaOf,
 } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
-import { problemOf, type ScannedBatch, type ScanPoint, type Soundness, scanBatches } from './batch-scan.ts'
+import {
+  type ScannedBatch,
+  type ScanPoint,
+  scanBatches,
+  type ValidationContext,
+  validateStoredBatch,
+} from './batch-scan.ts'
 import { findFramedBatch, findLaterBatch } from './batch-search.ts'
 import type { SegmentView } from './log-segment.ts'
 
 /** A corrupt byte range of a log file, and the offsets that it should hold. */
-export interface Damage {
+export interface Corruption {
   readonly position: number
   /** Exclusive; equal to `position` if bytes are missing. */
   readonly endPosition: number
@@ -27,96 +32,96 @@ export interface Damage {
   readonly reason: string
 }
 
-interface Verification extends Soundness {
+interface VerifyOptions extends ValidationContext {
   readonly open: SegmentView
   readonly start: ScanPoint
   /** Exclusive: the offset up to which to verify. */
   readonly endOffset: Offset
   /** Whether `endOffset` is the end of the segment, so that a batch that extends beyond it is corrupt. */
-  readonly endsThere: boolean
+  readonly isSegmentEnd: boolean
   readonly endPosition: number
   /** Called for each valid batch. */
   readonly visit?: (batch: ScannedBatch) => void
 }
 
-interface Verified {
-  readonly damages: readonly Damage[]
+interface VerifyResult {
+  readonly corruptions: readonly Corruption[]
   /** The point at which `endOffset` was reached; null if corruption hides it. */
   readonly end: ScanPoint | null
 }
 
-export async function verifyBatches(verification: Verification): Promise<Verified> {
-  const { open, endOffset, endPosition, visit } = verification
-  const damages: Damage[] = []
-  let start = verification.start
+export async function verifyBatches(options: VerifyOptions): Promise<VerifyResult> {
+  const { open, endOffset, endPosition, visit } = options
+  const corruptions: Corruption[] = []
+  let start = options.start
   while (start.offset < endOffset) {
-    const { end, damage } = await scanBatches({
+    const { end, corruption } = await scanBatches({
       handle: open.handle,
       start,
       endPosition,
       wholeBatches: true,
       visit(batch) {
         if (batch.baseOffset >= endOffset) return 'stop'
-        const problem = problemOf(batch, verification)
-        if (problem !== null) return { damage: problem }
-        if (verification.endsThere && batch.nextOffset > endOffset) {
-          return { damage: `it reaches to offset ${batch.nextOffset}, into the next segment` }
+        const problem = validateStoredBatch(batch, options)
+        if (problem !== null) return { corruption: problem }
+        if (options.isSegmentEnd && batch.nextOffset > endOffset) {
+          return { corruption: `it reaches to offset ${batch.nextOffset}, into the next segment` }
         }
         visit?.(batch)
         return undefined
       },
     })
-    if (end.offset >= endOffset) return { damages, end }
-    const resume = damage === null ? null : await findResume(verification, end)
-    damages.push({
+    if (end.offset >= endOffset) return { corruptions, end }
+    const resume = corruption === null ? null : await findResumePoint(options, end)
+    corruptions.push({
       position: end.position,
       endPosition: resume?.position ?? endPosition,
       offset: end.offset,
       endOffset: resume?.offset ?? endOffset,
-      reason: damage ?? 'the file ends',
+      reason: corruption ?? 'the file ends',
     })
-    if (resume === null) return { damages, end: null }
+    if (resume === null) return { corruptions, end: null }
     start = resume
   }
-  return { damages, end: start }
+  return { corruptions, end: start }
 }
 
 /** The first valid batch after a corrupt one, or null. */
-async function findResume(verification: Verification, damage: ScanPoint): Promise<ScanPoint | null> {
-  const { open, endPosition, endOffset } = verification
-  const last = await endOfLast(verification, damage)
+async function findResumePoint(options: VerifyOptions, corruption: ScanPoint): Promise<ScanPoint | null> {
+  const { open, endPosition, endOffset } = options
+  const last = await endOfLastBatch(options, corruption)
   if (last !== null) return last
   const search = {
     handle: open.handle,
     sizeBytes: endPosition,
-    segmentOffset: open.baseOffset,
-    soundness: verification,
+    segmentBaseOffset: open.baseOffset,
+    validation: options,
     untilOffset: endOffset,
   }
   const later =
-    (await findFramedBatch({ ...search, damage })) ??
-    (await findLaterBatch({ ...search, damage: { ...damage, offset: damage.offset + 1 } }))
+    (await findFramedBatch({ ...search, corruption })) ??
+    (await findLaterBatch({ ...search, corruption: { ...corruption, offset: corruption.offset + 1 } }))
   // `validateStoredBatch` checks the exact leader epoch, so the scan only needs a lower bound.
   return later === null
     ? null
-    : { position: later.position, offset: later.baseOffset, leaderEpoch: damage.leaderEpoch }
+    : { position: later.position, offset: later.baseOffset, leaderEpoch: corruption.leaderEpoch }
 }
 
 /** The end of the file, if the corrupt batch is the last one and only its base offset or leader epoch is wrong. */
-async function endOfLast(
-  { open, cpu, endPosition }: Verification,
-  damage: ScanPoint,
+async function endOfLastBatch(
+  { open, cpu, endPosition }: VerifyOptions,
+  corruption: ScanPoint,
 ): Promise<ScanPoint | null> {
-  const sizeBytes = endPosition - damage.position
+  const sizeBytes = endPosition - corruption.position
   if (sizeBytes < HEADER_BYTES || sizeBytes > BATCH_ABSOLUTE_MAX_BYTES) return null
-  const { position } = damage
+  const { position } = corruption
   const header = await readRange(open.handle, { position, endPosition: position + HEADER_BYTES })
   if (header.length < HEADER_BYTES || batchSizeOf(header, 0) !== sizeBytes) return null
   const bytes = await readRange(open.handle, { position, endPosition })
   if (bytes.length < sizeBytes || cpu.crc32c(bytes.subarray(ATTRIBUTES_POSITION)) !== crcOf(bytes, 0))
     return null
-  const offset = damage.offset + lastOffsetDeltaOf(bytes, 0) + 1
-  return offset > damage.offset
-    ? { position: damage.position + sizeBytes, offset, leaderEpoch: damage.leaderEpoch }
+  const offset = corruption.offset + lastOffsetDeltaOf(bytes, 0) + 1
+  return offset > corruption.offset
+    ? { position: corruption.position + sizeBytes, offset, leaderEpoch: corruption.leaderEpoch }
     : null
 }

@@ -6,19 +6,19 @@ import type { Offset } from '../../model/ids.ts'
 import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 
 /** A view keeps its whole buffer alive, so views smaller than this fraction of their buffer are copied. */
-const SHARE_KEPT_MIN = 1 / 4
+const BUFFER_USAGE_MIN = 1 / 4
 /** Appends up to this size are copied into chunks. */
 const SMALL_APPEND_MAX_BYTES = 2 * 1024
 /** A read scans a chunk from its start, so chunks stay small. */
 const CHUNK_MAX_BYTES = 16 * 1024
 /** The memory of a cache entry besides its bytes: the object, its view, its ArrayBuffer, and list slots. */
-export const PART_OVERHEAD_BYTES = 512
+export const ENTRY_OVERHEAD_BYTES = 512
 
 const NO_BYTES = new Uint8Array(0)
 
 /** The batches of one large append, or of consecutive small ones. */
-interface TailPart {
-  readonly tail: HotTail
+interface TailEntry {
+  readonly tail: TailCache
   /** Empty once the entry is evicted. */
   bytes: Uint8Array
   /** Free bytes in the chunk after `bytes`. Used bytes never change, because responses may still reference them. */
@@ -27,8 +27,8 @@ interface TailPart {
   /** Exclusive. */
   endOffset: Offset
   /** Links in the list of the entries of all logs, in creation order. */
-  older: TailPart | null
-  newer: TailPart | null
+  older: TailEntry | null
+  newer: TailEntry | null
 }
 
 /** Selects the whole batches that a read may return. */
@@ -43,14 +43,14 @@ export interface ReadRange {
 }
 
 /** The memory budget that the tail caches of one data directory share. */
-export class TailBudget {
+export class TailCacheBudget {
   readonly limitBytes: number
   /** A linked list, so that any entry can be removed in constant time. */
-  #oldest: TailPart | null = null
-  #newest: TailPart | null = null
+  #oldest: TailEntry | null = null
+  #newest: TailEntry | null = null
   #usedBytes = 0
   /** The number of entries that reference each buffer. */
-  readonly #views = new Map<ArrayBufferLike, number>()
+  readonly #bufferRefs = new Map<ArrayBufferLike, number>()
 
   /** @param maxBytes 0 disables the cache. */
   constructor(maxBytes: number) {
@@ -62,15 +62,15 @@ export class TailBudget {
     return this.#usedBytes
   }
 
-  add(part: TailPart): void {
-    part.older = this.#newest
-    if (this.#newest === null) this.#oldest = part
-    else this.#newest.newer = part
-    this.#newest = part
-    const { buffer } = part.bytes
-    const views = this.#views.get(buffer) ?? 0
-    this.#views.set(buffer, views + 1)
-    this.#usedBytes += PART_OVERHEAD_BYTES + (views === 0 ? buffer.byteLength : 0)
+  add(entry: TailEntry): void {
+    entry.older = this.#newest
+    if (this.#newest === null) this.#oldest = entry
+    else this.#newest.newer = entry
+    this.#newest = entry
+    const { buffer } = entry.bytes
+    const views = this.#bufferRefs.get(buffer) ?? 0
+    this.#bufferRefs.set(buffer, views + 1)
+    this.#usedBytes += ENTRY_OVERHEAD_BYTES + (views === 0 ? buffer.byteLength : 0)
     while (this.#usedBytes > this.limitBytes) {
       assert(this.#oldest !== null, 'the tail budget is used up by parts that are gone')
       this.#oldest.tail.dropFirst(this.#oldest)
@@ -78,32 +78,32 @@ export class TailBudget {
   }
 
   /** Called when a TailCache drops an entry. */
-  release(part: TailPart): void {
-    const { older, newer } = part
+  release(entry: TailEntry): void {
+    const { older, newer } = entry
     if (older === null) this.#oldest = newer
     else older.newer = newer
     if (newer === null) this.#newest = older
     else newer.older = older
-    const { buffer } = part.bytes
+    const { buffer } = entry.bytes
     // The TailCache keeps a dropped entry in its array for a while, so release its references.
-    part.bytes = NO_BYTES
-    part.older = null
-    part.newer = null
-    const views = this.#views.get(buffer)!
-    if (views > 1) this.#views.set(buffer, views - 1)
-    else this.#views.delete(buffer)
-    this.#usedBytes -= PART_OVERHEAD_BYTES + (views === 1 ? buffer.byteLength : 0)
+    entry.bytes = NO_BYTES
+    entry.older = null
+    entry.newer = null
+    const views = this.#bufferRefs.get(buffer)!
+    if (views > 1) this.#bufferRefs.set(buffer, views - 1)
+    else this.#bufferRefs.delete(buffer)
+    this.#usedBytes -= ENTRY_OVERHEAD_BYTES + (views === 1 ? buffer.byteLength : 0)
   }
 }
 
 /** The latest batches of one log, without gaps. After a truncation inside an entry they end before the log end offset. */
-export class HotTail {
-  readonly #budget: TailBudget
+export class TailCache {
+  readonly #budget: TailCacheBudget
   /** In offset order; entries before index `#first` have been evicted. */
-  #parts: TailPart[] = []
+  #entries: TailEntry[] = []
   #first = 0
 
-  constructor(budget: TailBudget) {
+  constructor(budget: TailCacheBudget) {
     this.#budget = budget
   }
 
@@ -115,17 +115,17 @@ export class HotTail {
   }): void {
     const { bytes, baseOffset, endOffset } = appended
     // A truncation inside an entry drops the whole entry, which would leave a gap here.
-    const last = this.#parts.at(-1)
+    const last = this.#entries.at(-1)
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)
-    const previous = this.#parts.at(-1)
+    const previous = this.#entries.at(-1)
     if (previous !== undefined && bytes.length <= previous.spareBytes) {
       extend(previous, bytes, endOffset)
       return
     }
     const isSmall = bytes.length <= SMALL_APPEND_MAX_BYTES
-    const kept = isSmall ? copyToNewChunk(bytes, previous) : withoutLargeBuffer(bytes)
+    const kept = isSmall ? copyToNewChunk(bytes, previous) : copyIfBufferOversized(bytes)
     const spareBytes = isSmall ? kept.buffer.byteLength - kept.length : 0
-    const part: TailPart = {
+    const entry: TailEntry = {
       tail: this,
       bytes: kept,
       spareBytes,
@@ -134,68 +134,68 @@ export class HotTail {
       older: null,
       newer: null,
     }
-    this.#parts.push(part)
-    this.#budget.add(part)
+    this.#entries.push(entry)
+    this.#budget.add(entry)
   }
 
   /** @returns the batches of the range; null on a cache miss. */
   read(range: ReadRange): Uint8Array[] | null {
-    const first = this.#parts[this.#first]
+    const first = this.#entries[this.#first]
     if (first === undefined || range.offset < first.baseOffset) return null
-    if (range.offset >= this.#parts.at(-1)!.endOffset) return null
+    if (range.offset >= this.#entries.at(-1)!.endOffset) return null
     const views: Uint8Array[] = []
     let leftBytes = range.maxBytes
-    for (let i = this.#indexOf(range.offset); i < this.#parts.length; i++) {
-      const part = this.#parts[i]!
-      const isWhole = part.baseOffset >= range.offset && part.endOffset <= range.endOffset
+    for (let i = this.#indexOf(range.offset); i < this.#entries.length; i++) {
+      const entry = this.#entries[i]!
+      const isWhole = entry.baseOffset >= range.offset && entry.endOffset <= range.endOffset
       const mayExceed = views.length === 0 && range.atLeastOneBatch
       const view =
-        isWhole && part.bytes.length <= leftBytes
-          ? part.bytes
-          : selectBatches(part.bytes, { ...range, maxBytes: leftBytes, atLeastOneBatch: mayExceed })
+        isWhole && entry.bytes.length <= leftBytes
+          ? entry.bytes
+          : selectBatches(entry.bytes, { ...range, maxBytes: leftBytes, atLeastOneBatch: mayExceed })
       if (view.length > 0) views.push(view)
       leftBytes -= view.length
-      if (!endsAt(part, view)) break
+      if (!reachesEntryEnd(entry, view)) break
     }
     return views
   }
 
   /** Drops the entries that extend beyond `offset`. */
   truncate(offset: Offset): void {
-    while (this.#parts.length > this.#first && this.#parts.at(-1)!.endOffset > offset) {
-      this.#budget.release(this.#parts.pop()!)
+    while (this.#entries.length > this.#first && this.#entries.at(-1)!.endOffset > offset) {
+      this.#budget.release(this.#entries.pop()!)
     }
-    if (this.#parts.length > this.#first) return
-    this.#parts.length = 0
+    if (this.#entries.length > this.#first) return
+    this.#entries.length = 0
     this.#first = 0
   }
 
   /** Drops the entries that start below `offset`, after compaction has removed records there. */
   dropBelow(offset: Offset): void {
-    for (let part = this.#parts[this.#first]; part !== undefined; part = this.#parts[this.#first]) {
-      if (part.baseOffset >= offset) return
-      this.dropFirst(part)
+    for (let entry = this.#entries[this.#first]; entry !== undefined; entry = this.#entries[this.#first]) {
+      if (entry.baseOffset >= offset) return
+      this.dropFirst(entry)
     }
   }
 
   /** Evicts the first entry. The budget's oldest entry is always the first one of its log. */
-  dropFirst(part: TailPart): void {
-    assert(this.#parts[this.#first] === part, 'the hot tail drops its parts in order')
-    this.#budget.release(part)
+  dropFirst(entry: TailEntry): void {
+    assert(this.#entries[this.#first] === entry, 'the hot tail drops its parts in order')
+    this.#budget.release(entry)
     this.#first++
     // Shrink the array once half of it is evicted, which keeps eviction amortized O(1) and an empty cache free.
-    if (this.#first < this.#parts.length / 2) return
-    this.#parts = this.#parts.slice(this.#first)
+    if (this.#first < this.#entries.length / 2) return
+    this.#entries = this.#entries.slice(this.#first)
     this.#first = 0
   }
 
   /** Binary search for the entry that contains the offset. */
   #indexOf(offset: Offset): number {
     let low = this.#first
-    let high = this.#parts.length
+    let high = this.#entries.length
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (this.#parts[middle]!.endOffset <= offset) low = middle + 1
+      if (this.#entries[middle]!.endOffset <= offset) low = middle + 1
       else high = middle
     }
     return low
@@ -203,7 +203,7 @@ export class HotTail {
 }
 
 /** Chunks double in size while a log keeps getting small appends, so a log that gets few of them wastes little. */
-function copyToNewChunk(bytes: Uint8Array, previous: TailPart | undefined): Uint8Array {
+function copyToNewChunk(bytes: Uint8Array, previous: TailEntry | undefined): Uint8Array {
   const isAfterSmall = previous !== undefined && previous.bytes.length <= CHUNK_MAX_BYTES
   const chunkBytes = isAfterSmall ? Math.min(2 * previous.bytes.length, CHUNK_MAX_BYTES) : 0
   const chunk = new Uint8Array(Math.max(bytes.length, chunkBytes))
@@ -211,7 +211,7 @@ function copyToNewChunk(bytes: Uint8Array, previous: TailPart | undefined): Uint
   return chunk.subarray(0, bytes.length)
 }
 
-function extend(chunk: TailPart, bytes: Uint8Array, endOffset: Offset): void {
+function extend(chunk: TailEntry, bytes: Uint8Array, endOffset: Offset): void {
   const usedBytes = chunk.bytes.length
   chunk.bytes = new Uint8Array(chunk.bytes.buffer, 0, usedBytes + bytes.length)
   chunk.bytes.set(bytes, usedBytes)
@@ -219,14 +219,14 @@ function extend(chunk: TailPart, bytes: Uint8Array, endOffset: Offset): void {
   chunk.endOffset = endOffset
 }
 
-function withoutLargeBuffer(bytes: Uint8Array): Uint8Array {
+function copyIfBufferOversized(bytes: Uint8Array): Uint8Array {
   // Not slice(): sockets give Buffers, whose slice is a view.
-  return bytes.length < bytes.buffer.byteLength * SHARE_KEPT_MIN ? new Uint8Array(bytes) : bytes
+  return bytes.length < bytes.buffer.byteLength * BUFFER_USAGE_MIN ? new Uint8Array(bytes) : bytes
 }
 
 /** Whether a view reaches the end of its entry, so that the next entry continues it. */
-function endsAt(part: TailPart, view: Uint8Array): boolean {
-  return view.byteOffset + view.length === part.bytes.byteOffset + part.bytes.length
+function reachesEntryEnd(entry: TailEntry, view: Uint8Array): boolean {
+  return view.byteOffset + view.length === entry.bytes.byteOffset + entry.bytes.length
 }
 
 /** The batches of the range as one view, which may be empty. @param bytes whole batches. */

@@ -27,7 +27,7 @@ export class IndexBudget {
   }
 
   get usedBytes(): number {
-    return indexBytesOf(this.#active) + indexBytesOf(this.#sealed)
+    return totalIndexBytes(this.#active) + totalIndexBytes(this.#sealed)
   }
 
   addActive(segment: OpenSegment): void {
@@ -38,10 +38,10 @@ export class IndexBudget {
   addSealed(segment: OpenSegment): void {
     this.remove(segment)
     this.#sealed.add(segment)
-    while (indexBytesOf(this.#sealed) > this.limitBytes / 2) {
+    while (totalIndexBytes(this.#sealed) > this.limitBytes / 2) {
       const largest = [...this.#sealed].reduce((a, b) => (b.indexBytes > a.indexBytes ? b : a))
       if (largest.indexBytes <= SEALED_INDEX_MIN_BYTES) return
-      largest.thinIndexes()
+      largest.downsampleIndexes()
     }
   }
 
@@ -74,11 +74,11 @@ export class IndexBudget {
     this.#large.clear()
     for (const segment of this.#active)
       if (segment.indexBytes > ACTIVE_INDEX_MIN_BYTES) this.#large.set(segment, segment.indexBytes)
-    this.#largeBytes = indexBytesOf(this.#large.keys())
+    this.#largeBytes = totalIndexBytes(this.#large.keys())
   }
 }
 
-function indexBytesOf(segments: Iterable<OpenSegment>): number {
+function totalIndexBytes(segments: Iterable<OpenSegment>): number {
   let bytes = 0
   for (const segment of segments) bytes += segment.indexBytes
   return bytes

@@ -10,7 +10,7 @@ import type { StorageFailure } from '../files/storage-failure.ts'
 import type { LogSegment, LogSegments, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
 import type { OpenSegment } from './open-segment.ts'
-import { noteBatches, Segment, type SegmentContext } from './segment.ts'
+import { indexBatches, Segment, type SegmentContext } from './segment.ts'
 import { DELETED_SUFFIX, removeIndexFiles } from './segment-files.ts'
 import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
 import { commitSwap, finishSwap } from './segment-swap.ts'
@@ -86,7 +86,7 @@ export class LocalLog implements LogSegments {
 
   /** Opens the last segment for writing. */
   open(): Promise<unknown> {
-    return this.#active.activate({ emptied: false })
+    return this.#active.activate({ discardContent: false })
   }
 
   /** Recovers the active segment, which determines the log end offset. */
@@ -101,7 +101,7 @@ export class LocalLog implements LogSegments {
     const old = this.#segments.flatMap(({ files }) => Object.values(files) as string[])
     const next = this.#emptySegment(offset)
     // Create the new segment first: a log without any segment would count as lost.
-    await next.activate({ emptied: true })
+    await next.activate({ discardContent: true })
     await this.#active.close()
     this.#segments.splice(0, this.#segments.length, next)
     this.removeFilesLater(old, 0)
@@ -113,7 +113,7 @@ export class LocalLog implements LogSegments {
    */
   async rollCorrupt(): Promise<void> {
     const next = this.#emptySegment(this.#active.endOffset)
-    await next.activate({ emptied: true })
+    await next.activate({ discardContent: true })
     this.#push(next)
   }
 
@@ -125,7 +125,7 @@ export class LocalLog implements LogSegments {
     const open = this.#active.writable
     const position = open.sizeBytes
     // Hold the descriptor, so that the rollback cannot fail for lack of one.
-    return open.handle.hold(async () => {
+    return open.handle.pin(async () => {
       try {
         await writeFully(open.handle, parts, position)
       } catch (error) {
@@ -144,7 +144,7 @@ export class LocalLog implements LogSegments {
 
   /** Fsyncs the active segment. `onStart` runs when the fsync starts, which the FlushLimiter may delay. */
   sync(onStart: () => void): Promise<void> {
-    return this.#active.writable.handle.syncInTurn(onStart)
+    return this.#active.writable.handle.syncWhenAdmitted(onStart)
   }
 
   writeIndexes(): Promise<void> {
@@ -159,7 +159,7 @@ export class LocalLog implements LogSegments {
     const { fileSystem, failure } = this.context
     const next = this.#emptySegment(baseOffset)
     try {
-      await next.activate({ emptied: true })
+      await next.activate({ discardContent: true })
     } catch (error) {
       // An empty segment left at this offset would contradict the log after a truncation below it.
       await removeIfPresent(fileSystem, next.path).catch((leftover: unknown) => failure.trip(leftover))
@@ -197,15 +197,15 @@ export class LocalLog implements LogSegments {
     // Reads find the new segment at once, and wait for its file.
     const segment = this.#emptySegment(offset)
     const ready = deferred<void>()
-    segment.holdUntil(ready.promise)
+    segment.blockReadsUntil(ready.promise)
     const old = this.#segments.splice(0, this.#segments.length, segment)
     try {
       await beforeDelete()
       while (old.length > 0) await old.pop()!.remove()
-      await segment.activate({ emptied: true })
+      await segment.activate({ discardContent: true })
     } catch (error) {
       this.context.failure.trip(error)
-      await Promise.allSettled(old.map((one) => one.close()))
+      await Promise.allSettled(old.map((stale) => stale.close()))
       throw error
     } finally {
       ready.resolve()
@@ -249,24 +249,24 @@ export class LocalLog implements LogSegments {
   async replace(replaced: readonly LogSegment[], cleaned: OpenSegment): Promise<() => Promise<void>> {
     const { fileSystem, directory, failure, log } = this.context
     const at = this.all.indexOf(replaced[0]!)
-    assert(at >= 0 && replaced.every((one, i) => this.all[at + i] === one), 'replaced segments are gone')
+    assert(at >= 0 && replaced.every((stale, i) => this.all[at + i] === stale), 'replaced segments are gone')
     const range = { baseOffset: cleaned.baseOffset, endOffset: replaced.at(-1)!.endOffset }
     await commitSwap(fileSystem, { directory, range })
     const segment = new Segment(this.context, range)
     const ready = deferred<void>()
-    segment.holdUntil(ready.promise)
+    segment.blockReadsUntil(ready.promise)
     this.#generation++
     const old = this.#segments.splice(at, replaced.length, segment)
     try {
       // A read that is opening an old segment must not find the new file, nor write an index for it.
-      await Promise.all(old.map((one) => one.retire()))
+      await Promise.all(old.map((stale) => stale.retire()))
       const others = old.slice(1).map(({ baseOffset }) => baseOffset)
       const deleted = await finishSwap(fileSystem, { directory, range, replaced: others })
       await this.#sealIndexes(cleaned, range.endOffset)
       return async () => {
         try {
           for (const path of deleted) await removeIfPresent(fileSystem, path)
-          for (const one of old) await one.close()
+          for (const stale of old) await stale.close()
         } catch (error) {
           log.warn('replaced-segments-left', { error })
         }
@@ -285,7 +285,7 @@ export class LocalLog implements LogSegments {
     const { fileSystem, directory } = this.context
     // Block reads, and remove the indexes first: batches have other positions in the new file.
     const ready = deferred<void>()
-    segment.holdUntil(ready.promise)
+    segment.blockReadsUntil(ready.promise)
     try {
       await segment.close()
       await removeIndexFiles(fileSystem, segment.files)
@@ -349,17 +349,17 @@ export class LocalLog implements LogSegments {
 }
 
 async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<void> {
-  const open = segment.isActive ? segment.writable : await segment.activate({ emptied: false })
+  const open = segment.isActive ? segment.writable : await segment.activate({ discardContent: false })
   try {
     if (open.offsetIndex.count === 0) await open.loadIndexes(end.offset)
   } catch (error) {
     // Without the indexes the scan below only takes longer.
     if (!isPassing(error)) throw error
   }
-  const lastIndexed = open.cutIndexes(end.offset)
+  const lastIndexed = open.truncateIndexes(end.offset)
   // Other records will get these offsets, and the old time index would be wrong about them.
   await open.removeIndexFiles()
   await open.truncate(end.position)
-  await noteBatches(open, { ...lastIndexed, leaderEpoch: -1 })
+  await indexBatches(open, { ...lastIndexed, leaderEpoch: -1 })
   segment.endOffset = end.offset
 }

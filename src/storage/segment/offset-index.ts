@@ -89,7 +89,7 @@ export class OffsetIndex {
   }
 
   /** A copy with every second entry, including the last. */
-  thinned(): OffsetIndex {
+  downsampled(): OffsetIndex {
     const index = new OffsetIndex(this.#baseOffset, Math.ceil(this.#count / 2))
     for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) {
       const { offset, position } = this.#at(i)

@@ -1,5 +1,4 @@
 // A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`.
-
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
@@ -49,7 +48,7 @@ export class OpenSegment implements SegmentView {
   #timeEntriesWritten = 0
   /** The checksum of the time entries already in the file; null if it must be recomputed. */
   #timeCrcWritten: number | null = 0
-  #isThinned = false
+  #isDownsampled = false
 
   constructor(options: OpenSegmentOptions) {
     this.files = options.files
@@ -88,7 +87,7 @@ export class OpenSegment implements SegmentView {
   }
 
   /** Indexes a written or scanned batch. Must be called in file order. */
-  noteBatch(batch: IndexedBatch): void {
+  indexBatch(batch: IndexedBatch): void {
     // Only the batch with the base offset of the segment may have an entry for position 0.
     const isIndexable = batch.position > 0 || batch.baseOffset === this.baseOffset
     if (isIndexable && batch.position - this.#indexedPosition >= this.#indexIntervalBytes) {
@@ -104,7 +103,7 @@ export class OpenSegment implements SegmentView {
   indexAppended(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length; ) {
       const sizeBytes = batchSizeOf(bytes, at)
-      this.noteBatch({
+      this.indexBatch({
         baseOffset: baseOffsetOf(bytes, at),
         nextOffset: nextOffsetOf(bytes, at),
         position: this.#sizeBytes,
@@ -138,8 +137,11 @@ export class OpenSegment implements SegmentView {
    * Drops the index entries at or beyond an offset.
    * @returns the last remaining entry. The caller must re-index the batches from there on.
    */
-  cutIndexes(offset: Offset): OffsetPosition {
-    assert(!this.#isThinned, 'a thinned time index does not know the largest time below each offset entry')
+  truncateIndexes(offset: Offset): OffsetPosition {
+    assert(
+      !this.#isDownsampled,
+      'a thinned time index does not know the largest time below each offset entry',
+    )
     this.#offsetIndex.truncate(offset)
     const last = this.#offsetIndex.last
     this.#timeIndex.truncate(last.offset)
@@ -151,10 +153,10 @@ export class OpenSegment implements SegmentView {
   }
 
   /** Halves the indexes in memory. They still serve reads and lookups, but must not be truncated or written any more. */
-  thinIndexes(): void {
-    this.#isThinned = true
-    this.#offsetIndex = this.#offsetIndex.thinned()
-    this.#timeIndex = this.#timeIndex.thinned()
+  downsampleIndexes(): void {
+    this.#isDownsampled = true
+    this.#offsetIndex = this.#offsetIndex.downsampled()
+    this.#timeIndex = this.#timeIndex.downsampled()
   }
 
   async dropOffsetIndex(): Promise<void> {
@@ -176,7 +178,7 @@ export class OpenSegment implements SegmentView {
 
   /** Appends the new entries to the index files. No fsync is needed, because `loadIndexes` validates them. */
   async writeIndexes(): Promise<void> {
-    assert(!this.#isThinned, 'thinned indexes do not match their files')
+    assert(!this.#isDownsampled, 'thinned indexes do not match their files')
     const offsetEntries = this.#offsetIndex.count
     await this.#write(
       this.files.offsetIndex,

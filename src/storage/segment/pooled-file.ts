@@ -9,20 +9,20 @@ export interface FileOwner {
 }
 
 /** The FilePool as seen by its files. */
-export interface Descriptors {
+export interface DescriptorPool {
   /** Opens a file, waiting if the pool is exhausted. */
-  take(path: string, mode: OpenMode): Promise<GuardedFileHandle>
+  acquire(path: string, mode: OpenMode): Promise<GuardedFileHandle>
   /** Closes a handle returned by `acquire`. */
-  give(handle: GuardedFileHandle): Promise<void>
+  release(handle: GuardedFileHandle): Promise<void>
   /** Removes the file from the eviction candidates, because it is in use or has no descriptor. */
-  used(file: PooledFile): void
+  markBusy(file: PooledFile): void
   /** Makes the file an eviction candidate. @returns the number of `closeUnused` calls so far. */
-  released(file: PooledFile): number
+  markIdle(file: PooledFile): number
 }
 
 /** Holds a descriptor while any call is in flight, and keeps it afterwards until the pool reclaims it. */
 export class PooledFile implements GuardedFileHandle {
-  readonly #pool: Descriptors
+  readonly #pool: DescriptorPool
   readonly #path: string
   readonly #owner: FileOwner
   /** The mode for reopening the file. */
@@ -30,32 +30,32 @@ export class PooledFile implements GuardedFileHandle {
   /** null while the file has no descriptor. */
   #handle: GuardedFileHandle | null = null
   /** The open or close in flight. */
-  #change: Promise<void> | null = null
+  #transition: Promise<void> | null = null
   /** The number of calls in flight. */
-  #users = 0
+  #callsInFlight = 0
   /** The number of completed writes and truncations. */
   #writes = 0
   /** How many of `#writes` have been fsynced. */
-  #synced = 0
+  #syncedWrites = 0
   /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
   #failure: { readonly error: unknown } | null = null
   #isClosed = false
   /** The pool's count of `closeUnused` calls when this file became idle. */
-  unusedSince = 0
+  idleSinceSweep = 0
 
-  constructor(pool: Descriptors, file: { readonly path: string; readonly owner: FileOwner }) {
+  constructor(pool: DescriptorPool, file: { readonly path: string; readonly owner: FileOwner }) {
     this.#pool = pool
     this.#path = file.path
     this.#owner = file.owner
   }
 
   get isSynced(): boolean {
-    return this.#synced === this.#writes
+    return this.#syncedWrites === this.#writes
   }
 
   async open(mode: OpenMode): Promise<void> {
     this.#mode = mode
-    await this.hold(async () => {})
+    await this.pin(async () => {})
     // Reopening must not recreate a file that was removed meanwhile.
     if (mode === 'create') this.#mode = 'read-write'
   }
@@ -64,7 +64,7 @@ export class PooledFile implements GuardedFileHandle {
    * Pins the descriptor until `work` settles, so that it cannot fail midway for lack of one.
    * @throws errors of opening the file, before `work` starts.
    */
-  hold<T>(work: () => Promise<T>): Promise<T> {
+  pin<T>(work: () => Promise<T>): Promise<T> {
     return this.#use(work)
   }
 
@@ -85,10 +85,10 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   sync(): Promise<void> {
-    return this.syncInTurn(() => {})
+    return this.syncWhenAdmitted(() => {})
   }
 
-  async syncInTurn(onStart: () => void): Promise<void> {
+  async syncWhenAdmitted(onStart: () => void): Promise<void> {
     this.#begin()
     try {
       await this.settled()
@@ -103,9 +103,9 @@ export class PooledFile implements GuardedFileHandle {
 
   /** Resolves when the file is neither being opened nor closed. */
   async settled(): Promise<void> {
-    while (this.#change !== null) {
+    while (this.#transition !== null) {
       try {
-        await this.#change
+        await this.#transition
       } catch {
         // The next use of the file reports the error.
       }
@@ -113,11 +113,11 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   /** Fsyncs an idle file and closes its descriptor. Called by the pool; never rejects. */
-  shut(): Promise<void> {
+  evict(): Promise<void> {
     const handle = this.#handle!
     this.#handle = null
-    this.#pool.used(this)
-    return this.#changing(this.#shut(handle))
+    this.#pool.markBusy(this)
+    return this.#trackTransition(this.#syncAndClose(handle))
   }
 
   /** Closes the file permanently, without an fsync. */
@@ -126,68 +126,68 @@ export class PooledFile implements GuardedFileHandle {
     await this.settled()
     const handle = this.#handle
     this.#handle = null
-    this.#pool.used(this)
-    if (handle !== null) await this.#pool.give(handle)
+    this.#pool.markBusy(this)
+    if (handle !== null) await this.#pool.release(handle)
   }
 
   async #use<T>(work: (handle: GuardedFileHandle) => Promise<T>): Promise<T> {
     this.#begin()
     try {
-      return await work(this.#handle ?? (await this.#opened()))
+      return await work(this.#handle ?? (await this.#ensureOpen()))
     } finally {
       this.#end()
     }
   }
 
   #begin(): void {
-    if (this.#users++ === 0) this.#pool.used(this)
+    if (this.#callsInFlight++ === 0) this.#pool.markBusy(this)
   }
 
   #end(): void {
-    if (--this.#users === 0 && this.#handle !== null) this.unusedSince = this.#pool.released(this)
+    if (--this.#callsInFlight === 0 && this.#handle !== null) this.idleSinceSweep = this.#pool.markIdle(this)
   }
 
-  async #opened(): Promise<GuardedFileHandle> {
+  async #ensureOpen(): Promise<GuardedFileHandle> {
     while (this.#handle === null) {
       if (this.#failure !== null) throw this.#failure.error
       if (this.#isClosed) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' })
       if (this.#owner.isRetired) throw new SegmentRetiredError(this.#path)
-      await (this.#change ?? this.#changing(this.#open()))
+      await (this.#transition ?? this.#trackTransition(this.#open()))
     }
     return this.#handle
   }
 
   async #open(): Promise<void> {
-    this.#handle = await this.#pool.take(this.#path, this.#mode)
+    this.#handle = await this.#pool.acquire(this.#path, this.#mode)
   }
 
-  async #shut(handle: GuardedFileHandle): Promise<void> {
+  async #syncAndClose(handle: GuardedFileHandle): Promise<void> {
     try {
       if (!this.isSynced) await this.#sync(handle, () => {})
     } catch (error) {
       this.#failure = { error }
     }
     try {
-      await this.#pool.give(handle)
+      await this.#pool.release(handle)
     } catch {
       // Everything is synced, so a failed close loses nothing.
     }
   }
 
   async #sync(handle: GuardedFileHandle, onStart: () => void): Promise<void> {
-    let covered = this.#synced
-    await handle.syncInTurn(() => {
+    let covered = this.#syncedWrites
+    await handle.syncWhenAdmitted(() => {
       covered = this.#writes
       onStart()
     })
-    this.#synced = Math.max(this.#synced, covered)
+    this.#syncedWrites = Math.max(this.#syncedWrites, covered)
   }
 
-  #changing(change: Promise<void>): Promise<void> {
+  #trackTransition(change: Promise<void>): Promise<void> {
     const ended = change.finally(() => {
-      this.#change = null
+      this.#transition = null
     })
-    this.#change = ended
+    this.#transition = ended
     return ended
   }
 }

@@ -7,7 +7,7 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Log } from '../../base/log.ts'
 import { isOutOfDescriptors, type OpenMode } from '../files/file-system.ts'
 import type { GuardedFileHandle, GuardedFileSystem } from '../files/guarded-file-system.ts'
-import { type Descriptors, type FileOwner, PooledFile } from './pooled-file.ts'
+import { type DescriptorPool, type FileOwner, PooledFile } from './pooled-file.ts'
 
 export interface PooledFileSystem extends GuardedFileSystem {
   /** @param owner required for a file that may be renamed, removed or replaced before it is closed. */
@@ -23,15 +23,15 @@ interface FilePoolOptions {
   readonly log: Log
 }
 
-export class FilePool implements PooledFileSystem, Descriptors {
+export class FilePool implements PooledFileSystem, DescriptorPool {
   readonly #options: FilePoolOptions
   /** Idle files that have a descriptor, least recently used first. */
-  readonly #unused = new Set<PooledFile>()
+  readonly #idle = new Set<PooledFile>()
   /** Callers that wait for a free descriptor. */
   readonly #waiting: Deferred<void>[] = []
   #openFiles = 0
   /** The number of `closeUnused` calls so far; the clock by which idle time is measured. */
-  #rounds = 0
+  #sweeps = 0
 
   constructor(options: FilePoolOptions) {
     this.#options = options
@@ -46,44 +46,44 @@ export class FilePool implements PooledFileSystem, Descriptors {
   async closeUnused(): Promise<void> {
     const { log } = this.#options
     let closed = 0
-    for (const file of this.#unused) {
-      if (file.unusedSince >= this.#rounds) break
+    for (const file of this.#idle) {
+      if (file.idleSinceSweep >= this.#sweeps) break
       // Closing would force an fsync, and that decision belongs to the writer.
       if (!file.isSynced) continue
-      await file.shut()
+      await file.evict()
       closed++
     }
     if (closed > 0) log.debug('unused-files-closed', { closed, open: this.#openFiles })
-    this.#rounds++
+    this.#sweeps++
   }
 
-  async take(path: string, mode: OpenMode): Promise<GuardedFileHandle> {
-    while (this.#openFiles >= this.#options.openFilesMax) await this.#makeRoom()
+  async acquire(path: string, mode: OpenMode): Promise<GuardedFileHandle> {
+    while (this.#openFiles >= this.#options.openFilesMax) await this.#freeDescriptor()
     this.#openFiles++
     try {
       return await this.#withDescriptor(() => this.#options.fileSystem.open(path, mode))
     } catch (error) {
-      this.#gone()
+      this.#onClosed()
       throw error
     }
   }
 
-  async give(handle: GuardedFileHandle): Promise<void> {
+  async release(handle: GuardedFileHandle): Promise<void> {
     try {
       await handle.close()
     } finally {
-      this.#gone()
+      this.#onClosed()
     }
   }
 
-  used(file: PooledFile): void {
-    this.#unused.delete(file)
+  markBusy(file: PooledFile): void {
+    this.#idle.delete(file)
   }
 
-  released(file: PooledFile): number {
-    this.#unused.add(file)
+  markIdle(file: PooledFile): number {
+    this.#idle.add(file)
     this.#waiting.shift()?.resolve()
-    return this.#rounds
+    return this.#sweeps
   }
 
   list(directory: string) {
@@ -122,18 +122,18 @@ export class FilePool implements PooledFileSystem, Descriptors {
     return this.#options.fileSystem.space(path)
   }
 
-  #gone(): void {
+  #onClosed(): void {
     this.#openFiles--
     this.#waiting.shift()?.resolve()
   }
 
   /** Closes an idle file, or waits until one becomes idle or is closed. Every file operation ends, so this cannot deadlock. */
-  async #makeRoom(): Promise<void> {
-    const [oldest] = this.#unused
-    if (oldest !== undefined) return oldest.shut()
-    const turn = deferred<void>()
-    this.#waiting.push(turn)
-    return turn.promise
+  async #freeDescriptor(): Promise<void> {
+    const [oldest] = this.#idle
+    if (oldest !== undefined) return oldest.evict()
+    const waiter = deferred<void>()
+    this.#waiting.push(waiter)
+    return waiter.promise
   }
 
   /** Retries the call after EMFILE or ENFILE, closing one idle file each time. */
@@ -142,9 +142,9 @@ export class FilePool implements PooledFileSystem, Descriptors {
       try {
         return await call()
       } catch (error) {
-        const [oldest] = this.#unused
+        const [oldest] = this.#idle
         if (!isOutOfDescriptors(error) || oldest === undefined) throw error
-        await oldest.shut()
+        await oldest.evict()
       }
     }
   }

@@ -1,7 +1,7 @@
 import type { Log } from '../../base/log.ts'
 import { IndexBudget } from './index-budget.ts'
 
-export interface Cached {
+export interface CachedSegment {
   readonly path: string
   /** Whether no read is in flight. */
   readonly isUnused: boolean
@@ -14,7 +14,7 @@ export class SegmentCache {
   readonly #openMax: number
   readonly #log: Log
   /** Least recently used first. */
-  readonly #open = new Set<Cached>()
+  readonly #open = new Set<CachedSegment>()
 
   /**
    * @param openMax segments that stay open without a read; each has its indexes in memory.
@@ -27,23 +27,23 @@ export class SegmentCache {
   }
 
   /** Marks a segment as recently used, and closes the least recently used ones beyond the limit. */
-  used(segment: Cached): void {
+  touch(segment: CachedSegment): void {
     this.#open.delete(segment)
     this.#open.add(segment)
-    this.#closeBeyondMax(segment)
+    this.#evict(segment)
   }
 
   /** Call when the last read of a segment ends, which may allow an eviction. */
-  released(): void {
-    this.#closeBeyondMax(null)
+  evictIfNeeded(): void {
+    this.#evict(null)
   }
 
   /** Call when the segment is closed or becomes active. */
-  forget(segment: Cached): void {
+  untrack(segment: CachedSegment): void {
     this.#open.delete(segment)
   }
 
-  #closeBeyondMax(kept: Cached | null): void {
+  #evict(kept: CachedSegment | null): void {
     for (const oldest of this.#open) {
       if (this.#open.size <= this.#openMax) break
       if (!oldest.isUnused || oldest === kept) continue

@@ -16,12 +16,12 @@ export interface SegmentFiles {
   readonly timeIndex: string
 }
 
-export function digitsOf(baseOffset: Offset): string {
+export function formatBaseOffset(baseOffset: Offset): string {
   return String(baseOffset).padStart(DIGITS, '0')
 }
 
 export function segmentFiles(directory: string, baseOffset: Offset): SegmentFiles {
-  const stem = joinPath(directory, digitsOf(baseOffset))
+  const stem = joinPath(directory, formatBaseOffset(baseOffset))
   return {
     log: `${stem}${LOG_SUFFIX}`,
     offsetIndex: `${stem}${OFFSET_INDEX_SUFFIX}`,

@@ -1,12 +1,16 @@
 // Reads batches from a segment through its offset index. Every returned batch is verified (framing, magic, offset, leader epoch
 // and checksum), so no wrong index, misplaced block or flipped bit reaches consumers and followers. Batches between the index
 // entry and the first returned one are skipped by their headers.
-
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully } from '../files/file-io.ts'
-import { problemOf, readScanned, type ScannedBatch, type Soundness } from './batch-scan.ts'
+import {
+  parseBatchHeader,
+  type ScannedBatch,
+  type ValidationContext,
+  validateStoredBatch,
+} from './batch-scan.ts'
 import type { ReadRange } from './hot-tail.ts'
 import type { LogSegment, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
@@ -14,27 +18,27 @@ import type { OffsetPosition } from './offset-index.ts'
 /** Reading this much costs little more than reading one header, and covers the distance between two index entries. */
 export const READ_MIN_BYTES = 16 * 1024
 
-interface SegmentReading {
+interface SegmentReadOptions {
   /** Must lie within the segment and contain no known corruption. */
   readonly range: ReadRange
   /** The base offset of the next segment; Infinity for the last one. */
   readonly segmentEndOffset: Offset
-  readonly soundness: Soundness
+  readonly validation: ValidationContext
   /** The first valid batch after the last corrupt range below `range`, if any. */
   readonly resume: OffsetPosition | null
 }
 
 /** @throws VltavaError CORRUPT_MESSAGE if the first batch of the range is corrupt or missing. */
-export function readFromSegment(segment: LogSegment, reading: SegmentReading): Promise<Uint8Array[]> {
-  const { range, resume } = reading
+export function readFromSegment(segment: LogSegment, options: SegmentReadOptions): Promise<Uint8Array[]> {
+  const { range, resume } = options
   return segment.use(async (open) => {
-    const indexed = startOf(open.offsetIndex.floor(range.offset), resume)
-    const found = await new SegmentRead(open, indexed, reading).run(range)
+    const indexed = chooseStart(open.offsetIndex.floor(range.offset), resume)
+    const found = await new SegmentRead(open, indexed, options).run(range)
     if (found !== null) return found
     // The index entry was wrong. Scanning from the start of the segment is slow, but correct.
     await open.dropOffsetIndex()
-    const start = startOf(open.offsetIndex.floor(range.offset), resume)
-    return (await new SegmentRead(open, { ...start, isTrusted: true }, reading).run(range))!
+    const start = chooseStart(open.offsetIndex.floor(range.offset), resume)
+    return (await new SegmentRead(open, { ...start, isTrusted: true }, options).run(range))!
   })
 }
 
@@ -43,7 +47,7 @@ interface StartPoint extends OffsetPosition {
   readonly isTrusted: boolean
 }
 
-function startOf(indexed: OffsetPosition, resume: OffsetPosition | null): StartPoint {
+function chooseStart(indexed: OffsetPosition, resume: OffsetPosition | null): StartPoint {
   if (resume !== null && resume.offset >= indexed.offset) return { ...resume, isTrusted: true }
   return { ...indexed, isTrusted: indexed.position === 0 }
 }
@@ -52,7 +56,7 @@ function startOf(indexed: OffsetPosition, resume: OffsetPosition | null): StartP
 class SegmentRead {
   readonly #open: SegmentView
   readonly #start: StartPoint
-  readonly #reading: SegmentReading
+  readonly #options: SegmentReadOptions
   /** The file position of the next batch. */
   #position: number
   /** The expected base offset of the next batch. */
@@ -61,10 +65,10 @@ class SegmentRead {
   /** The file position of `#bytes[0]`. */
   #bytesPosition = 0
 
-  constructor(open: SegmentView, start: StartPoint, reading: SegmentReading) {
+  constructor(open: SegmentView, start: StartPoint, options: SegmentReadOptions) {
     this.#open = open
     this.#start = start
-    this.#reading = reading
+    this.#options = options
     this.#position = start.position
     this.#offset = start.offset
   }
@@ -74,20 +78,20 @@ class SegmentRead {
     const readBytes = Math.max(range.maxBytes, READ_MIN_BYTES)
     await this.#fill(readBytes)
     if (!this.#start.isTrusted && typeof this.#next() === 'string') return null
-    let first = this.#check()
+    let first = this.#nextOrThrow()
     while (first.nextOffset <= range.offset) {
       this.#position += first.sizeBytes
       this.#offset = first.nextOffset
       if (this.#leftBytes() < HEADER_BYTES) await this.#fill(readBytes)
-      first = this.#check()
+      first = this.#nextOrThrow()
     }
     if (first.sizeBytes > range.maxBytes && !range.atLeastOneBatch) return []
     if (this.#leftBytes() < first.sizeBytes) await this.#fill(Math.max(first.sizeBytes, range.maxBytes))
-    if (this.#leftBytes() < first.sizeBytes) throw this.#corrupt('the file ends within the batch')
-    const problem = this.#problemOf(first)
-    if (problem !== null) throw this.#corrupt(problem)
-    if (first.nextOffset > this.#reading.segmentEndOffset)
-      throw this.#corrupt('it reaches into the next segment')
+    if (this.#leftBytes() < first.sizeBytes) throw this.#corruptError('the file ends within the batch')
+    const problem = this.#validateBatch(first)
+    if (problem !== null) throw this.#corruptError(problem)
+    if (first.nextOffset > this.#options.segmentEndOffset)
+      throw this.#corruptError('it reaches into the next segment')
     if (first.nextOffset > range.endOffset) return []
     return [this.#collect(first, range)]
   }
@@ -103,7 +107,7 @@ class SegmentRead {
       const sizeBytes = endPosition - startPosition + batch.sizeBytes
       if (batch !== first && sizeBytes > range.maxBytes) break
       if (sizeBytes > bytes.length) break
-      if (batch !== first && this.#problemOf(batch) !== null) break
+      if (batch !== first && this.#validateBatch(batch) !== null) break
       endPosition += batch.sizeBytes
       this.#position = endPosition
       this.#offset = batch.nextOffset
@@ -113,10 +117,10 @@ class SegmentRead {
   }
 
   /** Verifies the next batch, which must be entirely in the buffer. */
-  #problemOf(batch: ScannedBatch): string | null {
-    return problemOf(
+  #validateBatch(batch: ScannedBatch): string | null {
+    return validateStoredBatch(
       { ...batch, bytes: this.#bytes, at: this.#position - this.#bytesPosition },
-      this.#reading.soundness,
+      this.#options.validation,
     )
   }
 
@@ -137,18 +141,18 @@ class SegmentRead {
   #next(): ScannedBatch | string {
     const at = this.#position - this.#bytesPosition
     if (this.#leftBytes() < HEADER_BYTES) return 'the file ends'
-    const batch = readScanned({ bytes: this.#bytes, at, position: this.#position })
+    const batch = parseBatchHeader({ bytes: this.#bytes, at, position: this.#position })
     if (typeof batch === 'string' || batch.baseOffset === this.#offset) return batch
     return `its base offset is ${batch.baseOffset} instead of ${this.#offset}`
   }
 
-  #check(): ScannedBatch {
+  #nextOrThrow(): ScannedBatch {
     const batch = this.#next()
-    if (typeof batch === 'string') throw this.#corrupt(batch)
+    if (typeof batch === 'string') throw this.#corruptError(batch)
     return batch
   }
 
-  #corrupt(reason: string): VltavaError {
+  #corruptError(reason: string): VltavaError {
     return new VltavaError(
       'CORRUPT_MESSAGE',
       `${this.#open.path} holds no batch of offset ${this.#offset} at position ${this.#position}: ${reason}.`,

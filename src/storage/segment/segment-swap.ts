@@ -12,15 +12,15 @@ import { type FileSystem, joinPath } from '../files/file-system.ts'
 import {
   baseOffsetOfLogFile,
   DELETED_SUFFIX,
-  digitsOf,
+  formatBaseOffset,
   removeIndexFiles,
   type SegmentFiles,
   segmentFiles,
 } from './segment-files.ts'
 
 const CLEANED_SUFFIX = '.cleaned'
-const LEFTOVER = /^\d{20}\.log\.cleaned$/
-const SWAP = /^(\d{20})-(\d{20})\.log\.swap$/
+const CLEANED_FILE_NAME = /^\d{20}\.log\.cleaned$/
+const SWAP_FILE_NAME = /^(\d{20})-(\d{20})\.log\.swap$/
 
 /** The offset range of the new segment; `endOffset` is exclusive. */
 export interface SwapRange {
@@ -79,7 +79,7 @@ export async function recoverSwaps(
 ): Promise<boolean> {
   let changed = false
   for (const name of names) {
-    if (!LEFTOVER.test(name)) continue
+    if (!CLEANED_FILE_NAME.test(name)) continue
     await removeIfPresent(fileSystem, joinPath(directory, name))
     changed = true
   }
@@ -101,10 +101,10 @@ function replacedBy({ baseOffset, endOffset }: SwapRange, name: string): Offset[
 
 /** Parses the name of a `.swap` file; null for any other name. */
 export function swapRangeOf(name: string): SwapRange | null {
-  const [, base, end] = SWAP.exec(name) ?? []
+  const [, base, end] = SWAP_FILE_NAME.exec(name) ?? []
   return base === undefined || end === undefined ? null : { baseOffset: Number(base), endOffset: Number(end) }
 }
 
 function swapPath(directory: string, { baseOffset, endOffset }: SwapRange): string {
-  return joinPath(directory, `${digitsOf(baseOffset)}-${digitsOf(endOffset)}.log.swap`)
+  return joinPath(directory, `${formatBaseOffset(baseOffset)}-${formatBaseOffset(endOffset)}.log.swap`)
 }

@@ -1,6 +1,5 @@
 // One local segment: a log file with its two indexes (Kafka: LogSegment). This class manages when the files are open; OpenSegment
 // has the operations on them. Only LocalLog may call the methods beyond the LogSegment interface.
-
 import { assert } from '../../base/assert.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -13,7 +12,7 @@ import type { LogSegment, SegmentView } from './log-segment.ts'
 import { OpenSegment } from './open-segment.ts'
 import { type FileOwner, SegmentRetiredError } from './pooled-file.ts'
 import type { PooledFileSystem } from './pooled-files.ts'
-import type { Cached, SegmentCache } from './segment-cache.ts'
+import type { CachedSegment, SegmentCache } from './segment-cache.ts'
 import { removeIndexFiles, type SegmentFiles, segmentFiles } from './segment-files.ts'
 
 /** The dependencies that all segments of a log share. */
@@ -33,7 +32,7 @@ export interface SegmentContext {
  * - sealed: immutable. The first read opens it and the SegmentCache closes it, which bounds open files and index memory
  * - retired: removed from the log. Reads in flight continue; new ones fail
  */
-export class Segment implements LogSegment, Cached, FileOwner {
+export class Segment implements LogSegment, CachedSegment, FileOwner {
   readonly baseOffset: Offset
   readonly files: SegmentFiles
   endOffset: Offset
@@ -43,11 +42,11 @@ export class Segment implements LogSegment, Cached, FileOwner {
   #opening: Promise<OpenSegment> | null = null
   #isActive = false
   /** The number of reads in flight, which keep the file open. */
-  #users = 0
+  #readsInFlight = 0
   /** Resolves when the last read has ended; `close` waits for it. */
-  #unused: Deferred<void> | null = null
+  #readsDone: Deferred<void> | null = null
   /** While set, reads wait for it to settle. */
-  #activation: Promise<unknown> | null = null
+  #readBarrier: Promise<unknown> | null = null
   #isRetired = false
 
   constructor(context: SegmentContext, offsets: { readonly baseOffset: Offset; readonly endOffset: Offset }) {
@@ -62,20 +61,20 @@ export class Segment implements LogSegment, Cached, FileOwner {
   }
 
   get isUnused(): boolean {
-    return this.#users === 0
+    return this.#readsInFlight === 0
   }
 
   /**
    * Makes this the active segment: opens the log file for writing, creating it if absent.
    * @param options `emptied`: discard any content that an earlier attempt left under this name.
    */
-  activate({ emptied }: { readonly emptied: boolean }): Promise<OpenSegment> {
-    return this.#hold(this.#activate(emptied))
+  activate({ discardContent }: { readonly discardContent: boolean }): Promise<OpenSegment> {
+    return this.#blockReads(this.#activate(discardContent))
   }
 
   /** Blocks reads until the promise settles, while the segment's files are being put in place. */
-  holdUntil(inPlace: Promise<void>): void {
-    this.#activation = this.#hold(inPlace)
+  blockReadsUntil(ready: Promise<void>): void {
+    this.#readBarrier = this.#blockReads(ready)
   }
 
   /**
@@ -125,33 +124,33 @@ export class Segment implements LogSegment, Cached, FileOwner {
     this.endOffset = endOffset
     this.#isActive = false
     if (this.#open !== null) this.#context.cache.indexes.addSealed(this.#open)
-    this.#context.cache.used(this)
+    this.#context.cache.touch(this)
   }
 
   async use<T>(work: (open: OpenSegment) => Promise<T>): Promise<T> {
     // A read must not open a second file while the file for writing is being opened.
-    while (this.#activation !== null) await this.#activation
-    this.#users++
+    while (this.#readBarrier !== null) await this.#readBarrier
+    this.#readsInFlight++
     try {
       const open = this.#open ?? (await this.#load())
-      if (!this.#isActive) this.#context.cache.used(this)
+      if (!this.#isActive) this.#context.cache.touch(this)
       return await work(open)
     } finally {
-      this.#users--
-      if (this.#users === 0) {
-        this.#unused?.resolve()
-        this.#unused = null
-        this.#context.cache.released()
+      this.#readsInFlight--
+      if (this.#readsInFlight === 0) {
+        this.#readsDone?.resolve()
+        this.#readsDone = null
+        this.#context.cache.evictIfNeeded()
       }
     }
   }
 
   /** Closes the file once the reads in flight have ended. Does nothing if it is not open. */
   async close(): Promise<void> {
-    this.#context.cache.forget(this)
-    while (this.#users > 0) {
-      this.#unused ??= deferred()
-      await this.#unused.promise
+    this.#context.cache.untrack(this)
+    while (this.#readsInFlight > 0) {
+      this.#readsDone ??= deferred()
+      await this.#readsDone.promise
     }
     const open = this.#open
     this.#open = null
@@ -170,22 +169,22 @@ export class Segment implements LogSegment, Cached, FileOwner {
   }
 
   /** Blocks reads until the promise settles. */
-  #hold<T>(until: Promise<T>): Promise<T> {
+  #blockReads<T>(until: Promise<T>): Promise<T> {
     const activation = until.finally(() => {
-      if (this.#activation === activation) this.#activation = null
+      if (this.#readBarrier === activation) this.#readBarrier = null
     })
-    this.#activation = activation
+    this.#readBarrier = activation
     return activation
   }
 
-  async #activate(emptied: boolean): Promise<OpenSegment> {
+  async #activate(discardContent: boolean): Promise<OpenSegment> {
     await this.close()
     const { fileSystem, directory } = this.#context
     const handle = await fileSystem.open(this.files.log, 'create', this)
     try {
-      if (emptied) await handle.truncate(0)
+      if (discardContent) await handle.truncate(0)
       const open = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
-      if (emptied) await open.removeIndexFiles()
+      if (discardContent) await open.removeIndexFiles()
       await fileSystem.syncDirectory(directory)
       this.#open = open
       this.#isActive = true
@@ -225,8 +224,8 @@ export class Segment implements LogSegment, Cached, FileOwner {
 
   /** Rebuilds the indexes from the batch headers, up to the first corruption, which reads report when they reach it. */
   async #rebuildIndexes(open: OpenSegment): Promise<void> {
-    const start = open.cutIndexes(this.baseOffset)
-    await noteBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRetired)
+    const start = open.truncateIndexes(this.baseOffset)
+    await indexBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRetired)
     // Stop early: `retire` is waiting, and another segment may need the index file names.
     if (this.#isRetired) throw new SegmentRetiredError(this.path)
     // A segment too small for an index entry has no offset index file, so that is no reason to warn.
@@ -247,7 +246,7 @@ export class Segment implements LogSegment, Cached, FileOwner {
 }
 
 /** Indexes the batches from `start` on, up to the first corruption or until `isStopped`. */
-export async function noteBatches(
+export async function indexBatches(
   open: OpenSegment,
   start: ScanPoint,
   isStopped: () => boolean = () => false,
@@ -258,7 +257,7 @@ export async function noteBatches(
     endPosition: open.sizeBytes,
     wholeBatches: false,
     visit(batch) {
-      open.noteBatch(batch)
+      open.indexBatch(batch)
       return isStopped() ? 'stop' : undefined
     },
   })

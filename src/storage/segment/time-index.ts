@@ -14,7 +14,7 @@ import type { Offset } from '../../model/ids.ts'
 export const TIME_INDEX_ENTRY_BYTES = 12
 
 /** Below every valid timestamp; -1 is the timestamp of a batch without records. */
-const BEFORE_ALL_MS = -2
+const TRAILER_TIMESTAMP_MS = -2
 
 interface TimeIndexEntry {
   readonly timestampMs: number
@@ -42,11 +42,11 @@ export class TimeIndex {
    * @returns null if the checksum is missing or wrong; the index must then be rebuilt.
    */
   static fromBytes(file: Uint8Array, segment: { baseOffset: Offset; endOffset: Offset }): TimeIndex | null {
-    const bytes = checkedEntries(file)
+    const bytes = verifiedEntryBytes(file)
     if (bytes === null) return null
     const index = new TimeIndex(segment.baseOffset, bytes.length / TIME_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)
-    let before: TimeIndexEntry = { timestampMs: BEFORE_ALL_MS, offset: segment.baseOffset }
+    let before: TimeIndexEntry = { timestampMs: TRAILER_TIMESTAMP_MS, offset: segment.baseOffset }
     for (let at = 0; at + TIME_INDEX_ENTRY_BYTES <= bytes.length; at += TIME_INDEX_ENTRY_BYTES) {
       const timestampMs = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4)
       const offset = segment.baseOffset + view.getUint32(at + 8)
@@ -73,7 +73,7 @@ export class TimeIndex {
   /** Adds the max timestamp below an offset, unless an earlier entry already implies it. */
   append(entry: TimeIndexEntry): void {
     const { last } = this
-    if (entry.timestampMs <= (last?.timestampMs ?? BEFORE_ALL_MS)) return
+    if (entry.timestampMs <= (last?.timestampMs ?? TRAILER_TIMESTAMP_MS)) return
     if (entry.offset <= (last?.offset ?? this.#baseOffset)) return
     this.#push(entry)
   }
@@ -104,7 +104,7 @@ export class TimeIndex {
   }
 
   /** A copy with every second entry, including the last. */
-  thinned(): TimeIndex {
+  downsampled(): TimeIndex {
     const index = new TimeIndex(this.#baseOffset, Math.ceil(this.#count / 2))
     for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) index.#push(this.#at(i))
     return index
@@ -151,18 +151,18 @@ export function timeIndexTrailer(crc: number): Uint8Array {
   const bytes = new Uint8Array(TIME_INDEX_ENTRY_BYTES)
   const view = viewOf(bytes)
   view.setInt32(0, -1)
-  view.setInt32(4, BEFORE_ALL_MS)
+  view.setInt32(4, TRAILER_TIMESTAMP_MS)
   view.setUint32(8, crc)
   return bytes
 }
 
 /** Whether an entry with this timestamp is the checksum trailer. */
 export function isTrailer(timestampMs: number): boolean {
-  return timestampMs === BEFORE_ALL_MS
+  return timestampMs === TRAILER_TIMESTAMP_MS
 }
 
 /** The entry bytes of an index file; null if its checksum is missing or wrong. */
-export function checkedEntries(file: Uint8Array): Uint8Array | null {
+export function verifiedEntryBytes(file: Uint8Array): Uint8Array | null {
   const end = file.length - TIME_INDEX_ENTRY_BYTES
   if (end < 0 || file.length % TIME_INDEX_ENTRY_BYTES !== 0) return null
   const entries = file.subarray(0, end)

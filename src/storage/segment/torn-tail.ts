@@ -8,22 +8,22 @@ import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
-import { readScanned, type ScannedBatch, type ScanPoint } from './batch-scan.ts'
-import { type BatchSearch, findBehindChecksum, findFramedBatch, findLaterBatch } from './batch-search.ts'
+import { parseBatchHeader, type ScannedBatch, type ScanPoint } from './batch-scan.ts'
+import { type BatchSearch, findBatchByChecksum, findFramedBatch, findLaterBatch } from './batch-search.ts'
 
 const SECTOR_BYTES = 512
 const CHUNK_BYTES = 1024 * 1024
 
 /** @returns the batch at which the log continues after corruption; null if the invalid bytes are a torn tail. */
-export async function findRecordsBehindDamage(search: BatchSearch): Promise<ScannedBatch | null> {
-  const { handle, damage } = search
+export async function findBatchAfterCorruption(search: BatchSearch): Promise<ScannedBatch | null> {
+  const { handle, corruption } = search
   // If the checksum locates the end of the batch, a length field that disagrees is the corrupt part.
-  const behind = await findBehindChecksum(search)
-  const later = behind ?? (await findFramedBatch(search)) ?? (await findLaterBatch(search))
+  const byChecksum = await findBatchByChecksum(search)
+  const later = byChecksum ?? (await findFramedBatch(search)) ?? (await findLaterBatch(search))
   if (later === null) return null
-  const framedEnd = behind === null ? await endOfDamagedBatch(search) : null
+  const framedEnd = byChecksum === null ? await corruptBatchEnd(search) : null
   const lost = await hasLostSector(handle, {
-    damage,
+    corruption,
     endPosition: Math.max(later.position, framedEnd ?? 0),
     isFramed: framedEnd !== null,
   })
@@ -41,21 +41,21 @@ export async function wasNeverWritten(
 ): Promise<boolean> {
   const endPosition = Math.min(sizeBytes, position + SECTOR_BYTES - (position % SECTOR_BYTES))
   const bytes = await readRange(handle, { position, endPosition })
-  return bytes.length >= ZERO_BY_RIGHT_BYTES && isZero(bytes, 0, bytes.length)
+  return bytes.length >= OFFSET_AND_LENGTH_BYTES && isZero(bytes, 0, bytes.length)
 }
 
 /** The end of the corrupt batch according to its own header; null if the header is corrupt too. */
-async function endOfDamagedBatch({ handle, sizeBytes, damage }: BatchSearch): Promise<number | null> {
-  if (sizeBytes - damage.position < HEADER_BYTES) return null
-  const { position } = damage
+async function corruptBatchEnd({ handle, sizeBytes, corruption }: BatchSearch): Promise<number | null> {
+  if (sizeBytes - corruption.position < HEADER_BYTES) return null
+  const { position } = corruption
   const header = await readRange(handle, { position, endPosition: position + HEADER_BYTES })
-  const batch = readScanned({ bytes: header, at: 0, position: damage.position })
-  if (typeof batch === 'string' || batch.baseOffset !== damage.offset) return null
-  return Math.min(damage.position + batch.sizeBytes, sizeBytes)
+  const batch = parseBatchHeader({ bytes: header, at: 0, position: corruption.position })
+  if (typeof batch === 'string' || batch.baseOffset !== corruption.offset) return null
+  return Math.min(corruption.position + batch.sizeBytes, sizeBytes)
 }
 
 /** The size of the base offset and length fields. The length is never zero, so a valid header starts with fewer zero bytes. */
-const ZERO_BY_RIGHT_BYTES = 12
+const OFFSET_AND_LENGTH_BYTES = 12
 const OFFSET_BYTES = 8
 
 /**
@@ -64,15 +64,15 @@ const OFFSET_BYTES = 8
  */
 async function hasLostSector(
   handle: ReadableFile,
-  range: { readonly damage: ScanPoint; readonly endPosition: number; readonly isFramed: boolean },
+  range: { readonly corruption: ScanPoint; readonly endPosition: number; readonly isFramed: boolean },
 ): Promise<boolean> {
-  const { damage, isFramed } = range
-  const byRightBytes = isFramed ? ZERO_BY_RIGHT_BYTES - 1 : zeroBytesOf(damage.offset)
+  const { corruption, isFramed } = range
+  const validZeroBytes = isFramed ? OFFSET_AND_LENGTH_BYTES - 1 : leadingZeroBytes(corruption.offset)
   const endSectorBytes = range.endPosition % SECTOR_BYTES
-  const endCounts = SECTOR_BYTES - endSectorBytes < ZERO_BY_RIGHT_BYTES
-  const endPosition = endCounts ? range.endPosition : range.endPosition - endSectorBytes
+  const includesLastSector = SECTOR_BYTES - endSectorBytes < OFFSET_AND_LENGTH_BYTES
+  const endPosition = includesLastSector ? range.endPosition : range.endPosition - endSectorBytes
   const chunk = new Uint8Array(CHUNK_BYTES)
-  let { position } = damage
+  let { position } = corruption
   while (position < endPosition) {
     // Keep chunks aligned to sectors.
     const chunkEnd = Math.min(endPosition, (Math.floor(position / CHUNK_BYTES) + 1) * CHUNK_BYTES)
@@ -80,8 +80,8 @@ async function hasLostSector(
     await readFully(handle, bytes, position)
     for (let at = 0; at < bytes.length; ) {
       const sectorEnd = Math.min(bytes.length, at + SECTOR_BYTES - ((position + at) % SECTOR_BYTES))
-      const isByRight = position + at === damage.position && sectorEnd <= byRightBytes
-      if (isZero(bytes, at, sectorEnd) && !isByRight) return true
+      const isValidlyZero = position + at === corruption.position && sectorEnd <= validZeroBytes
+      if (isZero(bytes, at, sectorEnd) && !isValidlyZero) return true
       at = sectorEnd
     }
     position = chunkEnd
@@ -90,7 +90,7 @@ async function hasLostSector(
 }
 
 /** The number of leading zero bytes in a header with this base offset. */
-function zeroBytesOf(offset: Offset): number {
+function leadingZeroBytes(offset: Offset): number {
   let bytes = OFFSET_BYTES
   for (let rest = offset; rest > 0; rest = Math.floor(rest / 256)) bytes--
   return bytes

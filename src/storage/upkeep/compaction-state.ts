@@ -9,7 +9,7 @@
 //
 // A log that was never compacted, nor replicated from a compacted one, has no such file.
 import type { Log } from '../../base/log.ts'
-import { type Cleaning, withCleaning } from '../../log/record-survival.ts'
+import { addCleaning, type Cleaning } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
@@ -17,30 +17,33 @@ import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
 export const COMPACTION_FILE = 'compaction'
 export const COMPACTION_VERSION = 1
 
-export interface Marks {
+export interface CompactionProgress {
   readonly compactedBelow: Offset
   readonly cleanedBelow: Offset
   readonly cleanings: readonly Cleaning[]
 }
 
-const NONE: Marks = { compactedBelow: 0, cleanedBelow: 0, cleanings: [] }
+const NEVER_COMPACTED: CompactionProgress = { compactedBelow: 0, cleanedBelow: 0, cleanings: [] }
 
 /** Changes run in the LogWriter's queue, so they never overlap. Each is durable when it resolves. */
 export class CompactionState {
   readonly #file: AtomicFile
-  #marks: Marks
+  #progress: CompactionProgress
   /** Whether the file was corrupt and must be rewritten. */
-  #isLost: boolean
+  #isCorrupt: boolean
 
-  private constructor(file: AtomicFile, { marks, isLost }: { marks: Marks; isLost: boolean }) {
+  private constructor(
+    file: AtomicFile,
+    { progress, isCorrupt }: { progress: CompactionProgress; isCorrupt: boolean },
+  ) {
     this.#file = file
-    this.#marks = marks
-    this.#isLost = isLost
+    this.#progress = progress
+    this.#isCorrupt = isCorrupt
   }
 
   /** The state of a log that has no `compaction` file. */
   static none(file: AtomicFile): CompactionState {
-    return new CompactionState(file, { marks: NONE, isLost: false })
+    return new CompactionState(file, { progress: NEVER_COMPACTED, isCorrupt: false })
   }
 
   /**
@@ -60,8 +63,8 @@ export class CompactionState {
             'Start the release that wrote it or a later one.',
         )
       case 'ok': {
-        const marks = decodeCompaction(content.data)
-        if (marks !== null) return new CompactionState(file, { marks, isLost: false })
+        const progress = decodeCompaction(content.data)
+        if (progress !== null) return new CompactionState(file, { progress, isCorrupt: false })
         break
       }
       case 'damaged':
@@ -69,63 +72,63 @@ export class CompactionState {
     }
     log.warn('compaction-state-damaged', { path: file.path })
     return new CompactionState(file, {
-      marks: { ...NONE, compactedBelow: Number.MAX_SAFE_INTEGER },
-      isLost: true,
+      progress: { ...NEVER_COMPACTED, compactedBelow: Number.MAX_SAFE_INTEGER },
+      isCorrupt: true,
     })
   }
 
   get compactedBelow(): Offset {
-    return this.#marks.compactedBelow
+    return this.#progress.compactedBelow
   }
 
   get cleanedBelow(): Offset {
-    return this.#marks.cleanedBelow
+    return this.#progress.cleanedBelow
   }
 
   get cleanings(): readonly Cleaning[] {
-    return this.#marks.cleanings
+    return this.#progress.cleanings
   }
 
   /** Call after recovery, when the log end offset is known. */
-  async settle(logEndOffset: Offset): Promise<void> {
-    if (this.#isLost) await this.#write({ ...NONE, compactedBelow: logEndOffset })
-    this.#isLost = false
+  async rewriteIfCorrupt(logEndOffset: Offset): Promise<void> {
+    if (this.#isCorrupt) await this.#write({ ...NEVER_COMPACTED, compactedBelow: logEndOffset })
+    this.#isCorrupt = false
   }
 
   /** Records that compaction may have removed records below `offset`. */
-  async noteCompactedBelow(offset: Offset): Promise<void> {
-    if (offset > this.compactedBelow) await this.#write({ ...this.#marks, compactedBelow: offset })
+  async raiseCompactedBelow(offset: Offset): Promise<void> {
+    if (offset > this.compactedBelow) await this.#write({ ...this.#progress, compactedBelow: offset })
   }
 
   /** Records a finished compaction. If `atMs` is null (untrusted clock), its tombstones age from the next compaction. */
-  async cleaned(
+  async recordCleaning(
     { below, atMs }: { readonly below: Offset; readonly atMs: number | null },
     deleteRetentionMs: number,
   ): Promise<void> {
     const cleanings =
       atMs === null
         ? this.cleanings
-        : withCleaning(this.cleanings, { cleaning: { below, atMs }, deleteRetentionMs })
-    await this.#write({ ...this.#marks, cleanedBelow: below, cleanings })
+        : addCleaning(this.cleanings, { cleaning: { below, atMs }, deleteRetentionMs })
+    await this.#write({ ...this.#progress, cleanedBelow: below, cleanings })
   }
 
   /** Removes the file. Call once the log is durably empty. */
   async reset(): Promise<void> {
-    if (this.#marks === NONE) return
+    if (this.#progress === NEVER_COMPACTED) return
     await this.#file.remove()
-    this.#marks = NONE
+    this.#progress = NEVER_COMPACTED
   }
 
-  async #write(marks: Marks): Promise<void> {
-    const { compactedBelow, cleanedBelow } = marks
-    const cleanings = marks.cleanings.map(({ below, atMs }) => [below, atMs])
+  async #write(progress: CompactionProgress): Promise<void> {
+    const { compactedBelow, cleanedBelow } = progress
+    const cleanings = progress.cleanings.map(({ below, atMs }) => [below, atMs])
     await this.#file.write({ compactedBelow, cleanedBelow, cleanings, readsCompressed: true })
-    this.#marks = marks
+    this.#progress = progress
   }
 }
 
 /** @returns null if the data is malformed. */
-export function decodeCompaction(data: unknown): Marks | null {
+export function decodeCompaction(data: unknown): CompactionProgress | null {
   if (!isObject(data)) return null
   const { compactedBelow, cleanedBelow } = data
   if (!isCount(compactedBelow) || !isCount(cleanedBelow) || !Array.isArray(data['cleanings'])) return null
@@ -136,6 +139,6 @@ export function decodeCompaction(data: unknown): Marks | null {
     if (!isCount(below) || !isCount(atMs)) return null
     cleanings.push({ below, atMs })
   }
-  if (data['readsCompressed'] !== true) return { ...NONE, compactedBelow }
+  if (data['readsCompressed'] !== true) return { ...NEVER_COMPACTED, compactedBelow }
   return { compactedBelow, cleanedBelow, cleanings }
 }

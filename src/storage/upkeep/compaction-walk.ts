@@ -1,41 +1,40 @@
 // Reads the batches of sealed segments in small chunks, so that compaction never blocks the event loop or the disk for long.
-
 import type { KeyMap } from '../../log/key-map.ts'
-import { hasCompactableKey, keyPlaceOf } from '../../log/record-survival.ts'
+import { hasCompactableKey, keySlice } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { isControl } from '../../record/batch-format.ts'
-import { expandStored } from '../../record/batch-validation.ts'
+import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import {
   CorruptLogError,
-  problemOf,
   type ScannedBatch,
   type ScanPoint,
-  type Soundness,
   scanBatches,
+  type ValidationContext,
+  validateStoredBatch,
 } from '../segment/batch-scan.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 
-export interface SegmentWalk {
-  readonly soundness: Soundness
+export interface CompactionScan {
+  readonly validation: ValidationContext
   /** Awaited after each chunk, with its size, to throttle the compaction. */
   readonly pause: (bytes: number) => Promise<void>
   /** Throws if the segment has been removed from the log. */
   readonly check: (segment: LogSegment) => void
 }
 
-interface WalkedRecords {
+interface ScannedRecords {
   /** False for a control batch, which has no keys, and for a batch that cannot be decompressed. */
   readonly isReadable: boolean
   /** undefined unless the batch is compressed and readable. */
-  readonly expanded: Uint8Array | undefined
+  readonly decompressed: Uint8Array | undefined
 }
 
 /** Bytes read or decompressed between two pauses: a few milliseconds of work with small records. */
-const PIECE_BYTES = 256 * 1024
+const CHUNK_BYTES = 256 * 1024
 /** The size of the first chunk; later ones double. Before the JIT and caches are warm, a chunk costs twenty times as much. */
-const FIRST_PIECE_BYTES = 16 * 1024
+const FIRST_CHUNK_BYTES = 16 * 1024
 
 /**
  * Visits the batches of a segment and verifies each one: a key changed by a flipped bit would delete a valid record.
@@ -43,21 +42,21 @@ const FIRST_PIECE_BYTES = 16 * 1024
  * the batches visited so far; the log may change meanwhile.
  * @throws CorruptLogError
  */
-export async function walkSegment(
+export async function scanSegment(
   segment: LogSegment,
   options: {
-    readonly walk: SegmentWalk
-    readonly visit: (batch: Uint8Array, at: ScannedBatch, records: WalkedRecords) => boolean
-    readonly afterPiece: () => Promise<void>
+    readonly scan: CompactionScan
+    readonly visit: (batch: Uint8Array, at: ScannedBatch, records: ScannedRecords) => boolean
+    readonly afterChunk: () => Promise<void>
   },
 ): Promise<void> {
-  const { walk, visit, afterPiece } = options
+  const { scan, visit, afterChunk } = options
   let start: ScanPoint = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
-  let maxBytes = FIRST_PIECE_BYTES
-  for (let isOver = false; !isOver; maxBytes = Math.min(PIECE_BYTES, 2 * maxBytes)) {
-    walk.check(segment)
-    const piece = await segment.use(async (open) => {
-      let pieceBytes = 0
+  let maxBytes = FIRST_CHUNK_BYTES
+  for (let isDone = false; !isDone; maxBytes = Math.min(CHUNK_BYTES, 2 * maxBytes)) {
+    scan.check(segment)
+    const chunk = await segment.use(async (open) => {
+      let processedBytes = 0
       const result = await scanBatches({
         handle: open.handle,
         start,
@@ -65,28 +64,28 @@ export async function walkSegment(
         chunkBytes: maxBytes,
         wholeBatches: true,
         visit(scanned) {
-          if (pieceBytes > 0 && pieceBytes + scanned.sizeBytes > maxBytes) return 'stop'
-          pieceBytes += scanned.sizeBytes
+          if (processedBytes > 0 && processedBytes + scanned.sizeBytes > maxBytes) return 'stop'
+          processedBytes += scanned.sizeBytes
           const batch = scanned.bytes.subarray(scanned.at, scanned.at + scanned.sizeBytes)
-          const problem = problemOf(scanned, walk.soundness)
-          if (problem !== null) return { damage: problem }
-          const stored = expandStored(batch, walk.soundness.cpu)
-          const isBroken = stored instanceof VltavaError
-          const expanded = isBroken ? undefined : stored
-          pieceBytes += isBroken ? maxBytes : (expanded?.length ?? 0)
-          if (visit(batch, scanned, { isReadable: !isBroken && !isControl(batch, 0), expanded }))
+          const problem = validateStoredBatch(scanned, scan.validation)
+          if (problem !== null) return { corruption: problem }
+          const stored = decompressStoredBatch(batch, scan.validation.cpu)
+          const isInvalid = stored instanceof VltavaError
+          const decompressed = isInvalid ? undefined : stored
+          processedBytes += isInvalid ? maxBytes : (decompressed?.length ?? 0)
+          if (visit(batch, scanned, { isReadable: !isInvalid && !isControl(batch, 0), decompressed }))
             return undefined
-          isOver = true
+          isDone = true
           return 'stop'
         },
       })
       return { ...result, sizeBytes: open.sizeBytes }
     })
-    if (piece.damage !== null) throw new CorruptLogError(segment.path, piece.end, piece.damage)
-    await afterPiece()
-    await walk.pause(piece.end.position - start.position)
-    start = piece.end
-    isOver ||= start.position >= piece.sizeBytes
+    if (chunk.corruption !== null) throw new CorruptLogError(segment.path, chunk.end, chunk.corruption)
+    await afterChunk()
+    await scan.pause(chunk.end.position - start.position)
+    start = chunk.end
+    isDone ||= start.position >= chunk.sizeBytes
   }
 }
 
@@ -100,33 +99,33 @@ export async function mapKeys(
   options: {
     readonly segments: readonly { readonly segment: LogSegment; readonly endOffset: Offset }[]
     readonly cleanedBelow: Offset
-    readonly walk: SegmentWalk
+    readonly scan: CompactionScan
   },
 ): Promise<Offset> {
-  let mappedBelow = options.cleanedBelow
+  let mapEndOffset = options.cleanedBelow
   for (const { segment, endOffset } of options.segments) {
     let isFull = false
-    await walkSegment(segment, {
-      walk: options.walk,
-      visit(batch, { nextOffset }, { isReadable, expanded }) {
+    await scanSegment(segment, {
+      scan: options.scan,
+      visit(batch, { nextOffset }, { isReadable, decompressed }) {
         if (nextOffset <= options.cleanedBelow) return true
-        const fullAt = isReadable ? putKeys(keys, new RecordCursor(batch, expanded)) : null
+        const fullAt = isReadable ? putKeys(keys, new RecordCursor(batch, decompressed)) : null
         isFull = fullAt !== null
-        mappedBelow = fullAt ?? nextOffset
+        mapEndOffset = fullAt ?? nextOffset
         return !isFull
       },
-      afterPiece: async () => {},
+      afterChunk: async () => {},
     })
-    if (isFull) return mappedBelow
-    mappedBelow = endOffset
+    if (isFull) return mapEndOffset
+    mapEndOffset = endOffset
   }
-  return mappedBelow
+  return mapEndOffset
 }
 
 /** @returns the offset of the first record whose key did not fit; null when all did. */
 function putKeys(keys: KeyMap, cursor: RecordCursor): Offset | null {
   while (cursor.next()) {
-    if (hasCompactableKey(cursor) && !keys.put(keyPlaceOf(cursor), cursor.offset)) return cursor.offset
+    if (hasCompactableKey(cursor) && !keys.put(keySlice(cursor), cursor.offset)) return cursor.offset
   }
   return null
 }

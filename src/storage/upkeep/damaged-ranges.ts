@@ -2,24 +2,23 @@
 // nor truncated; it is repaired from another replica. The file exists only while it has a range or a flag set:
 //
 //   {"endLost": false, "tailDropped": false, "ranges": [[offset, end offset], ...]}
-
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
 import { AtomicFile, isObject } from '../files/atomic-file.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
 import type { ScanPoint } from '../segment/batch-scan.ts'
-import type { Damage } from '../segment/batch-verifier.ts'
+import type { Corruption } from '../segment/batch-verifier.ts'
 
-export interface DamagedRange extends Damage {
+export interface DamagedRange extends Corruption {
   /** The base offset of its segment. */
-  readonly segmentBase: Offset
+  readonly segmentBaseOffset: Offset
   /** The path of the segment's log file. */
   readonly path: string
 }
 
 /** Sorted by offset. Linear search suffices, because the list is short and usually empty. */
-export class DamagedRanges {
+export class CorruptRanges {
   #ranges: readonly DamagedRange[]
 
   constructor(ranges: readonly DamagedRange[]) {
@@ -45,8 +44,10 @@ export class DamagedRanges {
   }
 
   /** The first valid batch after the segment's last corrupt range below `offset`, if any. */
-  resumeBefore(segmentBase: Offset, offset: Offset): ScanPoint | null {
-    const range = this.#ranges.findLast((one) => one.segmentBase === segmentBase && one.endOffset <= offset)
+  resumePoint(segmentBaseOffset: Offset, offset: Offset): ScanPoint | null {
+    const range = this.#ranges.findLast(
+      (candidate) => candidate.segmentBaseOffset === segmentBaseOffset && candidate.endOffset <= offset,
+    )
     return range === undefined
       ? null
       : { position: range.endPosition, offset: range.endOffset, leaderEpoch: -1 }
@@ -57,15 +58,15 @@ export class DamagedRanges {
    * repair in flight continues.
    * @returns the added ranges.
    */
-  replaceSegment(segmentBase: Offset, found: readonly DamagedRange[]): readonly DamagedRange[] {
-    const before = this.#ranges.filter((range) => range.segmentBase === segmentBase)
-    const now = found.map((range) => before.find((known) => isSame(known, range)) ?? range)
-    this.#set([...this.#ranges.filter((range) => range.segmentBase !== segmentBase), ...now])
-    return now.filter((range) => !before.includes(range))
+  replaceSegment(segmentBaseOffset: Offset, found: readonly DamagedRange[]): readonly DamagedRange[] {
+    const before = this.#ranges.filter((range) => range.segmentBaseOffset === segmentBaseOffset)
+    const updated = found.map((range) => before.find((known) => isSame(known, range)) ?? range)
+    this.#set([...this.#ranges.filter((range) => range.segmentBaseOffset !== segmentBaseOffset), ...updated])
+    return updated.filter((range) => !before.includes(range))
   }
 
   /** Drops the ranges at or beyond the new log end offset. @returns whether any was dropped. */
-  cut(endOffset: Offset): boolean {
+  truncateTo(endOffset: Offset): boolean {
     return this.#set(this.#ranges.filter((range) => range.offset < endOffset))
   }
 
@@ -90,7 +91,7 @@ function isSame(a: DamagedRange, b: DamagedRange): boolean {
   )
 }
 
-export interface StoredDamage {
+export interface StoredCorruption {
   /** End offsets are exclusive. */
   readonly ranges: readonly (readonly [offset: Offset, endOffset: Offset])[]
   /** The end of the log was lost to corruption, and the controller may not know yet. */
@@ -99,9 +100,9 @@ export interface StoredDamage {
   readonly tailDropped: boolean
 }
 
-const NO_DAMAGE: StoredDamage = { ranges: [], endLost: false, tailDropped: false }
+const NO_CORRUPTION: StoredCorruption = { ranges: [], endLost: false, tailDropped: false }
 
-export class DamageFile {
+export class CorruptRangesFile {
   readonly #file: AtomicFile
   readonly #log: Log
   #stored: string | null = null
@@ -122,31 +123,31 @@ export class DamageFile {
    * If the file itself is corrupt, the scrub will find the ranges again. A truncated tail leaves no trace, so `tailDropped` is
    * assumed then.
    */
-  async read(): Promise<StoredDamage> {
+  async read(): Promise<StoredCorruption> {
     const content = await this.#file.read()
-    if (content.status === 'absent') return NO_DAMAGE
-    const damage = content.status === 'ok' ? decodeDamage(content.data) : null
-    if (damage === null) {
+    if (content.status === 'absent') return NO_CORRUPTION
+    const corruption = content.status === 'ok' ? decodeCorruptRanges(content.data) : null
+    if (corruption === null) {
       this.#log.warn('damaged-ranges-unreadable', { path: this.#file.path, status: content.status })
-      return { ...NO_DAMAGE, tailDropped: true }
+      return { ...NO_CORRUPTION, tailDropped: true }
     }
-    this.#stored = JSON.stringify(damage)
-    return damage
+    this.#stored = JSON.stringify(corruption)
+    return corruption
   }
 
   /** Calls must not overlap. Does nothing if the content is unchanged. */
-  async write(damage: StoredDamage): Promise<void> {
-    const text = JSON.stringify(damage)
-    const isEmpty = damage.ranges.length === 0 && !damage.endLost && !damage.tailDropped
-    if (text === this.#stored || (isEmpty && this.#stored === null)) return
+  async write(corruption: StoredCorruption): Promise<void> {
+    const json = JSON.stringify(corruption)
+    const isEmpty = corruption.ranges.length === 0 && !corruption.endLost && !corruption.tailDropped
+    if (json === this.#stored || (isEmpty && this.#stored === null)) return
     if (isEmpty) await this.#file.remove()
-    else await this.#file.write(damage)
-    this.#stored = isEmpty ? null : text
+    else await this.#file.write(corruption)
+    this.#stored = isEmpty ? null : json
   }
 }
 
 /** @returns null if the data is malformed. */
-export function decodeDamage(data: unknown): StoredDamage | null {
+export function decodeCorruptRanges(data: unknown): StoredCorruption | null {
   if (!isObject(data)) return null
   const { ranges, endLost, tailDropped } = data
   if (typeof endLost !== 'boolean' || typeof tailDropped !== 'boolean' || !Array.isArray(ranges)) return null

@@ -4,36 +4,35 @@
 // start on, and merges small segments. Each new segment replaces the old ones before the next is written, so the log always has
 // the latest record of each key. Only sealed segments below the high watermark are compacted. Appends continue meanwhile: the
 // swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
-
 import {
+  type CleanableSegment,
   type CompactionPlan,
   groupSegments,
-  type PlanSegment,
   planCompaction,
 } from '../../log/compaction-plan.ts'
 import type { EpochView } from '../../log/epoch-history.ts'
 import { KeyMap } from '../../log/key-map.ts'
-import { RecordSurvival, tombstonesGoBelow } from '../../log/record-survival.ts'
+import { RecordFilter, tombstoneHorizon } from '../../log/record-survival.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { DerivedState } from '../append/derived-state.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import type { HotTail } from '../segment/hot-tail.ts'
+import type { TailCache } from '../segment/hot-tail.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
 import type { CompactionState } from './compaction-state.ts'
-import { mapKeys, type SegmentWalk } from './compaction-walk.ts'
+import { type CompactionScan, mapKeys } from './compaction-walk.ts'
 import type { LogHealth } from './log-health.ts'
 import { SegmentRewrite } from './segment-rewrite.ts'
 
 interface LogCompactionOptions {
-  readonly segments: LocalLog
+  readonly localLog: LocalLog
   readonly epochs: { readonly view: EpochView }
-  readonly marks: CompactionState
-  readonly tail: HotTail
+  readonly compactionState: CompactionState
+  readonly tailCache: TailCache
   readonly derived: Pick<DerivedState, 'dependsOn'>
   readonly writer: LogWriter
   readonly health: LogHealth
@@ -64,22 +63,22 @@ export interface CompactionOutcome {
   readonly cleanedBelow: Offset
 }
 
-interface SealedSegment extends PlanSegment {
+interface SealedSegment extends CleanableSegment {
   readonly segment: LogSegment
 }
 
 /** Aborts a compaction whose segments were truncated, deleted, repaired, closed or found corrupt meanwhile. */
-class AbandonedError extends Error {
-  override readonly name = 'AbandonedError'
+class AbortedError extends Error {
+  override readonly name = 'AbortedError'
 }
 
 export class LogCompaction {
   readonly #options: LogCompactionOptions
   /** Caches the size and timestamps of sealed segments, which never change. */
-  readonly #known = new WeakMap<LogSegment, SealedSegment>()
+  readonly #statsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
   /** `health.changes` at the start of the run. A change aborts the run, because a repair can move batches. */
-  #damageSeen = 0
+  #healthChangesAtStart = 0
 
   constructor(options: LogCompactionOptions) {
     this.#options = options
@@ -87,7 +86,7 @@ export class LogCompaction {
 
   /** Compaction may have removed records below this offset, here or on the leader that this log was replicated from. */
   get compactedBelow(): Offset {
-    return this.#options.marks.compactedBelow
+    return this.#options.compactionState.compactedBelow
   }
 
   /** Whether `cleanup.policy` includes `compact`. */
@@ -98,7 +97,7 @@ export class LogCompaction {
   /** Raises `compactedBelow` durably. A follower calls this before it appends batches that the leader has compacted. */
   async noteCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
-    await this.#options.writer.run(() => this.#options.marks.noteCompactedBelow(offset))
+    await this.#options.writer.run(() => this.#options.compactionState.raiseCompactedBelow(offset))
   }
 
   /**
@@ -110,22 +109,22 @@ export class LogCompaction {
     readonly highWatermark: Offset
     readonly nowMs: number | null
   }): Promise<CompactionPlan<SealedSegment>> {
-    const { segments, marks, writer, health } = this.#options
+    const { localLog, compactionState, writer, health } = this.#options
     const sealed: SealedSegment[] = []
-    for (const segment of segments.all.slice(0, -1)) {
-      if (segment.endOffset > at.highWatermark || !segments.active.isActive) break
-      if (health.isDamagedIn(segment)) break
-      const known = this.#known.get(segment) ?? (await this.#look(segment))
+    for (const segment of localLog.all.slice(0, -1)) {
+      if (segment.endOffset > at.highWatermark || !localLog.active.isActive) break
+      if (health.isSegmentCorrupt(segment)) break
+      const known = this.#statsCache.get(segment) ?? (await this.#loadStats(segment))
       // The segment was just removed from the log; the next plan covers the rest.
       if (known === null) break
       sealed.push(known)
     }
     // Segments may have been removed during the awaits above.
-    const present = new Set(segments.all)
+    const present = new Set(localLog.all)
     return planCompaction({
       ...at,
       segments: sealed.filter(({ segment }) => present.has(segment)),
-      cleanedBelow: marks.cleanedBelow,
+      cleanedBelow: compactionState.cleanedBelow,
       settings: writer.settings,
     })
   }
@@ -138,18 +137,18 @@ export class LogCompaction {
   async run(run: CompactionRun): Promise<CompactionOutcome | null> {
     if (this.#isRunning) return null
     this.#isRunning = true
-    this.#damageSeen = this.#options.health.changes
+    this.#healthChangesAtStart = this.#options.health.changes
     let plan: CompactionPlan<SealedSegment> | null = null
     try {
       plan = await this.plan({ highWatermark: run.highWatermark, nowMs: run.nowMs() })
       return plan.dirtyBytes === 0 ? null : await this.#compact(plan, run)
     } catch (error) {
       // Reading a segment that was removed meanwhile fails with a file system error.
-      const isGone = plan?.segments.some(({ segment }) => !this.#isThere(segment)) ?? false
-      if (error instanceof AbandonedError || error instanceof SegmentRetiredError || run.isStopped())
+      const isRemoved = plan?.segments.some(({ segment }) => !this.#isSealedInLog(segment)) ?? false
+      if (error instanceof AbortedError || error instanceof SegmentRetiredError || run.isStopped())
         return null
-      if (isGone && !this.#options.failure.isTripped) return null
-      if (error instanceof CorruptLogError) await this.#noteDamage(error)
+      if (isRemoved && !this.#options.failure.isTripped) return null
+      if (error instanceof CorruptLogError) await this.#reportCorruption(error)
       throw error
     } finally {
       this.#isRunning = false
@@ -157,15 +156,15 @@ export class LogCompaction {
   }
 
   /** Makes LogHealth verify the corrupt segment, so that it gets repaired. */
-  async #noteDamage({ damage }: CorruptLogError): Promise<void> {
-    const { segments, health } = this.#options
-    const damaged = segments.all.find((segment) => segment.path === damage.path)
-    if (damaged !== undefined) await health.check(damaged)
+  async #reportCorruption({ corruption }: CorruptLogError): Promise<void> {
+    const { localLog, health } = this.#options
+    const corrupt = localLog.all.find((segment) => segment.path === corruption.path)
+    if (corrupt !== undefined) await health.check(corrupt)
   }
 
   async #compact(plan: CompactionPlan<SealedSegment>, run: CompactionRun): Promise<CompactionOutcome> {
-    const { marks, writer } = this.#options
-    const walk = this.#walkOf(run)
+    const { compactionState, writer } = this.#options
+    const scan = this.#scanOptions(run)
     const { deleteRetentionMs, segmentBytes } = writer.settings
     const keys = new KeyMap({
       maxBytes: run.keyMapBytes,
@@ -173,52 +172,62 @@ export class LogCompaction {
       keysMax: plan.dirty.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
       seed: run.seed,
     })
-    const mappedBelow = await mapKeys(keys, { segments: plan.dirty, cleanedBelow: marks.cleanedBelow, walk })
-    const goBelow = tombstonesGoBelow(marks.cleanings, { nowMs: run.nowMs(), deleteRetentionMs })
-    const survival = new RecordSurvival({
-      keys,
-      mappedBelow,
-      // Only below `cleanedBelow` have earlier compactions removed the records that a tombstone deletes.
-      tombstonesGoBelow: Math.min(goBelow, marks.cleanedBelow),
+    const mapEndOffset = await mapKeys(keys, {
+      segments: plan.dirty,
+      cleanedBelow: compactionState.cleanedBelow,
+      scan,
     })
-    const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < mappedBelow)
+    const horizon = tombstoneHorizon(compactionState.cleanings, { nowMs: run.nowMs(), deleteRetentionMs })
+    const filter = new RecordFilter({
+      keys,
+      mapEndOffset,
+      // Only below `cleanedBelow` have earlier compactions removed the records that a tombstone deletes.
+      tombstoneHorizon: Math.min(horizon, compactionState.cleanedBelow),
+    })
+    const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < mapEndOffset)
     const last = mapped.at(-1)!
     const groups = groupSegments(mapped, { segmentBytes, offsetsMax: RELATIVE_OFFSET_MAX })
-    await this.#inTurn(run, () => marks.noteCompactedBelow(last.endOffset))
-    const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: mappedBelow }
+    await this.#exclusively(run, () => compactionState.raiseCompactedBelow(last.endOffset))
+    const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: mapEndOffset }
     for (const group of groups) {
-      const sizes = await this.#rewrite(group, survival, { walk, run })
+      const sizes = await this.#rewrite(group, filter, { scan, run })
       outcome.bytesBefore += sizes.bytesBefore
       outcome.bytesAfter += sizes.bytesAfter
     }
-    await this.#inTurn(run, () => marks.cleaned({ below: mappedBelow, atMs: run.nowMs() }, deleteRetentionMs))
+    await this.#exclusively(run, () =>
+      compactionState.recordCleaning({ below: mapEndOffset, atMs: run.nowMs() }, deleteRetentionMs),
+    )
     return outcome
   }
 
   async #rewrite(
     group: readonly SealedSegment[],
-    survival: RecordSurvival,
-    { walk, run }: { readonly walk: SegmentWalk; readonly run: CompactionRun },
+    filter: RecordFilter,
+    { scan, run }: { readonly scan: CompactionScan; readonly run: CompactionRun },
   ): Promise<{ readonly bytesBefore: number; readonly bytesAfter: number }> {
-    const { segments, derived, failure } = this.#options
-    const old = group.map(({ segment }) => segment)
+    const { localLog, derived, failure } = this.#options
+    const oldSegments = group.map(({ segment }) => segment)
     const bytesBefore = group.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    const { context } = segments
-    const rewrite = new SegmentRewrite({ context, derived, old, survival, walk })
+    const { context } = localLog
+    const rewrite = new SegmentRewrite({ context, derived, oldSegments, filter, scan })
     let isSwapped = false
     try {
-      const { removedCount } = survival
+      const { removedCount } = filter
       const cleaned = await rewrite.write()
       const sizes = { bytesBefore, bytesAfter: cleaned.sizeBytes }
       // Keep a single segment that lost no record. The size alone cannot tell: fewer records may compress to as many bytes.
-      if (old.length === 1 && survival.removedCount === removedCount && cleaned.sizeBytes === bytesBefore)
+      if (
+        oldSegments.length === 1 &&
+        filter.removedCount === removedCount &&
+        cleaned.sizeBytes === bytesBefore
+      )
         return sizes
-      const deleteOldFiles = await this.#inTurn(run, async () => {
-        this.#checkThere(old, run)
-        const deleteFiles = await segments.replace(old, cleaned)
+      const deleteOldFiles = await this.#exclusively(run, async () => {
+        this.#abortIfChanged(oldSegments, run)
+        const deleteFiles = await localLog.replace(oldSegments, cleaned)
         isSwapped = true
         // The tail cache still has the removed records.
-        this.#options.tail.dropBelow(old.at(-1)!.endOffset)
+        this.#options.tailCache.dropBelow(oldSegments.at(-1)!.endOffset)
         return deleteFiles
       })
       await deleteOldFiles()
@@ -229,43 +238,43 @@ export class LogCompaction {
   }
 
   /** Runs a file change exclusively of writes. @throws AbortedError if the log is closed. */
-  async #inTurn<T>(run: CompactionRun, change: () => Promise<T>): Promise<T> {
+  async #exclusively<T>(run: CompactionRun, change: () => Promise<T>): Promise<T> {
     return await this.#options.writer.run(async () => {
-      if (run.isStopped() || !this.#options.segments.active.isActive)
-        throw new AbandonedError('the log is closed')
+      if (run.isStopped() || !this.#options.localLog.active.isActive)
+        throw new AbortedError('the log is closed')
       this.#options.failure.check()
       return await change()
     })
   }
 
-  #checkThere(old: readonly LogSegment[], run: CompactionRun): void {
-    const isSame = this.#options.health.changes === this.#damageSeen
-    if (run.isStopped() || !isSame || !old.every((segment) => this.#isThere(segment))) {
-      throw new AbandonedError('its segments are gone')
+  #abortIfChanged(oldSegments: readonly LogSegment[], run: CompactionRun): void {
+    const isSame = this.#options.health.changes === this.#healthChangesAtStart
+    if (run.isStopped() || !isSame || !oldSegments.every((segment) => this.#isSealedInLog(segment))) {
+      throw new AbortedError('its segments are gone')
     }
   }
 
   /** Whether the log is still open and has this sealed segment. */
-  #isThere(segment: LogSegment): boolean {
-    const { all, active } = this.#options.segments
+  #isSealedInLog(segment: LogSegment): boolean {
+    const { all, active } = this.#options.localLog
     return active.isActive && segment !== active && all.includes(segment)
   }
 
-  #walkOf(run: CompactionRun): SegmentWalk {
+  #scanOptions(run: CompactionRun): CompactionScan {
     return {
-      soundness: { cpu: this.#options.segments.context.cpu, epochs: this.#options.epochs.view },
+      validation: { cpu: this.#options.localLog.context.cpu, epochs: this.#options.epochs.view },
       pause: run.pause,
-      check: (segment) => this.#checkThere([segment], run),
+      check: (segment) => this.#abortIfChanged([segment], run),
     }
   }
 
   /** @returns null if the segment has been removed from the log. */
-  async #look(segment: LogSegment): Promise<SealedSegment | null> {
+  async #loadStats(segment: LogSegment): Promise<SealedSegment | null> {
     try {
       const { baseOffset, endOffset } = segment
-      const looked = { ...(await this.#measure(segment)), baseOffset, endOffset, segment }
-      this.#known.set(segment, looked)
-      return looked
+      const stats = { ...(await this.#measure(segment)), baseOffset, endOffset, segment }
+      this.#statsCache.set(segment, stats)
+      return stats
     } catch (error) {
       if (error instanceof SegmentRetiredError) return null
       throw error

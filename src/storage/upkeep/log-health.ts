@@ -1,20 +1,24 @@
 // Tracks the corrupt ranges of one log: finds new ones, and notices when they are repaired. Corruption never closes a log: reads
 // of a corrupt range fail with CORRUPT_MESSAGE, other reads continue, and no offset is assigned twice.
-
 import type { EpochView } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogObserver } from '../append/log-settings.ts'
-import { problemOf, type ScanPoint, type Soundness, scanBatches } from '../segment/batch-scan.ts'
-import { type Damage, verifyBatches } from '../segment/batch-verifier.ts'
+import {
+  type ScanPoint,
+  scanBatches,
+  type ValidationContext,
+  validateStoredBatch,
+} from '../segment/batch-scan.ts'
+import { type Corruption, verifyBatches } from '../segment/batch-verifier.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
-import { type DamagedRange, DamagedRanges, type DamageFile } from './damaged-ranges.ts'
+import { CorruptRanges, type CorruptRangesFile, type DamagedRange } from './damaged-ranges.ts'
 import type { LogTrim } from './log-trim.ts'
 
 /** The corruption found when the log was opened. */
-export interface FoundDamage {
-  readonly file: DamageFile
+export interface LoadedCorruption {
+  readonly file: CorruptRangesFile
   readonly ranges: readonly DamagedRange[]
   /** See `LogHealth.isEndLost`; may stem from an earlier run. */
   readonly endLost: boolean
@@ -28,12 +32,12 @@ interface LogHealthOptions {
   /** Provides the log start offset, below which corruption is ignored. */
   readonly trim: LogTrim
   readonly observer: LogObserver
-  readonly found: FoundDamage
+  readonly found: LoadedCorruption
 }
 
 export class LogHealth {
   readonly #options: LogHealthOptions
-  readonly #ranges: DamagedRanges
+  readonly #ranges: CorruptRanges
   /** Verifications in flight; concurrent calls for one segment share one. */
   readonly #checks = new Map<LogSegment, Promise<boolean>>()
   #changes = 0
@@ -45,10 +49,10 @@ export class LogHealth {
   constructor(options: LogHealthOptions) {
     const { ranges, endLost, tailDropped } = options.found
     this.#options = options
-    this.#ranges = new DamagedRanges(ranges)
+    this.#ranges = new CorruptRanges(ranges)
     this.#endLost = endLost
     this.#tailDropped = tailDropped
-    for (const range of ranges) if (this.#matters(range)) this.#report(range)
+    for (const range of ranges) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
   }
 
   /** The first readable offset of the log. */
@@ -56,14 +60,16 @@ export class LogHealth {
     return this.#options.trim.readableFrom
   }
 
-  get soundness(): Soundness {
+  get validation(): ValidationContext {
     return { cpu: this.#options.segments.context.cpu, epochs: this.#options.epochs.view }
   }
 
   /** The corrupt ranges in offset order, except those entirely below the log start offset. */
   get damagedRanges(): readonly DamagedRange[] {
     const { all } = this.#ranges
-    return all.every((range) => this.#matters(range)) ? all : all.filter((range) => this.#matters(range))
+    return all.every((range) => this.#isAboveLogStart(range))
+      ? all
+      : all.filter((range) => this.#isAboveLogStart(range))
   }
 
   /** Increases whenever the corrupt ranges change. */
@@ -71,8 +77,8 @@ export class LogHealth {
     return this.#changes
   }
 
-  isDamagedIn({ baseOffset }: LogSegment): boolean {
-    return this.#ranges.all.some((range) => range.segmentBase === baseOffset)
+  isSegmentCorrupt({ baseOffset }: LogSegment): boolean {
+    return this.#ranges.all.some((range) => range.segmentBaseOffset === baseOffset)
   }
 
   /**
@@ -105,22 +111,22 @@ export class LogHealth {
   }
 
   /** The first valid batch after the segment's last corrupt range below `offset`, if any. */
-  resumeBefore(segment: LogSegment, offset: Offset): ScanPoint | null {
-    return this.#ranges.resumeBefore(segment.baseOffset, offset)
+  resumePoint(segment: LogSegment, offset: Offset): ScanPoint | null {
+    return this.#ranges.resumePoint(segment.baseOffset, offset)
   }
 
   /** Whether the range is still corrupt and the log still open. */
-  isDamaged(range: DamagedRange): boolean {
-    return !this.#isClosed && this.#ranges.has(range) && this.#matters(range)
+  isCorrupt(range: DamagedRange): boolean {
+    return !this.#isClosed && this.#ranges.has(range) && this.#isAboveLogStart(range)
   }
 
   /**
    * The offset of the next known corruption after `offset`; Infinity if there is none.
    * @throws VltavaError CORRUPT_MESSAGE if `offset` itself is in a corrupt range.
    */
-  soundEndOffset(offset: Offset): Offset {
-    const damaged = this.#ranges.at(offset)
-    if (damaged !== undefined) throw damagedError(damaged)
+  nextCorruptOffset(offset: Offset): Offset {
+    const corrupt = this.#ranges.at(offset)
+    if (corrupt !== undefined) throw corruptRangeError(corrupt)
     return this.#ranges.nextAfter(offset)
   }
 
@@ -139,11 +145,11 @@ export class LogHealth {
 
   /** Drops the ranges at or beyond the new log end offset. */
   truncateTo(endOffset: Offset): void {
-    if (this.#ranges.cut(endOffset)) this.#changed()
+    if (this.#ranges.truncateTo(endOffset)) this.#changed()
   }
 
   /** Drops the ranges of deleted segments. Those in the segment of the log start offset stay, because reads must skip them. */
-  startMoved(startOffset: Offset): void {
+  onLogStartAdvanced(startOffset: Offset): void {
     const before = this.#ranges.all
     this.#ranges.dropBelow(this.#options.segments.floor(startOffset)?.baseOffset ?? startOffset)
     if (before.some((range) => range.offset < startOffset)) this.#changed()
@@ -153,7 +159,7 @@ export class LogHealth {
    * Verifies all segments in small steps, and records any corruption.
    * @param throttle awaited after each step, with the bytes read.
    */
-  async scrub(pace: (bytes: number) => Promise<void>): Promise<void> {
+  async scrub(throttle: (bytes: number) => Promise<void>): Promise<void> {
     const { segments } = this.#options
     for (const segment of [...segments.all]) {
       // Retention or compaction may have removed the segment meanwhile.
@@ -161,11 +167,11 @@ export class LogHealth {
       let start: ScanPoint = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
       const { generation } = segments
       while (generation === segments.generation && !this.#isClosed) {
-        const step = await unlessRetired(verifyStep(segment, start, this.soundness))
+        const step = await unlessRetired(verifyStep(segment, start, this.validation))
         if (step === null) break
-        await pace(step.end.position - start.position)
-        if (step.isSound && step.isLast) break
-        if (!step.isSound) {
+        await throttle(step.end.position - start.position)
+        if (step.isValid && step.isLast) break
+        if (!step.isValid) {
           if (!this.#isClosed) await this.check(segment)
           break
         }
@@ -183,31 +189,34 @@ export class LogHealth {
   async #check(segment: LogSegment): Promise<boolean> {
     const { segments } = this.#options
     const { generation } = segments
-    const found = await unlessRetired(findDamage(segment, this.soundness))
+    const found = await unlessRetired(findCorruption(segment, this.validation))
     if (found === null) return false
     if (generation !== segments.generation || segments.isTruncating || this.#isClosed) return false
     // The segment may have been removed before the verification started, or not be part of the log yet.
     if (!segments.all.includes(segment)) return false
     const before = this.#ranges.all
     const added = this.#ranges.replaceSegment(segment.baseOffset, found)
-    for (const range of added) if (this.#matters(range)) this.#report(range)
-    for (const range of before.filter((one) => this.#matters(one))) {
-      const isGone = range.segmentBase === segment.baseOffset && !this.#ranges.has(range)
-      if (isGone && added.every((one) => one.offset > range.offset || range.offset >= one.endOffset)) {
+    for (const range of added) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
+    for (const range of before.filter((other) => this.#isAboveLogStart(other))) {
+      const isRepaired = range.segmentBaseOffset === segment.baseOffset && !this.#ranges.has(range)
+      if (
+        isRepaired &&
+        added.every((other) => other.offset > range.offset || range.offset >= other.endOffset)
+      ) {
         const { path, position, offset, endOffset } = range
         segments.context.log.warn('log-repaired', { path, position, offset, endOffset })
       }
     }
     if (before !== this.#ranges.all) this.#changed()
-    return found.some((range) => this.#matters(range))
+    return found.some((range) => this.#isAboveLogStart(range))
   }
 
   /** Whether the range has a record at or above the log start offset. */
-  #matters({ endOffset }: DamagedRange): boolean {
+  #isAboveLogStart({ endOffset }: DamagedRange): boolean {
     return endOffset > this.startOffset
   }
 
-  #report({ path, position, endPosition, offset, endOffset, reason }: DamagedRange): void {
+  #logCorruption({ path, position, endPosition, offset, endOffset, reason }: DamagedRange): void {
     this.#options.segments.context.log.error('log-damaged', {
       path,
       position,
@@ -242,28 +251,28 @@ export class LogHealth {
 }
 
 /** Verifies a whole segment against its end offset, so that batches missing at the end of the file are detected too. */
-export async function findDamage(
+export async function findCorruption(
   segment: LogSegment,
-  soundness: Soundness,
+  validation: ValidationContext,
 ): Promise<readonly DamagedRange[]> {
-  const { damages } = await segment.use((open) =>
+  const { corruptions } = await segment.use((open) =>
     verifyBatches({
-      ...soundness,
+      ...validation,
       open,
       start: { position: 0, offset: segment.baseOffset, leaderEpoch: -1 },
       // Read the end offset and the size together, without an await, because appends continue.
       endOffset: segment.endOffset,
       endPosition: open.sizeBytes,
-      endsThere: true,
+      isSegmentEnd: true,
     }),
   )
-  return damages.map((damage) => rangeOf(segment, damage))
+  return corruptions.map((corruption) => toCorruptRange(segment, corruption))
 }
 
 /** @returns null if the segment has been removed from the log. */
-async function unlessRetired<T>(look: Promise<T>): Promise<T | null> {
+async function unlessRetired<T>(read: Promise<T>): Promise<T | null> {
   try {
-    return await look
+    return await read
   } catch (error) {
     if (error instanceof SegmentRetiredError) return null
     throw error
@@ -276,33 +285,35 @@ const STEP_BYTES = 256 * 1024
 async function verifyStep(
   segment: LogSegment,
   start: ScanPoint,
-  soundness: Soundness,
-): Promise<{ readonly end: ScanPoint; readonly isSound: boolean; readonly isLast: boolean }> {
+  validation: ValidationContext,
+): Promise<{ readonly end: ScanPoint; readonly isValid: boolean; readonly isLast: boolean }> {
   return segment.use(async (open) => {
     const { endOffset } = segment
     const { sizeBytes } = open
-    const { end, damage } = await scanBatches({
+    const { end, corruption } = await scanBatches({
       handle: open.handle,
       start,
       endPosition: sizeBytes,
       wholeBatches: true,
       visit(batch) {
         if (batch.baseOffset >= endOffset || batch.position - start.position >= STEP_BYTES) return 'stop'
-        const problem = problemOf(batch, soundness)
-        return problem === null ? undefined : { damage: problem }
+        const problem = validateStoredBatch(batch, validation)
+        return problem === null ? undefined : { corruption: problem }
       },
     })
     const isLast = end.offset >= endOffset
-    return { end, isLast, isSound: isLast || (damage === null && end.position > start.position) }
+    return { end, isLast, isValid: isLast || (corruption === null && end.position > start.position) }
   })
 }
 
-export function rangeOf(segment: LogSegment, damage: Damage): DamagedRange {
-  const endOffset = segment.isActive ? damage.endOffset : Math.min(damage.endOffset, segment.endOffset)
-  return { ...damage, endOffset, segmentBase: segment.baseOffset, path: segment.path }
+export function toCorruptRange(segment: LogSegment, corruption: Corruption): DamagedRange {
+  const endOffset = segment.isActive
+    ? corruption.endOffset
+    : Math.min(corruption.endOffset, segment.endOffset)
+  return { ...corruption, endOffset, segmentBaseOffset: segment.baseOffset, path: segment.path }
 }
 
-function damagedError({ path, position, offset, endOffset, reason }: DamagedRange): VltavaError {
+function corruptRangeError({ path, position, offset, endOffset, reason }: DamagedRange): VltavaError {
   return new VltavaError(
     'CORRUPT_MESSAGE',
     `Offsets ${offset} to ${endOffset} (exclusive) are damaged on this replica (${path} at position ${position}: ` +

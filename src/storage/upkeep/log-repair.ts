@@ -1,18 +1,17 @@
 // Replaces corrupt batches by valid ones from another replica. If they have the same size, as after any bit flip, they are
 // written in place: a crash midway leaves the range corrupt, as it was before. Otherwise the segment is sealed and copied with
 // the valid batches to a new file, which is renamed over the old one.
-
 import { AssertionError } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
-import { emptyBatchWithin, isEmptyBatch } from '../../record/empty-batch.ts'
+import { clipEmptyBatch, isEmptyBatch } from '../../record/empty-batch.ts'
 import type { DerivedStateManager } from '../append/derived-state.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { readFully, removeIfPresent, writeFully } from '../files/file-io.ts'
 import type { FileHandle, ReadableFile } from '../files/file-system.ts'
-import { problemOf, readScanned, type ScannedBatch } from '../segment/batch-scan.ts'
+import { parseBatchHeader, type ScannedBatch, validateStoredBatch } from '../segment/batch-scan.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import type { CompactionState } from './compaction-state.ts'
@@ -24,8 +23,8 @@ const COPY_BYTES = 1024 * 1024
 const IN_PLACE_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
 interface LogRepairOptions {
-  readonly segments: LocalLog
-  readonly marks: CompactionState
+  readonly localLog: LocalLog
+  readonly compactionState: CompactionState
   readonly derived: DerivedStateManager
   readonly writer: LogWriter
   readonly health: LogHealth
@@ -49,7 +48,7 @@ interface RepairPlan {
   readonly beginOffset: Offset
 }
 
-interface SoundBatches {
+interface ReplacementBatches {
   readonly parts: readonly Uint8Array[]
   readonly sizeBytes: number
   readonly endOffset: Offset
@@ -73,20 +72,20 @@ export class LogRepair {
       return await this.#repair(range, source)
     } catch (error) {
       // Ignore errors once the corrupt range has been removed from the log.
-      if (error instanceof AssertionError || this.#options.health.isDamaged(range)) throw error
+      if (error instanceof AssertionError || this.#options.health.isCorrupt(range)) throw error
       return true
     }
   }
 
   async #repair(range: DamagedRange, source: RepairSource): Promise<boolean> {
-    const segment = this.#options.segments.floor(range.offset)
-    if (segment === undefined || !this.#options.health.isDamaged(range)) return true
+    const segment = this.#options.localLog.floor(range.offset)
+    if (segment === undefined || !this.#options.health.isCorrupt(range)) return true
     const plan = { range, source, beginOffset: await this.#beginOffset(range, source) }
-    const fits = await this.#writeOver(plan)
-    if (!this.#options.health.isDamaged(range)) return true
-    if (!fits) await this.#writeAnew(segment, plan)
+    const isRepaired = await this.#repairInPlace(plan)
+    if (!this.#options.health.isCorrupt(range)) return true
+    if (!isRepaired) await this.#repairByCopy(segment, plan)
     await this.#options.health.check(segment)
-    return !this.#options.health.isDamaged(range)
+    return !this.#options.health.isCorrupt(range)
   }
 
   /**
@@ -98,9 +97,9 @@ export class LogRepair {
     const { startOffset } = this.#options.health
     if (startOffset <= range.offset) return range.offset
     const { bytes } = await source(startOffset)
-    const first = bytes.length < HEADER_BYTES ? null : readScanned({ bytes, at: 0, position: 0 })
+    const first = bytes.length < HEADER_BYTES ? null : parseBatchHeader({ bytes, at: 0, position: 0 })
     if (first === null || typeof first === 'string' || first.baseOffset < range.offset)
-      throw nothingThere(startOffset, typeof first === 'string' ? first : 'there is no batch')
+      throw noReplacementError(startOffset, typeof first === 'string' ? first : 'there is no batch')
     return first.baseOffset
   }
 
@@ -108,37 +107,38 @@ export class LogRepair {
    * Fetches the replacement batches; null unless they fill the corrupt bytes exactly. After shorter batches the remaining bytes
    * would look like more corruption.
    */
-  async #fitting(
+  async #fetchSameSize(
     plan: RepairPlan,
   ): Promise<{ readonly parts: Uint8Array[]; readonly position: number } | null> {
     const { range, beginOffset } = plan
-    const damagedBytes = range.endPosition - range.position
+    const corruptBytes = range.endPosition - range.position
     const parts: Uint8Array[] = []
     let sizeBytes = 0
     for (let offset = beginOffset; offset < range.endOffset; ) {
-      const batches = await this.#ask(plan, offset)
+      const batches = await this.#fetchReplacement(plan, offset)
       parts.push(...batches.parts)
       sizeBytes += batches.sizeBytes
       offset = batches.endOffset
-      if (sizeBytes > damagedBytes) return null
+      if (sizeBytes > corruptBytes) return null
     }
     // If the range starts below the log start offset, its first bytes may stay corrupt.
-    if (beginOffset === range.offset && sizeBytes !== damagedBytes) return null
+    if (beginOffset === range.offset && sizeBytes !== corruptBytes) return null
     return { parts, position: range.endPosition - sizeBytes }
   }
 
   /** Overwrites the corrupt bytes. @returns false if the replacement has another size, or needs too much memory. */
-  async #writeOver(plan: RepairPlan): Promise<boolean> {
+  async #repairInPlace(plan: RepairPlan): Promise<boolean> {
     const { range } = plan
-    const damagedBytes = range.endPosition - range.position
-    if (damagedBytes === 0 || damagedBytes > IN_PLACE_MAX_BYTES) return false
-    const handle = await this.#options.segments.context.fileSystem.open(range.path, 'read-write')
+    const corruptBytes = range.endPosition - range.position
+    if (corruptBytes === 0 || corruptBytes > IN_PLACE_MAX_BYTES) return false
+    const handle = await this.#options.localLog.context.fileSystem.open(range.path, 'read-write')
     try {
-      const fitting = await this.#fitting(plan)
-      if (fitting === null) return false
+      const replacement = await this.#fetchSameSize(plan)
+      if (replacement === null) return false
       // Write exclusively of appends and truncations, and only if no truncation has removed the range.
       await this.#options.writer.run(async () => {
-        if (this.#options.health.isDamaged(range)) await writeFully(handle, fitting.parts, fitting.position)
+        if (this.#options.health.isCorrupt(range))
+          await writeFully(handle, replacement.parts, replacement.position)
       })
       await handle.sync()
       return true
@@ -148,9 +148,9 @@ export class LogRepair {
   }
 
   /** Copies the segment with the replacement batches to a new file, which replaces the old one. */
-  async #writeAnew(segment: LogSegment, plan: RepairPlan): Promise<void> {
+  async #repairByCopy(segment: LogSegment, plan: RepairPlan): Promise<void> {
     const { range } = plan
-    const { fileSystem } = this.#options.segments.context
+    const { fileSystem } = this.#options.localLog.context
     if (plan.beginOffset > range.offset) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',
@@ -159,14 +159,14 @@ export class LogRepair {
     }
     // Only the file of a sealed segment can be replaced.
     await this.#options.writer.run(async () => {
-      if (segment.isActive && this.#options.health.isDamaged(range)) await this.#options.writer.roll()
+      if (segment.isActive && this.#options.health.isCorrupt(range)) await this.#options.writer.roll()
     })
     const path = `${segment.path}.repair`
     const handle = await fileSystem.open(path, 'create')
     try {
       await handle.truncate(0)
-      await segment.use(({ handle: damaged, sizeBytes }) =>
-        this.#copyRepaired({ damaged, sizeBytes, handle }, plan),
+      await segment.use(({ handle: original, sizeBytes }) =>
+        this.#copyRepaired({ original, sizeBytes, handle }, plan),
       )
       await handle.sync()
     } catch (error) {
@@ -176,41 +176,41 @@ export class LogRepair {
       await handle.close()
     }
     await this.#options.writer.run(async () => {
-      if (!this.#options.health.isDamaged(range) || segment.isActive) await removeIfPresent(fileSystem, path)
-      else await this.#options.segments.replaceFile(segment, path)
+      if (!this.#options.health.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
+      else await this.#options.localLog.replaceFile(segment, path)
     })
   }
 
   /** Writes the bytes before the corrupt range, then the replacement batches, then the bytes after the range. */
   async #copyRepaired(
-    files: { readonly damaged: ReadableFile; readonly sizeBytes: number; readonly handle: FileHandle },
+    files: { readonly original: ReadableFile; readonly sizeBytes: number; readonly handle: FileHandle },
     plan: RepairPlan,
   ): Promise<void> {
     const { range } = plan
-    const { damaged, sizeBytes, handle } = files
-    let position = await copy(damaged, { position: 0, endPosition: range.position }, { handle, position: 0 })
+    const { original, sizeBytes, handle } = files
+    let position = await copy(original, { position: 0, endPosition: range.position }, { handle, position: 0 })
     let { offset } = range
     while (offset < range.endOffset) {
-      const batches = await this.#ask(plan, offset)
+      const batches = await this.#fetchReplacement(plan, offset)
       await writeFully(handle, batches.parts, position)
       position += batches.sizeBytes
       offset = batches.endOffset
     }
-    await copy(damaged, { position: range.endPosition, endPosition: sizeBytes }, { handle, position })
+    await copy(original, { position: range.endPosition, endPosition: sizeBytes }, { handle, position })
   }
 
   /** Fetches and validates replacement batches. @throws VltavaError CORRUPT_MESSAGE */
-  async #ask({ range, source }: RepairPlan, offset: Offset): Promise<SoundBatches> {
-    const { marks, derived, writer, health } = this.#options
+  async #fetchReplacement({ range, source }: RepairPlan, offset: Offset): Promise<ReplacementBatches> {
+    const { compactionState, derived, writer, health } = this.#options
     // Other replicas serve nothing below the log start offset, but return the whole batch that contains it.
-    const got = await source(Math.max(offset, Math.min(health.startOffset, range.endOffset - 1)))
-    const batches = this.#soundBatches(range, { bytes: got.bytes, offset })
-    if (health.isDamaged(range)) await derived.applyRepaired(batches.parts)
+    const fetched = await source(Math.max(offset, Math.min(health.startOffset, range.endOffset - 1)))
+    const batches = this.#validateReplacement(range, { bytes: fetched.bytes, offset })
+    if (health.isCorrupt(range)) await derived.applyRepaired(batches.parts)
     // Persist `compactedBelow` before writing batches from which compaction has removed records.
-    const compactedBelow = Math.min(got.compactedBelow, batches.endOffset)
-    if (compactedBelow > marks.compactedBelow) {
+    const compactedBelow = Math.min(fetched.compactedBelow, batches.endOffset)
+    if (compactedBelow > compactionState.compactedBelow) {
       await writer.run(async () => {
-        if (this.#options.health.isDamaged(range)) await marks.noteCompactedBelow(compactedBelow)
+        if (this.#options.health.isCorrupt(range)) await compactionState.raiseCompactedBelow(compactedBelow)
       })
     }
     return batches
@@ -220,33 +220,33 @@ export class LogRepair {
    * The leading fetched batches that belong in the range. An empty batch that extends beyond the range is clipped.
    * @throws VltavaError CORRUPT_MESSAGE if the first batch does not match.
    */
-  #soundBatches(
+  #validateReplacement(
     range: DamagedRange,
-    { bytes, ...got }: { readonly bytes: Uint8Array; readonly offset: Offset },
-  ): SoundBatches {
-    const { cpu } = this.#options.segments.context
+    { bytes, ...fetched }: { readonly bytes: Uint8Array; readonly offset: Offset },
+  ): ReplacementBatches {
+    const { cpu } = this.#options.localLog.context
     const parts: Uint8Array[] = []
-    let { offset } = got
+    let { offset } = fetched
     let sizeBytes = 0
     let problem: string | null = 'there is nothing'
     for (let at = 0; offset < range.endOffset && bytes.length - at >= HEADER_BYTES; ) {
-      const batch = readScanned({ bytes, at, position: at })
-      problem = typeof batch === 'string' ? batch : this.#problemOf(batch, { range, offset })
+      const batch = parseBatchHeader({ bytes, at, position: at })
+      problem = typeof batch === 'string' ? batch : this.#validateBatch(batch, { range, offset })
       if (typeof batch === 'string' || problem !== null) break
       const whole = bytes.subarray(at, at + batch.sizeBytes)
       const within = { fromOffset: offset, endOffset: range.endOffset }
-      const part = isEmptyBatch(whole, 0) ? emptyBatchWithin(whole, within, cpu) : whole
+      const part = isEmptyBatch(whole, 0) ? clipEmptyBatch(whole, within, cpu) : whole
       parts.push(part)
       sizeBytes += part.length
       at += batch.sizeBytes
       offset = Math.min(batch.nextOffset, range.endOffset)
     }
     if (parts.length > 0) return { parts, sizeBytes, endOffset: offset }
-    throw nothingThere(offset, problem ?? 'there is nothing')
+    throw noReplacementError(offset, problem ?? 'there is nothing')
   }
 
   /** Why a fetched batch cannot be the one at `offset`; null if it can. */
-  #problemOf(
+  #validateBatch(
     batch: ScannedBatch,
     { range, offset }: { readonly range: DamagedRange; readonly offset: Offset },
   ): string | null {
@@ -256,11 +256,11 @@ export class LogRepair {
     if (baseOffset !== offset && !isPartial) return `a batch begins at offset ${baseOffset}`
     if (nextOffset > range.endOffset && !isEmptyBatch(bytes, at))
       return `the batch reaches to offset ${nextOffset}, beyond the damage`
-    return problemOf(batch, this.#options.health.soundness)
+    return validateStoredBatch(batch, this.#options.health.validation)
   }
 }
 
-function nothingThere(offset: Offset, problem: string): VltavaError {
+function noReplacementError(offset: Offset, problem: string): VltavaError {
   return new VltavaError(
     'CORRUPT_MESSAGE',
     `Another replica has nothing for the damaged offset ${offset}: ${problem}.`,

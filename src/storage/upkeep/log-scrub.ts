@@ -68,24 +68,24 @@ export class LogScrub {
     const { log, logs } = this.#options
     let bytes = 0
     let damagedLogs = 0
-    for (const one of [...logs()]) {
+    for (const scrubbed of [...logs()]) {
       if (this.#sleeper.isStopped) return
       try {
-        await one.health.scrub(async (readBytes) => {
+        await scrubbed.health.scrub(async (readBytes) => {
           bytes += readBytes
-          await this.#pace(readBytes)
+          await this.#throttle(readBytes)
         })
       } catch (error) {
-        log.warn('scrub-failed', { topicId: one.topicId, partition: one.partition, error })
+        log.warn('scrub-failed', { topicId: scrubbed.topicId, partition: scrubbed.partition, error })
       }
-      if (one.health.damagedRanges.length > 0) damagedLogs++
+      if (scrubbed.health.damagedRanges.length > 0) damagedLogs++
     }
     if (this.#sleeper.isStopped) return
     this.#passes++
     log.info('scrub-passed', { bytes, damagedLogs })
   }
 
-  async #pace(bytes: number): Promise<void> {
+  async #throttle(bytes: number): Promise<void> {
     const pauseMs = (1_000 * bytes) / this.#options.settings.bytesPerSecond
     if (pauseMs > 0) await this.#sleeper.sleep(pauseMs)
   }

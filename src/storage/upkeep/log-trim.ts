@@ -7,7 +7,6 @@
 //   3. Only then notify the observer. The files are removed after `file.delete.delay.ms`, or at the next startup.
 //
 // From step 1 on, a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
-
 import type { Offset } from '../../model/ids.ts'
 import type { DerivedStateManager } from '../append/derived-state.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
@@ -26,7 +25,7 @@ export interface LogStartCheckpoint {
 export const NO_LOG_START: LogStartCheckpoint = { offset: 0, save: () => Promise.resolve() }
 
 interface LogTrimOptions {
-  readonly segments: LocalLog
+  readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly derived: DerivedStateManager
   readonly writer: LogWriter
@@ -51,7 +50,7 @@ export class LogTrim {
 
   /** The first readable offset. It is above `startOffset` while a deletion is not yet durable. */
   get readableFrom(): Offset {
-    return Math.max(this.#startOffset, this.#options.segments.first.baseOffset)
+    return Math.max(this.#startOffset, this.#options.localLog.first.baseOffset)
   }
 
   /**
@@ -59,14 +58,14 @@ export class LogTrim {
    * @throws file system errors. Segments deleted before the error stay deleted, and `startOffset` reflects that.
    */
   async trimTo(offset: Offset): Promise<void> {
-    const { segments, derived, writer, checkpoint } = this.#options
+    const { localLog, derived, writer, checkpoint } = this.#options
     const startOffset = Math.min(offset, writer.endOffset)
     if (startOffset <= this.#startOffset) return
     await derived.beforeTrim(startOffset)
     const before = this.#startOffset
     try {
       await this.#removeBelow(startOffset)
-      if (startOffset >= segments.active.endOffset) {
+      if (startOffset >= localLog.active.endOffset) {
         await writer.roll()
         await this.#removeBelow(startOffset)
       }
@@ -90,25 +89,25 @@ export class LogTrim {
   }
 
   /** Checkpoints the log start offset. Call before the log is emptied and gets a first segment that starts below it. */
-  async keepStart(): Promise<void> {
+  async checkpointStart(): Promise<void> {
     const { checkpoint } = this.#options
     if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)
   }
 
   #removeBelow(startOffset: Offset): Promise<void> {
-    const { segments, writer } = this.#options
-    return segments.deleteBelow(startOffset, writer.settings.fileDeleteDelayMs, () => {
+    const { localLog, writer } = this.#options
+    return localLog.deleteBelow(startOffset, writer.settings.fileDeleteDelayMs, () => {
       this.#startOffset = this.readableFrom
     })
   }
 
   /** A failure is only logged: stale epochs are harmless, and recovery drops them. */
   async #trimEpochs(): Promise<void> {
-    const { epochs, segments } = this.#options
+    const { epochs, localLog } = this.#options
     try {
       await epochs.truncateFromStart(this.#startOffset)
     } catch (error) {
-      segments.context.log.warn('leader-epochs-not-written', { startOffset: this.#startOffset, error })
+      localLog.context.log.warn('leader-epochs-not-written', { startOffset: this.#startOffset, error })
     }
   }
 }

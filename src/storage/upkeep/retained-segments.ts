@@ -1,13 +1,12 @@
 // Provides the sizes and timestamps of a log's segments for retention. Each sealed segment is opened at most once for this, and
 // only if retention needs it, so a long log is not opened as a whole.
-
 import type { Clock } from '../../base/clock.ts'
 import type { RetainedSegment } from '../../log/retention-plan.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 
 /** Cached size and timestamps of a segment; valid while it has this end offset. */
-interface Facts {
+interface SegmentStats {
   readonly endOffset: Offset
   sizeBytes: number | null
   maxTimestampMs: number | null
@@ -17,7 +16,7 @@ interface Facts {
 export class RetainedSegments {
   readonly #segments: LogSegments
   readonly #clock: Clock
-  readonly #facts = new WeakMap<LogSegment, Facts>()
+  readonly #stats = new WeakMap<LogSegment, SegmentStats>()
 
   constructor(segments: LogSegments, clock: Clock) {
     this.#segments = segments
@@ -29,7 +28,7 @@ export class RetainedSegments {
     const { active } = this.#segments
     const isEmpty = active.baseOffset === active.endOffset
     const last = isEmpty ? (this.#segments.all.at(-2) ?? active) : active
-    return (await this.#look(last, { size: false, time: true })).maxTimestampMs ?? -1
+    return (await this.#describe(last, { size: false, time: true })).maxTimestampMs ?? -1
   }
 
   /**
@@ -44,7 +43,7 @@ export class RetainedSegments {
     const listed: RetainedSegment[] = []
     let wantsTime = true
     for (const segment of [...this.#segments.all]) {
-      const retained = await this.#look(segment, { size: options.sizes, time: wantsTime })
+      const retained = await this.#describe(segment, { size: options.sizes, time: wantsTime })
       listed.push(retained)
       wantsTime &&= options.goesOn(retained)
     }
@@ -58,7 +57,7 @@ export class RetainedSegments {
     let bytes = 0
     for (const segment of [...this.#segments.all]) {
       if (segment.endOffset <= offset) continue
-      const { sizeBytes } = await this.#look(segment, { size: true, time: false })
+      const { sizeBytes } = await this.#describe(segment, { size: true, time: false })
       const isPart = segment.baseOffset < offset
       const before = isPart
         ? await segment.use(async ({ offsetIndex }) => offsetIndex.floor(offset).position)
@@ -68,24 +67,24 @@ export class RetainedSegments {
     return bytes
   }
 
-  async #look(
+  async #describe(
     segment: LogSegment,
     wanted: { readonly size: boolean; readonly time: boolean },
   ): Promise<RetainedSegment> {
     const { baseOffset } = segment
-    const facts = this.#factsOf(segment)
+    const stats = this.#cachedStats(segment)
     if (segment.activeView !== null) {
       const { sizeBytes, maxTimestampMs } = segment.activeView
       const { endOffset } = segment
-      return { baseOffset, endOffset, sizeBytes, maxTimestampMs, knownSinceMs: facts.knownSinceMs }
+      return { baseOffset, endOffset, sizeBytes, maxTimestampMs, knownSinceMs: stats.knownSinceMs }
     }
-    if ((wanted.time && facts.maxTimestampMs === null) || (wanted.size && facts.sizeBytes === null)) {
+    if ((wanted.time && stats.maxTimestampMs === null) || (wanted.size && stats.sizeBytes === null)) {
       await segment.use(async ({ sizeBytes, maxTimestampMs }) => {
-        facts.sizeBytes = sizeBytes
-        facts.maxTimestampMs = maxTimestampMs
+        stats.sizeBytes = sizeBytes
+        stats.maxTimestampMs = maxTimestampMs
       })
     }
-    const { sizeBytes, maxTimestampMs, knownSinceMs } = facts
+    const { sizeBytes, maxTimestampMs, knownSinceMs } = stats
     return {
       baseOffset,
       endOffset: segment.endOffset,
@@ -96,13 +95,13 @@ export class RetainedSegments {
   }
 
   /** New records reset the stats of a segment, so that they do not inherit the age of its older records. */
-  #factsOf(segment: LogSegment): Facts {
+  #cachedStats(segment: LogSegment): SegmentStats {
     const { endOffset } = segment
-    let facts = this.#facts.get(segment)
-    if (facts === undefined || facts.endOffset !== endOffset) {
-      facts = { endOffset, sizeBytes: null, maxTimestampMs: null, knownSinceMs: this.#clock.monotonicMs() }
-      this.#facts.set(segment, facts)
+    let stats = this.#stats.get(segment)
+    if (stats === undefined || stats.endOffset !== endOffset) {
+      stats = { endOffset, sizeBytes: null, maxTimestampMs: null, knownSinceMs: this.#clock.monotonicMs() }
+      this.#stats.set(segment, stats)
     }
-    return facts
+    return stats
   }
 }

@@ -1,8 +1,8 @@
 // Copies the retained records of adjacent segments into a new segment, which LocalLog then swaps in.
 import type { Cpu } from '../../base/cpu.ts'
-import type { RecordSurvival } from '../../log/record-survival.ts'
+import type { RecordFilter } from '../../log/record-survival.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { withoutRecords } from '../../record/batch-compaction.ts'
+import { filterRecords } from '../../record/batch-compaction.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
 import {
   EMPTY_BATCH_OFFSETS_MAX,
@@ -18,7 +18,7 @@ import type { PooledFile } from '../segment/pooled-file.ts'
 import type { SegmentContext } from '../segment/segment.ts'
 import { type SegmentFiles, segmentFiles } from '../segment/segment-files.ts'
 import { cleanedPath } from '../segment/segment-swap.ts'
-import { type SegmentWalk, walkSegment } from './compaction-walk.ts'
+import { type CompactionScan, scanSegment } from './compaction-walk.ts'
 
 /** The offset index holds positions in 32 bits. */
 const REWRITTEN_MAX_BYTES = 2 ** 32 - 1
@@ -27,9 +27,9 @@ interface SegmentRewriteOptions {
   readonly context: SegmentContext
   readonly derived: Pick<DerivedState, 'dependsOn'>
   /** The adjacent sealed segments to be replaced. */
-  readonly old: readonly LogSegment[]
-  readonly survival: RecordSurvival
-  readonly walk: SegmentWalk
+  readonly oldSegments: readonly LogSegment[]
+  readonly filter: RecordFilter
+  readonly scan: CompactionScan
 }
 
 export class SegmentRewrite {
@@ -39,17 +39,17 @@ export class SegmentRewrite {
 
   constructor(options: SegmentRewriteOptions) {
     this.#options = options
-    this.#files = segmentFiles(options.context.directory, options.old[0]!.baseOffset)
+    this.#files = segmentFiles(options.context.directory, options.oldSegments[0]!.baseOffset)
   }
 
   /** Writes and fsyncs the new segment as a `.cleaned` file. */
   async write(): Promise<OpenSegment> {
-    const { context, old } = this.#options
+    const { context, oldSegments } = this.#options
     const { fileSystem, indexIntervalBytes, cpu } = context
     const handle = await fileSystem.open(cleanedPath(this.#files), 'create')
     this.#handle = handle
     await handle.truncate(0)
-    const { baseOffset } = old[0]!
+    const { baseOffset } = oldSegments[0]!
     const target = new OpenSegment({
       fileSystem,
       files: this.#files,
@@ -59,7 +59,7 @@ export class SegmentRewrite {
       indexIntervalBytes,
     })
     const batches = new CompactedBatches(cpu)
-    for (const segment of old) await this.#copy(segment, target, batches)
+    for (const segment of oldSegments) await this.#copy(segment, target, batches)
     batches.finish()
     await append(target, batches.take())
     await handle.sync()
@@ -73,14 +73,14 @@ export class SegmentRewrite {
   }
 
   async #copy(segment: LogSegment, target: OpenSegment, batches: CompactedBatches): Promise<void> {
-    const { walk, survival, context, derived } = this.#options
+    const { scan, filter, context, derived } = this.#options
     const { cpu } = context
-    await walkSegment(segment, {
-      walk,
-      visit(batch, scanned, { isReadable, expanded }) {
-        if (!isReadable) survival.metUnreadable()
+    await scanSegment(segment, {
+      scan,
+      visit(batch, scanned, { isReadable, decompressed }) {
+        if (!isReadable) filter.markUnreadableBatch()
         const kept = isReadable
-          ? withoutRecords(batch, { cpu, expanded, keeps: (record) => survival.keeps(record) })
+          ? filterRecords(batch, { cpu, decompressed, keeps: (record) => filter.keeps(record) })
           : batch
         // Copy an unchanged batch, because the scan reuses its buffer.
         if (kept !== null && !isEmptyBatch(kept, 0))
@@ -90,7 +90,7 @@ export class SegmentRewrite {
         else batches.drop(scanned)
         return true
       },
-      afterPiece: () => append(target, batches.take()),
+      afterChunk: () => append(target, batches.take()),
     })
   }
 }

@@ -123,8 +123,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     item: 'STO-25',
     edit: {
       file: 'src/log/clock-trust.ts',
-      text: 'if (doubt !== null) return doubt',
-      replacement: 'if (now.monotonicMs < 0) return doubt',
+      text: 'if (problem !== null) return problem',
+      replacement: 'if (now.monotonicMs < 0) return problem',
     },
     killer: { kind: 'simulation', expected: /REP-33\b|CHK-|LIVENESS: not everything/ },
   },

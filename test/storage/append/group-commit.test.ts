@@ -128,7 +128,7 @@ describe('group commit', () => {
       await gated.disk.makeDirectory(path)
       const lowerRecoveryPoint = async () => {}
       const start = { recoveryPoint: 0, lowerRecoveryPoint, logStart: NO_LOG_START }
-      const trusting = { toleratesDamage: false, endIsKnown: false }
+      const trusting = { toleratesCorruption: false, wasClosedCleanly: false }
       const options = { topicId: 'T', partition, path, ...start, ...trusting }
       logs.push(await openLog(environment, { ...options, settings: LOG_SETTINGS_DEFAULT }))
     }

@@ -29,7 +29,7 @@ const SNAPSHOT = `${LOG_PATH}/producer-state`
 /** Two batches fill a segment. */
 async function open(disk: MemoryFileSystem, options: TestLogOptions = {}): Promise<PartitionLog> {
   const settings = { segmentBytes: 150, cleanupCompacts: true }
-  return (await openTestLog(disk, { settings, toleratesDamage: true, ...options })).log
+  return (await openTestLog(disk, { settings, toleratesCorruption: true, ...options })).log
 }
 
 const specOf = (sequence: number, producerId = 7) =>

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import {
-  DISK_ROOM_SETTINGS_DEFAULT,
-  DiskRoom,
-  type DiskRoomSettings,
+  DISK_SPACE_SETTINGS_DEFAULT,
+  DiskSpaceMonitor,
+  type DiskSpaceSettings,
 } from '../../../src/storage/files/disk-room.ts'
 import type { DiskSpace } from '../../../src/storage/files/file-system.ts'
 import { posixError } from '../../../src/storage/files/memory-file-system.ts'
@@ -32,8 +32,8 @@ function used(percent: number, totalBytes = 100 * GIB): void {
   found = { totalBytes, availableBytes: Math.round((totalBytes * (100 - percent)) / 100) }
 }
 
-async function started(settings: Partial<DiskRoomSettings> = {}): Promise<DiskRoom> {
-  const room = new DiskRoom({
+async function started(settings: Partial<DiskSpaceSettings> = {}): Promise<DiskSpaceMonitor> {
+  const room = new DiskSpaceMonitor({
     fileSystem: {
       async space() {
         looks++
@@ -45,7 +45,7 @@ async function started(settings: Partial<DiskRoomSettings> = {}): Promise<DiskRo
     clock,
     log,
     failure,
-    settings: { ...DISK_ROOM_SETTINGS_DEFAULT, ...settings },
+    settings: { ...DISK_SPACE_SETTINGS_DEFAULT, ...settings },
   })
   await room.start()
   return room
@@ -59,10 +59,10 @@ async function pass(ms: number): Promise<void> {
 /** The next look at the disk, which now finds this. */
 async function later(percent: number, totalBytes?: number): Promise<void> {
   used(percent, totalBytes)
-  await pass(DISK_ROOM_SETTINGS_DEFAULT.checkIntervalMs)
+  await pass(DISK_SPACE_SETTINGS_DEFAULT.checkIntervalMs)
 }
 
-function takes(room: DiskRoom, bytes = 1): boolean {
+function takes(room: DiskSpaceMonitor, bytes = 1): boolean {
   try {
     room.reserve(bytes)
     return true
@@ -84,11 +84,11 @@ describe('disk room', () => {
     for (const percent of [86, 90, 94.9]) await later(percent)
     expect(events()).toEqual(['disk-filling'])
     expect(takes(room)).toBe(true)
-    expect(room.refusal).toBeNull()
+    expect(room.rejectionReason).toBeNull()
     for (const percent of [95.1, 97, 100]) await later(percent)
     expect(events()).toEqual(['disk-filling', 'disk-full'])
     expect(takes(room)).toBe(false)
-    expect(room.refusal).toMatch(
+    expect(room.rejectionReason).toMatch(
       /disk is 100 % full and has 0 bytes left, and 5.0 GiB must stay free.*Free space/,
     )
     await later(90)
@@ -117,7 +117,7 @@ describe('disk room', () => {
     expect(events()).toEqual(['disk-filling'])
     await later(99.95, totalBytes)
     expect(takes(room)).toBe(false)
-    expect(room.refusal).toMatch(/10\.0 GiB must stay free/)
+    expect(room.rejectionReason).toMatch(/10\.0 GiB must stay free/)
   })
 
   it('maxPercent 100 -> no limit but the end of the disk', async () => {
@@ -151,7 +151,7 @@ describe('disk room', () => {
     expect(takes(room)).toBe(true)
     room.writeFailed(ENOSPC)
     expect(takes(room)).toBe(false)
-    expect(room.refusal).toMatch(/a write found no room/)
+    expect(room.rejectionReason).toMatch(/a write found no room/)
     await later(50)
     expect(takes(room)).toBe(false)
     for (let i = 0; i < 4; i++) await later(50)

@@ -13,7 +13,7 @@ import {
 } from '../fixtures.ts'
 
 describe('a tail that was cut off', () => {
-  const TOLERANT: TestLogOptions = { recoveryPoint: 2, toleratesDamage: true, endIsKnown: false }
+  const TOLERANT: TestLogOptions = { recoveryPoint: 2, toleratesCorruption: true, wasClosedCleanly: false }
 
   /** Four batches, all flushed; the recovery point is behind the second. */
   async function flushed(): Promise<MemoryFileSystem> {
@@ -86,7 +86,7 @@ describe('a tail that was cut off', () => {
     const disk = await flushed()
     const { bytes } = await lastBatchOf(disk)
     await writeFile(disk, segmentPath(0), Buffer.concat([bytes, Buffer.from('garbage')]))
-    const { log } = await openTestLog(disk, { ...TOLERANT, recoveryPoint: 4, endIsKnown: true })
+    const { log } = await openTestLog(disk, { ...TOLERANT, recoveryPoint: 4, wasClosedCleanly: true })
     expect(log.logEndOffset).toBe(4)
     expect(log.health.isTailDropped).toBe(false)
   })

@@ -246,7 +246,7 @@ describe('a log that begins anew with the batch in which it starts', () => {
 
   it('REP-44, STO-29: at every operation -> the log starts where it did, and does not end before', async () => {
     const open = (disk: MemoryFileSystem, checkpoint: MemoryCheckpoint) =>
-      filled(disk, { logStart: checkpoint, toleratesDamage: true }, 0)
+      filled(disk, { logStart: checkpoint, toleratesCorruption: true }, 0)
     const operations = await sweepCrashes<{ checkpoint: MemoryCheckpoint; isDone: boolean }>({
       async prepare(disk) {
         const { log } = await filled(disk)
@@ -275,7 +275,7 @@ describe('a log that begins anew with the batch in which it starts', () => {
 })
 
 describe('a log of which nothing is left but deleted records', () => {
-  const ONE_SEGMENT = { settings: { segmentBytes: 10_000 }, toleratesDamage: true }
+  const ONE_SEGMENT = { settings: { segmentBytes: 10_000 }, toleratesCorruption: true }
 
   it('REP-03: cut off where it starts -> what was deleted is no damage, and no dropped tail', async () => {
     const disk = new MemoryFileSystem()

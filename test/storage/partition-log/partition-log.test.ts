@@ -453,11 +453,11 @@ describe('partition log: truncation', () => {
     for (const text of ['a', 'b', 'c']) {
       await log.appendAsLeader(batchOf({ text, paddingBytes: 3000 }).slice(), 0).written
     }
-    const before = environment.budget.usedBytes
+    const before = environment.tailCacheBudget.usedBytes
     await log.truncateTo(1)
-    expect(environment.budget.usedBytes).toBe(before / 3)
+    expect(environment.tailCacheBudget.usedBytes).toBe(before / 3)
     await log.truncateFullyAndStartAt(7)
-    expect(environment.budget.usedBytes).toBe(0)
+    expect(environment.tailCacheBudget.usedBytes).toBe(0)
   })
 
   it('appends that wait -> written before, then cut off', async () => {

@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
-import { HotTail, PART_OVERHEAD_BYTES, TailBudget } from '../../../src/storage/segment/hot-tail.ts'
+import { ENTRY_OVERHEAD_BYTES, TailCache, TailCacheBudget } from '../../../src/storage/segment/hot-tail.ts'
 import { joined, recordsOf, stamped } from '../fixtures.ts'
 
 /** One batch of two records that is too large for a chunk. */
@@ -16,7 +16,7 @@ function smallPart(offset: number, text = `${offset}`) {
 }
 
 const SIZE = part(0).bytes.length
-const COST = SIZE + PART_OVERHEAD_BYTES
+const COST = SIZE + ENTRY_OVERHEAD_BYTES
 
 function collectGarbage(): void {
   setFlagsFromString('--expose-gc')
@@ -29,7 +29,7 @@ function heapBytes(): number {
 }
 
 function read(
-  tail: HotTail,
+  tail: TailCache,
   offset: number,
   rest: { endOffset?: number; maxBytes?: number; one?: boolean } = {},
 ) {
@@ -40,7 +40,7 @@ function read(
 
 describe('hot tail', () => {
   it('empty, or an offset before it -> null: the files know', () => {
-    const tail = new HotTail(new TailBudget(100_000))
+    const tail = new TailCache(new TailCacheBudget(100_000))
     expect(read(tail, 0)).toBeNull()
     tail.add(part(4))
     expect(read(tail, 3)).toBeNull()
@@ -48,7 +48,7 @@ describe('hot tail', () => {
   })
 
   it('the same buffers -> served as they came', () => {
-    const tail = new HotTail(new TailBudget(100_000))
+    const tail = new TailCache(new TailCacheBudget(100_000))
     const parts = [part(0), part(2)]
     for (const one of parts) tail.add(one)
     const views = tail.read({ offset: 0, endOffset: 4, maxBytes: 100_000, atLeastOneBatch: false })
@@ -58,7 +58,7 @@ describe('hot tail', () => {
   })
 
   it('a part of several batches -> cut where the range says', () => {
-    const tail = new HotTail(new TailBudget(100_000))
+    const tail = new TailCache(new TailCacheBudget(100_000))
     tail.add({ bytes: joined([0, 2, 4].map((offset) => part(offset).bytes)), baseOffset: 0, endOffset: 6 })
     tail.add(part(6))
     expect(read(tail, 3)).toEqual([2, 3, 4, 5, 6, 7])
@@ -71,8 +71,8 @@ describe('hot tail', () => {
   })
 
   it('more than the budget -> the oldest go, whichever log they are of', () => {
-    const budget = new TailBudget(3 * COST)
-    const [a, b] = [new HotTail(budget), new HotTail(budget)]
+    const budget = new TailCacheBudget(3 * COST)
+    const [a, b] = [new TailCache(budget), new TailCache(budget)]
     a.add(part(0))
     b.add(part(0))
     a.add(part(2))
@@ -85,8 +85,8 @@ describe('hot tail', () => {
   })
 
   it('views of one buffer -> it counts once, as a whole, until the last is gone', () => {
-    const budget = new TailBudget(4 * SIZE)
-    const [a, b] = [new HotTail(budget), new HotTail(budget)]
+    const budget = new TailCacheBudget(4 * SIZE)
+    const [a, b] = [new TailCache(budget), new TailCache(budget)]
     const both = joined([part(0).bytes, part(0).bytes])
     a.add({ bytes: both.subarray(0, SIZE), baseOffset: 0, endOffset: 2 })
     expect(budget.usedBytes).toBe(SIZE + COST)
@@ -99,8 +99,8 @@ describe('hot tail', () => {
   })
 
   it('a small view of a large buffer -> copied, so that it does not keep the buffer', () => {
-    const budget = new TailBudget(100 * SIZE)
-    const tail = new HotTail(budget)
+    const budget = new TailCacheBudget(100 * SIZE)
+    const tail = new TailCache(budget)
     const message = Buffer.alloc(5 * SIZE)
     message.set(part(0).bytes, SIZE)
     tail.add({ bytes: message.subarray(SIZE, 2 * SIZE), baseOffset: 0, endOffset: 2 })
@@ -109,16 +109,16 @@ describe('hot tail', () => {
   })
 
   it('a budget of 0 -> keeps nothing', () => {
-    const budget = new TailBudget(0)
-    const tail = new HotTail(budget)
+    const budget = new TailCacheBudget(0)
+    const tail = new TailCache(budget)
     tail.add(part(0))
     expect(read(tail, 0)).toBeNull()
     expect(budget.usedBytes).toBe(0)
   })
 
   it('truncated -> what lies beyond is gone; a part that spans the place goes whole and leaves no gap', () => {
-    const budget = new TailBudget(100 * SIZE)
-    const tail = new HotTail(budget)
+    const budget = new TailCacheBudget(100 * SIZE)
+    const tail = new TailCache(budget)
     tail.add(part(0))
     tail.add({ bytes: joined([part(2).bytes, part(4).bytes]), baseOffset: 2, endOffset: 6 })
     tail.truncate(4)
@@ -132,8 +132,8 @@ describe('hot tail', () => {
   })
 
   it('SEC-01: dropped batches -> their memory is free at once, few and large parts too', async () => {
-    const budget = new TailBudget(2 * COST)
-    const tail = new HotTail(budget)
+    const budget = new TailCacheBudget(2 * COST)
+    const tail = new TailCache(budget)
     const buffers = Array.from({ length: 50 }, (_, i) => {
       const added = part(2 * i, '0')
       tail.add(added)
@@ -147,8 +147,8 @@ describe('hot tail', () => {
   })
 
   it('many parts over a long time -> the budget holds, and the newest are there', () => {
-    const budget = new TailBudget(10 * COST)
-    const tails = [new HotTail(budget), new HotTail(budget), new HotTail(budget)]
+    const budget = new TailCacheBudget(10 * COST)
+    const tails = [new TailCache(budget), new TailCache(budget), new TailCache(budget)]
     const { bytes } = part(0)
     for (let i = 0; i < 6000; i++) {
       const tail = tails[i % 3]!
@@ -162,7 +162,7 @@ describe('hot tail', () => {
   })
 
   it('small appends -> share chunks, and every range reads as it was written', () => {
-    const tail = new HotTail(new TailBudget(1_000_000))
+    const tail = new TailCache(new TailCacheBudget(1_000_000))
     const appends = Array.from({ length: 400 }, (_, i) => (i % 150 === 149 ? part : smallPart)(2 * i))
     const earlier = appends.map((append) => {
       tail.add(append)
@@ -178,7 +178,7 @@ describe('hot tail', () => {
   })
 
   it('a truncation or compaction inside a chunk -> none of the removed batches is served or overwritten', () => {
-    const tail = new HotTail(new TailBudget(100_000))
+    const tail = new TailCache(new TailCacheBudget(100_000))
     for (let offset = 0; offset < 40; offset += 2) tail.add(smallPart(offset))
     tail.dropBelow(10)
     expect(read(tail, 8)).toBeNull()
@@ -195,8 +195,8 @@ describe('hot tail', () => {
     ['so many logs that each holds one batch', 5_000, false],
     ['logs that drop their batches before the budget is full', 50, true],
   ])('200,000 small appends to %s -> the objects stay within the budget', (_name, logs, isDropped) => {
-    const budget = new TailBudget(2 * 1024 * 1024)
-    const tails = Array.from({ length: logs }, () => new HotTail(budget))
+    const budget = new TailCacheBudget(2 * 1024 * 1024)
+    const tails = Array.from({ length: logs }, () => new TailCache(budget))
     const { bytes } = smallPart(0)
     const beforeBytes = heapBytes()
     for (let i = 0; i < 200_000; i++) {

@@ -31,7 +31,7 @@ describe('LogSegment', () => {
     const batches = await readFromSegment(segment, {
       range: { offset: 11, endOffset: 13, maxBytes: 1_000, atLeastOneBatch: true },
       segmentEndOffset: 13,
-      soundness: { cpu, epochs: null },
+      validation: { cpu, epochs: null },
       resume: null,
     })
     expect(baseOffsetsOf(batches)).toEqual([11, 12])

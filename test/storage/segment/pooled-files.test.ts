@@ -73,7 +73,7 @@ describe('pooled files', () => {
     for (let i = 0; i < OPEN_FILES_MAX; i++) await files.open(`/${i}`, 'create')
     disk.descriptorsMax = 0
     let isStarted = false
-    await file.syncInTurn(() => {
+    await file.syncWhenAdmitted(() => {
       isStarted = true
     })
     expect(isStarted).toBe(true)
@@ -81,7 +81,7 @@ describe('pooled files', () => {
 
   it('a file is held -> it keeps its descriptor, even when other files need one', async () => {
     const file = await files.open('/a', 'create')
-    await file.hold(async () => {
+    await file.pin(async () => {
       for (let i = 0; i < 2 * OPEN_FILES_MAX; i++) await files.open(`/${i}`, 'create')
       disk.descriptorsMax = 0
       expect(await file.write([bytes(1)], 0)).toBe(4)

@@ -233,9 +233,9 @@ describe('recovery: damage', () => {
       const isFraming = position < 17 || position === 26
       if (isFraming) {
         const error = await corruption(opened)
-        expect(error.damage).toMatchObject({ path: ACTIVE })
+        expect(error.corruption).toMatchObject({ path: ACTIVE })
         // A wrong header may show where the next batch does not continue it.
-        expect(error.damage.offset).toBeLessThanOrEqual(position === 26 ? 5 : 3)
+        expect(error.corruption.offset).toBeLessThanOrEqual(position === 26 ? 5 : 3)
       } else await opened
       expect(await readFile(disk, ACTIVE)).toEqual(flipped(WHOLE, ENDS[0]! + position, 1))
     },
@@ -254,7 +254,7 @@ describe('recovery: damage', () => {
       const damaged = flipped(WHOLE, ENDS[0]! + position, 7)
       const disk = await diskWith(damaged)
       const error = await corruption(openTestLog(disk))
-      expect(error.damage).toMatchObject({ path: ACTIVE, position: ENDS[0], offset: 2 })
+      expect(error.corruption).toMatchObject({ path: ACTIVE, position: ENDS[0], offset: 2 })
       expect(await readFile(disk, ACTIVE)).toEqual(damaged)
     },
   )
@@ -262,7 +262,7 @@ describe('recovery: damage', () => {
   it('every bit of a batch flipped, with sound batches behind it -> never opened without it', async () => {
     for (let position = ENDS[0]!; position < ENDS[1]!; position++) {
       const disk = await diskWith(flipped(WHOLE, position, position % 8))
-      expect((await corruption(openTestLog(disk))).damage.position).toBe(ENDS[0])
+      expect((await corruption(openTestLog(disk))).corruption.position).toBe(ENDS[0])
     }
   })
 
@@ -291,7 +291,7 @@ describe('recovery: damage', () => {
   it('no segment although records had been flushed -> damage', async () => {
     const disk = new MemoryFileSystem()
     const error = await corruption(openTestLog(disk, { recoveryPoint: 6 }))
-    expect(error.damage.offset).toBe(0)
+    expect(error.corruption.offset).toBe(0)
   })
 })
 

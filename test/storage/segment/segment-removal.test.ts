@@ -99,7 +99,7 @@ describe('a segment leaves the log', () => {
 
   it('it is damaged, and its repair has just begun -> there is nothing to repair any more', async () => {
     const gated = new GatedDisk()
-    const log = await filled(gated.disk, { toleratesDamage: true })
+    const log = await filled(gated.disk, { toleratesCorruption: true })
     gated.disk.flip(FIRST, 70, 1)
     await log.health.scrub(async () => {})
     gated.hold({ kind: 'open', path: FIRST })

@@ -1,6 +1,8 @@
 // Compacted logs under damage, repair and retention.
+
 import { describe, expect, it } from 'vitest'
 import { batchSizeOf } from '../../../src/record/batch-format.ts'
+import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { FindingList } from '../../../src/storage/inspect/findings.ts'
 import { verifyLog } from '../../../src/storage/inspect/log-verifier.ts'
@@ -26,8 +28,8 @@ const LARGE = { ...COMPACTING, segmentBytes: 1_000 }
 const open = (disk: MemoryFileSystem, options: TestLogOptions = {}) =>
   openTestLog(disk, {
     tailCacheBytes: 0,
-    toleratesDamage: true,
-    endIsKnown: true,
+    toleratesCorruption: true,
+    wasClosedCleanly: true,
     ...options,
     settings: { ...COMPACTING, ...options.settings },
   })
@@ -297,7 +299,7 @@ describe('retention of a compacted log', () => {
     const [first, second] = await sealedBases(disk)
     await flip(disk, segmentPath(first!), 70)
     let told = 0
-    const observer = { onDamaged: () => void told++ }
+    const observer: LogObserver = { onDamaged: () => void told++ }
     const { log } = await open(disk, { recoveryPoint: COUNT, observer })
     expect(await scrubbed(log)).toBe(1)
     expect(told).toBe(1)

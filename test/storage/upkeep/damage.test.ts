@@ -1,8 +1,10 @@
 // One flipped bit anywhere in the files of a log: never served, never cut off, always found, and repaired from a copy.
+
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { batchSizeOf } from '../../../src/record/batch-format.ts'
+import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import type { RepairSource } from '../../../src/storage/upkeep/log-repair.ts'
@@ -30,8 +32,8 @@ const OPTIONS: TestLogOptions = {
   settings: { segmentBytes: 160 },
   tailCacheBytes: 0,
   recoveryPoint: END,
-  toleratesDamage: true,
-  endIsKnown: true,
+  toleratesCorruption: true,
+  wasClosedCleanly: true,
 }
 /** Base offsets of the segments: two batches in each but the last. */
 const SEGMENTS = [0, 2, 4, 6]
@@ -83,7 +85,7 @@ const readEach = async (log: PartitionLog): Promise<string[]> => {
 
 /** Reads from an intact copy of the log. */
 async function copySource(end = END): Promise<RepairSource> {
-  const { log } = await openTestLog(await writtenLog(), { ...OPTIONS, toleratesDamage: false })
+  const { log } = await openTestLog(await writtenLog(), { ...OPTIONS, toleratesCorruption: false })
   return async (offset) => {
     const parts = await log.read({ offset, endOffset: end, maxBytes: 100, atLeastOneBatch: true })
     return { bytes: Uint8Array.from(parts.flatMap((part) => [...part])), compactedBelow: 0 }
@@ -103,7 +105,7 @@ describe('a flipped bit', () => {
     ['an unclean stop', false],
   ])(
     'STO-05: any byte of a segment, then %s -> right records or CORRUPT_MESSAGE, then repaired byte for byte',
-    async (_name, endIsKnown) => {
+    async (_name, wasClosedCleanly) => {
       const intact = await filesOf(await writtenLog())
       const source = await copySource()
       // One that is sealed, and the active one.
@@ -114,7 +116,7 @@ describe('a flipped bit', () => {
           const disk = await writtenLog()
           await flip(disk, path, position, position % 8)
           const what = `${path} at ${position}`
-          const { log } = await openTestLog(disk, { ...OPTIONS, endIsKnown })
+          const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly })
           // STO-06: damage is not a shorter log.
           expect(log.logEndOffset, what).toBe(END)
           const read = await readEach(log)
@@ -142,7 +144,7 @@ describe('a flipped bit', () => {
       const disk = await writtenLog()
       const recording = new RecordingLog()
       const told: number[] = []
-      const observer = { onDamaged: () => void told.push(base) }
+      const observer: LogObserver = { onDamaged: () => void told.push(base) }
       const { log } = await openTestLog(disk, { ...OPTIONS, log: recording, observer })
       expect(await readEach(log)).toEqual(TEXTS)
       const handle = await disk.open(segmentPath(base), 'read-write')
@@ -314,7 +316,7 @@ describe('segments that are missing or do not fit', () => {
     const intact = await filesOf(disk)
     await flip(disk, segmentPath(2), 10, 4)
     const damaged = await filesOf(disk)
-    const { log } = await openTestLog(disk, { ...OPTIONS, endIsKnown: false })
+    const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly: false })
     await readEach(log)
     expect(await filesOf(disk)).toEqual(damaged)
     await repairAll(log, await copySource())
@@ -336,7 +338,7 @@ describe('the end of a log', () => {
   it('STO-06: damaged after an unclean stop -> the end counts as unknown, no offset is given out again', async () => {
     const disk = await writtenLog()
     await flip(disk, segmentPath(6), 11, 7)
-    const { log } = await openTestLog(disk, { ...OPTIONS, endIsKnown: false })
+    const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly: false })
     expect(log.health.isEndLost).toBe(true)
     expect(log.logEndOffset).toBe(END)
     expect(await readEach(log)).toEqual([...TEXTS.slice(0, 6), 'CORRUPT_MESSAGE'])
@@ -348,7 +350,7 @@ describe('the end of a log', () => {
     const again = await openTestLog(disk.afterKill(), {
       ...OPTIONS,
       recoveryPoint: END + 1,
-      endIsKnown: false,
+      wasClosedCleanly: false,
     })
     expect(again.log.health.isEndLost).toBe(true)
     expect(again.log.health.damagedRanges).toMatchObject([{ offset: 6, endOffset: 7 }])
@@ -397,7 +399,7 @@ describe('a crash at any moment', () => {
           await log.close()
         },
         async check(disk) {
-          const { log } = await openTestLog(disk, { ...OPTIONS, endIsKnown: false })
+          const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly: false })
           expect(log.logEndOffset).toBe(END)
           for (const [i, text] of (await readEach(log)).entries()) {
             expect(['CORRUPT_MESSAGE', TEXTS[i]]).toContain(text)
@@ -422,11 +424,11 @@ describe('a crash at any moment', () => {
       },
       state: () => null,
       async run(disk) {
-        const { log } = await openTestLog(disk, { ...OPTIONS, endIsKnown: false })
+        const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly: false })
         await log.close()
       },
       async check(disk) {
-        const { log } = await openTestLog(disk, { ...OPTIONS, endIsKnown: false })
+        const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly: false })
         expect(log.health.isEndLost).toBe(true)
         expect(log.logEndOffset).toBe(END)
         expect(await readEach(log)).toEqual([...TEXTS.slice(0, 6), 'CORRUPT_MESSAGE'])
@@ -464,7 +466,7 @@ describe('damage about the log start', () => {
   /** Three batches of four records in one segment; the log starts inside of the second. */
   async function trimmedLog(disk = new MemoryFileSystem()): Promise<PartitionLog> {
     const settings = { segmentBytes: 10_000 }
-    const { log } = await openTestLog(disk, { settings, tailCacheBytes: 0, toleratesDamage: true })
+    const { log } = await openTestLog(disk, { settings, tailCacheBytes: 0, toleratesCorruption: true })
     for (const text of ['a', 'b', 'c']) await log.appendAsLeader(batchOf({ text, records: 4 }), 1).written
     await log.flush()
     await log.trimTo(START)
