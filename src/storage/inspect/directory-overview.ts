@@ -5,7 +5,7 @@ import { type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import { TIME_INDEX_ENTRY_BYTES } from '../segment/time-index.ts'
-import { detectLayout } from './directory-shape.ts'
+import { detectLayout } from './directory-layout.ts'
 import { checkpointOffsets, isStateFile, readStateFile, type SmallFile } from './small-files.ts'
 
 interface SegmentOverview {

@@ -18,7 +18,7 @@ import type { PooledFile } from '../segment/pooled-file.ts'
 import type { SegmentContext } from '../segment/segment.ts'
 import { type SegmentFiles, segmentFiles } from '../segment/segment-files.ts'
 import { cleanedPath } from '../segment/segment-swap.ts'
-import { type CompactionScan, scanSegment } from './compaction-walk.ts'
+import { type CompactionScan, scanSegment } from './compaction-scan.ts'
 
 /** The offset index holds positions in 32 bits. */
 const REWRITTEN_MAX_BYTES = 2 ** 32 - 1
