@@ -8,7 +8,6 @@ import type { NodeId } from '../model/ids.ts'
 export const AHEAD_OF_RECORDS_MAX_MS = 30 * 24 * 60 * 60 * 1000
 /** The largest drift between wall clock and monotonic clock, between two checks, that does not count as a jump. */
 export const JUMP_MAX_MS = 10 * 60 * 1000
-/** The allowed clock skew between a broker and a controller. */
 export const CLOCK_SKEW_MAX_MS = 60 * 1000
 /** After a jump, a record timestamp this close to the clock makes the clock trusted again. */
 const CONFIRMED_WITHIN_MS = 60 * 60 * 1000

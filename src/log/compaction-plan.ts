@@ -4,7 +4,6 @@ import type { Offset } from '../model/ids.ts'
 /** A sealed segment. */
 export interface CleanableSegment {
   readonly baseOffset: Offset
-  /** Exclusive. */
   readonly endOffset: Offset
   readonly sizeBytes: number
   /** The max timestamp of the first non-empty batch; -1 if the segment has no records. */
@@ -36,7 +35,6 @@ export interface CompactionPlan<S extends CleanableSegment> {
   readonly dirty: readonly S[]
   readonly cleanBytes: number
   readonly dirtyBytes: number
-  /** The share of dirty bytes in `segments`, 0 to 1. */
   readonly dirtyRatio: number
   readonly isDue: boolean
 }
@@ -63,7 +61,6 @@ export function planCompaction<S extends CleanableSegment>(input: PlanInput<S>):
   return { segments, dirty, cleanBytes, dirtyBytes, dirtyRatio, isDue }
 }
 
-/** The leading segments that are below the high watermark and older than min.compaction.lag.ms. */
 function cleanableSegments<S extends CleanableSegment>({
   segments,
   highWatermark,

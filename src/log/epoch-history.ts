@@ -15,7 +15,6 @@ export interface EpochEntry {
  */
 export interface EpochEnd {
   readonly epoch: LeaderEpoch
-  /** Exclusive. */
   readonly endOffset: Offset
 }
 

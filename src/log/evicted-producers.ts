@@ -25,7 +25,6 @@ export class EvictedProducers {
   /** Ranges that are no longer widened, so that they expire even while evictions continue. */
   #closed: EvictedRange[] = []
 
-  /** @param ranges restored from a snapshot. */
   constructor(ranges: readonly EvictedRange[] = []) {
     for (const range of ranges) {
       if (this.#closed.length < OPEN_RANGES_MAX) this.#closed.push({ ...range })
@@ -59,7 +58,6 @@ export class EvictedProducers {
     return this.#open.some(covers) || this.#closed.some(covers)
   }
 
-  /** Forgets the ranges whose producers were all last seen before this time. */
   expire(beforeMs: number): void {
     if (this.isEmpty) return
     const isCurrent = ({ seenAtMs }: EvictedRange): boolean => seenAtMs >= beforeMs

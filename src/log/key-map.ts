@@ -127,7 +127,6 @@ export class KeyMap {
   }
 }
 
-/** The index of a slot's hash in `#words`. */
 function hashIndex(slot: number): number {
   return slot * 4
 }
@@ -136,7 +135,6 @@ function addressIndex(slot: number): number {
   return slot * 4 + 1
 }
 
-/** The index of a slot's offset in `#offsets`. */
 function offsetIndex(slot: number): number {
   return slot * 2 + 1
 }

@@ -31,7 +31,6 @@ export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted
 const EVICTED_FRACTION = 1 / 8
 
 export class ProducerState implements EvictableState {
-  /** Reflects written batches only. */
   #written = new ProducerTable()
   #evicted = new EvictedProducers()
   /** Pending entries of producers whose newest batch is queued; its write can still fail. */
@@ -184,7 +183,6 @@ export class ProducerState implements EvictableState {
     })
   }
 
-  /** Forgets the producers that were last seen before this time. */
   expire(beforeMs: number): void {
     this.#written.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
     this.#evicted.expire(beforeMs)

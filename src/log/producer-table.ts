@@ -22,7 +22,6 @@ export interface ProducerEntry {
   readonly batches: readonly BatchMetadata[]
   /** When this replica applied the last batch, in whole monotonic milliseconds. Record timestamps are not trusted for expiry. */
   readonly seenAtMs: number
-  /** The largest record timestamp in the batches of this producer. */
   readonly maxTimestampMs: number
 }
 
@@ -64,7 +63,6 @@ export class ProducerTable implements ProducerEntries {
     return this.#size
   }
 
-  /** The memory of the table, including its free space. */
   get sizeBytes(): number {
     return this.#rows.byteLength + this.#slots.byteLength
   }

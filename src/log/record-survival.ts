@@ -41,7 +41,6 @@ export class RecordFilter {
     this.#hasUnreadable = true
   }
 
-  /** The number of records that `keeps` has rejected. */
   get removedCount(): number {
     return this.#removedCount
   }

@@ -4,7 +4,6 @@ import type { Offset } from '../model/ids.ts'
 
 export interface RetainedSegment {
   readonly baseOffset: Offset
-  /** Exclusive. */
   readonly endOffset: Offset
   readonly sizeBytes: number
   /** -1 if the segment has no records; null if the timestamp was not loaded. */

@@ -44,7 +44,6 @@ export interface BatchBuilderOptions {
   readonly buffer?: Uint8Array | undefined
 }
 
-/** Header fields to set when the batch is built. */
 export interface BatchStamp {
   /** Default 0; the leader assigns the real offset. */
   readonly baseOffset?: Offset
@@ -71,7 +70,6 @@ export class BatchBuilder {
   readonly #maxBytes: number
   readonly #singleRecordMaxBytes: number
   readonly #expectedBytes: number
-  /** The encoded header keys of the record that is being appended. */
   readonly #headerKeys: Uint8Array[] = []
   #bytes: Uint8Array
   #position = HEADER_BYTES

@@ -26,7 +26,6 @@ import type { LeaderEpoch, Offset } from '../model/ids.ts'
 export const HEADER_BYTES = 61
 /** The base offset and batch length fields (Kafka: LOG_OVERHEAD), which suffice to find the size of a batch. */
 export const LOG_OVERHEAD_BYTES = 12
-/** The only supported format version. */
 export const MAGIC = 2
 
 const BASE_OFFSET_POSITION = 0
@@ -34,7 +33,6 @@ const BATCH_LENGTH_POSITION = 8
 const LEADER_EPOCH_POSITION = 12
 export const MAGIC_POSITION = 16
 const CRC_POSITION = 17
-/** The CRC covers everything from the attributes to the end of the batch. */
 export const ATTRIBUTES_POSITION = 21
 const LAST_OFFSET_DELTA_POSITION = 23
 const BASE_TIMESTAMP_POSITION = 27
@@ -86,7 +84,6 @@ function readInt32(bytes: Uint8Array, position: number): number {
   )
 }
 
-/** @throws VltavaError CORRUPT_MESSAGE when the value is not a safe integer. */
 function readInt64(bytes: Uint8Array, position: number, fieldName: string): number {
   const value = readInt32(bytes, position) * 2 ** 32 + (readInt32(bytes, position + 4) >>> 0)
   if (Number.isSafeInteger(value)) return value
@@ -129,7 +126,7 @@ export function magicOf(bytes: Uint8Array, position: number): number {
   return bytes[position + MAGIC_POSITION]!
 }
 
-/** Unsigned. */
+/** The CRC-32C field as an unsigned 32-bit integer. */
 export function crcOf(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position + CRC_POSITION) >>> 0
 }
@@ -138,7 +135,6 @@ export function writeCrc(bytes: Uint8Array, position: number, crc: number): void
   writeInt32(bytes, position + CRC_POSITION, crc)
 }
 
-/** Unsigned. */
 export function attributesOf(bytes: Uint8Array, position: number): number {
   return readInt16(bytes, position + ATTRIBUTES_POSITION) & 0xffff
 }
@@ -172,7 +168,6 @@ export function isControl(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & CONTROL_BIT) !== 0
 }
 
-/** Whether the base timestamp holds the delete horizon, which Kafka's log cleaner sets. */
 export function hasDeleteHorizon(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & DELETE_HORIZON_BIT) !== 0
 }
@@ -265,7 +260,6 @@ export function writeMaxTimestamp(bytes: Uint8Array, position: number, maxTimest
   writeInt64(bytes, position + MAX_TIMESTAMP_POSITION, maxTimestampMs)
 }
 
-/** Writes all fields of a header except the batch length and the CRC. */
 export function writeFields(bytes: Uint8Array, position: number, fields: BatchFields): void {
   stampBatch(bytes, position, fields)
   bytes[position + MAGIC_POSITION] = MAGIC

@@ -32,7 +32,6 @@ import { RecordCursor } from './record-cursor.ts'
 /** A decoded record. Key, value and header values are views that keep the whole batch in memory. */
 export interface RecordView {
   readonly offset: Offset
-  /** Milliseconds since 1970. */
   readonly timestampMs: number
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
@@ -51,7 +50,6 @@ export interface BatchHeader extends BatchFields {
 }
 
 interface ReadRecordsOptions {
-  /** Decompresses the records, and decodes header keys. */
   readonly cpu: Cpu
   /** The records of a compressed batch, if the caller has already decompressed them. */
   readonly decompressed?: Uint8Array | undefined

@@ -14,12 +14,10 @@ import {
   writeProducer,
 } from './batch-format.ts'
 
-/** A view of the bytes after the header, which a codec compresses or decompresses. */
 export function recordBytes(batch: Uint8Array): Uint8Array {
   return batch.subarray(HEADER_BYTES)
 }
 
-/** Copies the header of the batch, followed by `records`, which are encoded with `compression`. */
 export function withRecords(
   batch: Uint8Array,
   options: { readonly records: Uint8Array; readonly compression: CompressionType; readonly cpu: Cpu },

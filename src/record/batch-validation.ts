@@ -234,7 +234,6 @@ function checkProducer(bytes: Uint8Array, position: number): void {
   )
 }
 
-/** Checks the fields that only the leader may set. */
 function checkLeaderFieldsUnset(bytes: Uint8Array, position: number): void {
   const baseOffset = baseOffsetOf(bytes, position)
   if (baseOffset !== 0) {

@@ -15,7 +15,6 @@ const PACKED_BATCH_BYTES = 256 * 1024
 interface PackOptions {
   readonly cpu: Cpu
   readonly leaderEpoch: LeaderEpoch
-  /** The timestamp of every record. */
   readonly timestampMs: number
 }
 

@@ -31,10 +31,8 @@ const NO_HEADERS: readonly RecordHeader[] = Object.freeze([])
 export class RecordCursor {
   /** The batch, or its decompressed records. */
   readonly bytes: Uint8Array
-  /** The record count from the batch header. */
   readonly recordsCount: number
   offset: Offset = -1
-  /** Milliseconds since 1970. */
   timestampMs = -1
   keyPosition = 0
   /** -1: the key is null. */
@@ -238,7 +236,6 @@ export class RecordCursor {
     return this.#view(read.position - read.value, read.value)
   }
 
-  /** After compaction has removed records, the remaining offsets ascend with gaps. */
   #checkOffsetDelta(offsetDelta: number): void {
     if (this.#lastOffsetDelta < this.recordsCount) {
       throw this.#malformedError(`its offset delta is ${offsetDelta} instead of ${this.#index}`)

@@ -93,7 +93,6 @@ export interface LogDirectoryOptions {
 }
 
 interface OpenPartitionOptions {
-  /** Whether to create an empty log if none exists. */
   readonly create: boolean
   readonly settings: LogSettings
   readonly observer?: LogObserver
@@ -208,7 +207,6 @@ export class LogDirectory {
     return this.#options.path
   }
 
-  /** Usage of the memory budgets that all logs share. */
   get memory(): {
     readonly tailCache: MemoryUse
     readonly indexes: MemoryUse
@@ -338,7 +336,6 @@ export class LogDirectory {
     return this.#files.hadLog(partitionKey(topicId, partition))
   }
 
-  /** Opens or creates the controller's Raft log. */
   async openMetadataLog(options: Omit<OpenPartitionOptions, 'create'>): Promise<PartitionLog> {
     const path = joinPath(this.#options.path, 'metadata')
     await makeDurableDirectory(this.#environment.fileSystem, path)

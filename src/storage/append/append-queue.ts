@@ -9,16 +9,13 @@ import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 export interface Append {
   readonly bytes: Uint8Array
   readonly baseOffset: Offset
-  /** Exclusive. */
   readonly endOffset: Offset
   /** The leader epochs that start in these batches. */
   readonly newEpochs: readonly EpochEntry[]
 }
 
-/** The offsets assigned to an append. */
 export interface Appended {
   readonly baseOffset: Offset
-  /** Exclusive. */
   readonly endOffset: Offset
   /**
    * Resolves when the batches are written and readable, but perhaps not yet flushed. Rejects with STORAGE_ERROR; if that error is
@@ -40,7 +37,6 @@ export interface WriteGroup {
   readonly baseOffset: Offset
   endOffset: Offset
   sizeBytes: number
-  /** Resolves when the write has returned. */
   readonly written: Deferred<void>
 }
 
@@ -98,12 +94,10 @@ export class AppendQueue {
     return this.#items.shift()
   }
 
-  /** Subtracts a dequeued write group from `queuedBytes`. */
   done(group: WriteGroup): void {
     this.#queuedBytes -= group.sizeBytes
   }
 
-  /** Dequeues all write groups, and leaves the tasks. */
   takeGroups(): WriteGroup[] {
     const groups: WriteGroup[] = []
     const items = this.#items.splice(0)

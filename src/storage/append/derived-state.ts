@@ -20,7 +20,6 @@ const SNAPSHOT_MIN_BYTES = 256 * 1024
 
 /** Identifies the prefix of the log that a snapshot covers. */
 export interface SnapshotId {
-  /** Exclusive. */
   readonly endOffset: Offset
   /** The leader epoch of the record before `endOffset`; -1 if there is none. */
   readonly leaderEpoch: LeaderEpoch
@@ -102,7 +101,6 @@ export class DerivedStateManager {
     return confirmedOffset
   }
 
-  /** Applies the next written or replayed batches, which end at `endOffset`. */
   apply(batches: Uint8Array, endOffset: Offset): void {
     this.#state.apply(batches)
     this.#endOffset = endOffset
@@ -148,7 +146,6 @@ export class DerivedStateManager {
     this.#isStale = true
   }
 
-  /** Saves a snapshot if one is due. */
   async checkpoint(): Promise<void> {
     const ageMs = this.#options.clock.monotonicMs() - this.#savedAtMs
     if (this.#isStale || (this.#isWorthSaving && ageMs >= SNAPSHOT_INTERVAL_MS)) this.#save()

@@ -37,7 +37,6 @@ export class Flusher {
     this.#flushedOffset = endOffset
   }
 
-  /** Exclusive. */
   get flushedOffset(): Offset {
     return this.#flushedOffset
   }
@@ -61,7 +60,6 @@ export class Flusher {
     })
   }
 
-  /** Cancels the flush scheduled by `requestWithin`. */
   stopTimer(): void {
     this.#timer?.cancel()
     this.#timer = null

@@ -22,7 +22,6 @@ export class LogProducers implements DerivedState {
     this.#clock = options.clock
   }
 
-  /** Tracks a leader append that has its offsets but is not written yet. */
   queued(batches: Uint8Array): void {
     this.state.queued(batches, this.#clock.monotonicMs())
   }
@@ -32,7 +31,6 @@ export class LogProducers implements DerivedState {
     if (this.state.forget(fromOffset, endOffset)) this.manager.markStale()
   }
 
-  /** Expires idle producers, and saves a snapshot if one is due. */
   checkpoint(expirationMs: number): Promise<void> {
     this.state.expire(this.#clock.monotonicMs() - expirationMs)
     return this.manager.checkpoint()

@@ -41,7 +41,6 @@ export class LogWriter {
   #assignedEndOffset: Offset
   #assignedEpoch: LeaderEpoch
   #endOffset: Offset
-  /** The promise of the most recent append. */
   #lastWritten: Promise<void> | null = null
   #isDraining = false
 
@@ -54,7 +53,6 @@ export class LogWriter {
     this.#assignedEpoch = options.epochs.view.latestEpoch
   }
 
-  /** The log end offset. */
   get endOffset(): Offset {
     return this.#endOffset
   }
@@ -220,7 +218,6 @@ export class LogWriter {
     group.written.resolve()
   }
 
-  /** Applies `flush.messages` and `flush.ms`. */
   #flushIfDue(): void {
     const { flusher } = this.#options
     const { flushMessages, flushMs } = this.#settings

@@ -35,7 +35,6 @@ export class SegmentRoller {
     this.#firstAppendMs = this.#options.clock.monotonicMs()
   }
 
-  /** Whether the write group needs a new segment. An empty segment accepts any group. */
   mustRollBefore(group: WriteGroup, { segmentBytes, segmentMs }: LogSettings): boolean {
     const { localLog } = this.#options
     const { sizeBytes, baseOffset } = localLog.activeView
@@ -67,7 +66,6 @@ export class SegmentRoller {
     this.#firstAppendMs = clock.monotonicMs() - ageMs
   }
 
-  /** Flushes the active segment, then starts a new one at the log end offset. */
   async roll(baseOffset: Offset): Promise<void> {
     const { localLog, flusher, derived } = this.#options
     await flusher.flush()

@@ -68,7 +68,6 @@ async function findInSegment(
   )
 }
 
-/** Scans from a position for the first batch whose max timestamp and offsets match. */
 async function findBatch(
   open: SegmentView,
   search: BoundedSearch & { readonly position: number; readonly offset: Offset },

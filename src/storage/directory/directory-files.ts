@@ -130,7 +130,6 @@ export class DirectoryFiles {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }
 
-  /** Whether the in-memory recovery point checkpoint lists the log. */
   isRecorded(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key)
   }
@@ -156,14 +155,12 @@ export class DirectoryFiles {
     }
   }
 
-  /** Saves the recovery points and the high watermarks. */
   async saveCheckpoints(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
     for (const [key, offset] of highWatermarks) this.#highWatermarks.set(key, offset)
     await this.#save(this.#recoveryPointsFile)
     await this.#save(this.#highWatermarksFile)
   }
 
-  /** Keeps the flushed offset of a closed log as its recovery point. */
   closed(key: PartitionKey, flushedOffset: Offset): void {
     this.#recoveryPoints.set(key, flushedOffset)
   }

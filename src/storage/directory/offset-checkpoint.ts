@@ -15,7 +15,6 @@ export class OffsetCheckpoint {
   #isSaving = false
   #isCorrupt = false
 
-  /** @param offsets returns the offsets to save, by the key of the log. */
   constructor(file: AtomicFile, offsets: () => ReadonlyMap<string, Offset>) {
     this.#file = file
     this.#offsets = offsets

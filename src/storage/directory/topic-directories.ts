@@ -49,7 +49,6 @@ export class TopicDirectories {
     return joinPath(this.#topicPath(topicId), String(partition))
   }
 
-  /** Lists the partition directories, both live and marked as deleted. */
   async scan(): Promise<{
     readonly partitions: readonly TopicPartition[]
     readonly deleted: readonly DeletedPartition[]
@@ -111,7 +110,6 @@ export class TopicDirectories {
     return { partition, path: deletedPath, dueMs }
   }
 
-  /** Removes a deleted partition's directory, and the topic directory if that is then empty. */
   async removeDeleted({ partition, path }: DeletedPartition): Promise<void> {
     await removeTree(this.#options.fileSystem, path)
     await this.#removeIfEmpty(this.#topicPath(partition.topicId))

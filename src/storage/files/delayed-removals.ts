@@ -4,7 +4,6 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { TIMER_DELAY_MAX_MS } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 
-/** The backoff before a failed removal is retried. */
 const RETRY_MS = 60_000
 
 interface Removal {
@@ -40,7 +39,6 @@ export class DelayedRemovals {
     this.#isDiskFull = options.isDiskFull
   }
 
-  /** Whether a removal with this delay would start immediately. */
   isDue(delayMs: number): boolean {
     return delayMs <= 0 || this.#isDiskFull()
   }
@@ -51,7 +49,6 @@ export class DelayedRemovals {
     else this.#startLater(removal, delayMs)
   }
 
-  /** Starts all pending removals now. Called when the disk is full. */
   removeAllNow(): void {
     if (this.#pending.size > 0) this.#log.warn('removals-hurried', { count: this.#pending.size })
     for (const { removal, timer } of this.#pending) {

@@ -32,7 +32,6 @@ export interface DiskSpaceLimit {
   writeFailed(thrown: unknown): void
 }
 
-/** For logs that may fill the disk. */
 export const NO_SPACE_LIMIT: DiskSpaceLimit = { reserve() {}, writeFailed() {} }
 
 interface DiskSpaceMonitorOptions {
@@ -43,7 +42,6 @@ interface DiskSpaceMonitorOptions {
   /** Tripped if the directory is removed: writes to its open files would be acknowledged and then lost. */
   readonly failure: StorageFailure
   readonly settings: DiskSpaceSettings
-  /** Called when the disk becomes too full for appends. */
   readonly onFull?: () => void
 }
 
@@ -73,7 +71,6 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     this.#options = options
   }
 
-  /** Checks the disk now, then periodically until `stop`. */
   async start(): Promise<void> {
     await this.#check()
   }
@@ -87,7 +84,6 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     return this.#space
   }
 
-  /** Whether disk usage is above the warning threshold. */
   get isAboveWarningLevel(): boolean {
     return this.#level !== 'low'
   }
@@ -188,7 +184,6 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     return Math.min(totalBytes * HYSTERESIS.disk, this.#options.settings.reserveBytes * HYSTERESIS.reserve)
   }
 
-  /** Changes the usage level, and logs each transition once. */
   #setLevel(level: UsageLevel): void {
     const before = this.#level
     if (level === before) return

@@ -34,7 +34,6 @@ export async function readRange(
   return bytes.subarray(0, await readFully(handle, bytes, range.position))
 }
 
-/** Writes all buffers in order, continuing after short writes. */
 export async function writeFully(
   handle: FileHandle,
   parts: readonly Uint8Array[],

@@ -45,7 +45,6 @@ export interface DirectoryEntry {
 export interface DiskSpace {
   /** Used space plus `availableBytes`. */
   readonly totalBytes: number
-  /** The space that this process can still use. */
   readonly availableBytes: number
 }
 

@@ -149,7 +149,6 @@ export class MemoryFileSystem implements FileSystem {
     return node instanceof MemoryFile && node.isDurable(range)
   }
 
-  /** The files in a directory that have injected bit flips. */
   flippedNames(path: string): readonly string[] {
     const node = this.#find(path)
     if (!(node instanceof MemoryDirectory)) return []
@@ -158,7 +157,6 @@ export class MemoryFileSystem implements FileSystem {
       .map(([name]) => name)
   }
 
-  /** The byte positions in a file that have injected bit flips. */
   flippedPositions(path: string): readonly number[] {
     const node = this.#find(path)
     return node instanceof MemoryFile ? node.flippedPositions : []

@@ -6,7 +6,6 @@ export const SECTOR_BYTES = 512
 /** What power loss does to an unsynced sector. Garbage is possible only where the file has grown. */
 export type SectorOutcome = 'lost' | 'kept' | 'garbage'
 
-/** Decides which unsynced bytes of one file survive power loss. */
 export interface FilePowerLoss {
   sector(index: number): SectorOutcome
   /** The resulting file size, between the two arguments (inclusive). */
@@ -56,7 +55,6 @@ export class MemoryFile {
     return this.flippedPositions.length > 0
   }
 
-  /** See `MemoryFileSystem.flip`. */
   flip(position: number, mask: number): boolean {
     const isSynced = position < this.#durable.length && !this.#dirty.has(Math.floor(position / SECTOR_BYTES))
     if (position >= this.#sizeBytes || !isSynced) return false
@@ -75,7 +73,6 @@ export class MemoryFile {
     )
   }
 
-  /** Whether a byte range (`end` exclusive) would survive power loss unchanged. */
   isDurable({ start, end }: { readonly start: number; readonly end: number }): boolean {
     if (end > this.#durable.length || end > this.#sizeBytes) return false
     for (let i = start; i < end; i++) if (this.#bytes[i] !== this.#durable[i]) return false

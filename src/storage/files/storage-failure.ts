@@ -54,7 +54,6 @@ export function isMendable(thrown: unknown): boolean {
   return isPassingFailure(thrown) || code === 'EACCES' || code === 'EPERM'
 }
 
-/** Wraps a file system error in STORAGE_ERROR. Other errors are returned unchanged. */
 export function storageError(thrown: unknown): unknown {
   if (thrown instanceof VltavaError || fileErrorCodeOf(thrown) === undefined) return thrown
   const message = isError(thrown) ? thrown.message : String(thrown)

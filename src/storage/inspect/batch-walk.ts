@@ -12,7 +12,6 @@ export interface FoundBatch extends ScannedBatch {
   readonly isCrcRight: boolean
 }
 
-/** Bytes that are not a batch. */
 export interface FoundGarbage {
   readonly kind: 'garbage'
   readonly position: number
@@ -60,7 +59,6 @@ export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<Fo
   }
 }
 
-/** The position of the first batch with a valid checksum after the invalid bytes, else `endPosition`. */
 async function nextValidPosition(
   { handle, cpu, endPosition }: BatchWalkOptions,
   corruption: ScanPoint,

@@ -18,7 +18,6 @@ export interface LogLocation {
 export interface DirectoryLayout {
   /** The data directory; null for a log outside one. */
   readonly dataPath: string | null
-  /** Whether the path is the data directory itself. */
   readonly isDataDirectory: boolean
   readonly logs: readonly LogLocation[]
   /** Unrecognised paths, at the top level and under `topics`. */

@@ -24,7 +24,6 @@ export interface LogOverview {
   /** null when unknown. */
   readonly recoveryPoint: Offset | null
   readonly highWatermark: Offset | null
-  /** The state files in the log directory, such as `leader-epochs`. */
   readonly smallFiles: readonly NamedFile[]
 }
 

@@ -14,7 +14,6 @@ import { checkpointOffsets, readStateFile, type SmallFile } from './small-files.
 interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
-  /** Used to check whether the owner of the directory lock is running. */
   readonly process: Pick<Process, 'isRunning'>
   /** A data directory, or the directory of one log. */
   readonly path: string

@@ -18,7 +18,6 @@ interface DumpOptions {
   readonly cpu: Cpu
   /** A file or directory, absolute. */
   readonly path: string
-  /** Whether to yield the records of each batch too. */
   readonly records: boolean
   /** Skips batches, records and index entries below this offset. */
   readonly fromOffset: Offset

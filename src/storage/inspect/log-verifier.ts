@@ -162,7 +162,6 @@ class LogCheck {
     return entries === null ? null : new EpochHistory(entries)
   }
 
-  /** Compares the `leader-epochs` file with the epochs in the batches. */
   #checkEpochs(stored: EpochHistory | null, runs: readonly EpochRun[], endOffset: Offset): void {
     if (stored === null) return
     const first = stored.entries[0]

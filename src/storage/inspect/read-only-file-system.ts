@@ -6,7 +6,6 @@ class ReadOnlyError extends Error {
   readonly code = 'EROFS'
 }
 
-/** Forwards reads, and rejects every other call with EROFS. */
 export function readOnlyFileSystem(fileSystem: FileSystem): FileSystem {
   return {
     async open(path, mode) {

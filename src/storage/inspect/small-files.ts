@@ -156,7 +156,6 @@ export function isStateFile(name: string): boolean {
   return STATE_FILES.has(name)
 }
 
-/** Reads a state file, and validates its checksum and schema. */
 export async function readStateFile(
   { fileSystem, cpu }: { readonly fileSystem: FileSystem; readonly cpu: Cpu },
   location: { readonly directory: string; readonly name: string; readonly as?: string },

@@ -246,7 +246,6 @@ class LogLoader {
     })
   }
 
-  /** Rebuilds the epochs if their file is lost, and drops those outside the log. */
   async #reconcileEpochs(
     localLog: LocalLog,
     stored: EpochEntry[] | null,
@@ -263,7 +262,6 @@ class LogLoader {
     return new LeaderEpochsFile(this.#epochsFile, history.entries)
   }
 
-  /** Rebuilds the leader epochs from the headers of all batches. */
   async #rebuildEpochs(localLog: LocalLog): Promise<EpochEntry[]> {
     const entries: EpochEntry[] = []
     for (const segment of localLog.all) {

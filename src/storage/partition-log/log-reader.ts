@@ -85,7 +85,6 @@ export class LogReader {
     }
   }
 
-  /** Repeats a read until no segment changed while it ran. */
   async #retryOnChange<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
     const { segments, writer } = this.#options
     for (;;) {

@@ -33,7 +33,6 @@ interface LogTruncationOptions {
   readonly trim: LogTrim
   readonly health: LogHealth
   readonly failure: StorageFailure
-  /** Durably lowers the stored recovery point to the offset. */
   readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
 }
 
@@ -117,7 +116,6 @@ export class LogTruncation {
     flusher.reset(boundary.offset)
   }
 
-  /** Replaces all segments by an empty one. */
   async #emptyLog(endOffset: Offset, keepsStart = false): Promise<void> {
     const { localLog, epochs, derived, compactionState, tailCache, writer, flusher, trim, health, failure } =
       this.#options

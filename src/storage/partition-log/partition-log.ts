@@ -67,7 +67,6 @@ export interface PartitionLogOptions {
   readonly diskSpace?: DiskSpaceLimit
 }
 
-/** The state recovered by the LogLoader. */
 interface LoadedLog {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
@@ -103,14 +102,7 @@ export class PartitionLog {
   /** Use `openLog` instead. The option objects below avoid spreads, which would give each its own V8 hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, tailCacheBudget } = environment
-    const {
-      topicId,
-      partition,
-      settings,
-      lowerRecoveryPoint,
-      observer = {},
-      diskSpace = NO_SPACE_LIMIT,
-    } = options
+    const { topicId, partition, settings, observer = {}, diskSpace = NO_SPACE_LIMIT } = options
     const { localLog, epochs, producers, compactionState, startOffset, droppedTail } = loaded
     const derived = producers.manager
     const tailCache = new TailCache(tailCacheBudget)
@@ -167,7 +159,7 @@ export class PartitionLog {
       trim,
       health,
       failure,
-      lowerRecoveryPoint,
+      lowerRecoveryPoint: options.lowerRecoveryPoint,
     })
     this.#unsubscribe = failure.onTrip(() => {
       writer.fail()
@@ -175,7 +167,7 @@ export class PartitionLog {
     })
   }
 
-  /** Always durable. */
+  /** The first retained offset; always durable. */
   get logStartOffset(): Offset {
     return this.#trim.startOffset
   }
@@ -335,7 +327,6 @@ export class PartitionLog {
     return this.#exclusively(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
   }
 
-  /** Rolls the active segment when it is older than `segment.ms`. */
   rollIfOld(): Promise<void> {
     return this.#exclusively(() => this.#writer.rollIfOld())
   }

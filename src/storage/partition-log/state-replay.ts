@@ -71,7 +71,6 @@ async function findReplayStart(segments: LogSegments): Promise<Offset> {
   return segments.first.baseOffset
 }
 
-/** The offset of the last index entry at or before a position. */
 function offsetBefore({ offsetIndex }: SegmentView, position: number): Offset {
   let entry = offsetIndex.last
   while (entry.position > position) entry = offsetIndex.floor(entry.offset - 1)

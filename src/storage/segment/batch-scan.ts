@@ -154,7 +154,6 @@ function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | n
   return null
 }
 
-/** What is needed to validate the checksum and leader epoch of a batch. */
 export interface ValidationContext {
   readonly cpu: Cpu
   /** The leader epochs of the log; null if their file is lost, which skips the epoch check. */

@@ -29,7 +29,6 @@ const CHECKSUM_TRIES_MAX = 16
 export interface BatchSearch {
   readonly handle: ReadableFile
   readonly sizeBytes: number
-  /** The base offset of the segment. */
   readonly segmentBaseOffset: Offset
   /** Where the corruption starts: the end of the last valid batch. */
   readonly corruption: ScanPoint
@@ -87,7 +86,6 @@ async function readHeaderAt(
     : batch
 }
 
-/** Whether the offsets of the batch fit the 31-bit relative offsets of this segment's index. */
 function fitsSegmentIndex({ nextOffset }: ScannedBatch, segmentBaseOffset: Offset): boolean {
   return nextOffset - segmentBaseOffset <= RELATIVE_OFFSET_MAX
 }

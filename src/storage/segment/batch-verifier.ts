@@ -40,7 +40,6 @@ interface VerifyOptions extends ValidationContext {
   /** Whether `endOffset` is the end of the segment, so that a batch that extends beyond it is corrupt. */
   readonly isSegmentEnd: boolean
   readonly endPosition: number
-  /** Called for each valid batch. */
   readonly visit?: (batch: ScannedBatch) => void
 }
 

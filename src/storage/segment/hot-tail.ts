@@ -7,7 +7,6 @@ import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 
 /** A view keeps its whole buffer alive, so views smaller than this fraction of their buffer are copied. */
 const BUFFER_USAGE_MIN = 1 / 4
-/** Appends up to this size are copied into chunks. */
 const SMALL_APPEND_MAX_BYTES = 2 * 1024
 /** A read scans a chunk from its start, so chunks stay small. */
 const CHUNK_MAX_BYTES = 16 * 1024
@@ -24,7 +23,6 @@ interface TailEntry {
   /** Free bytes in the chunk after `bytes`. Used bytes never change, because responses may still reference them. */
   spareBytes: number
   readonly baseOffset: Offset
-  /** Exclusive. */
   endOffset: Offset
   /** Links in the list of the entries of all logs, in creation order. */
   older: TailEntry | null
@@ -42,7 +40,6 @@ export interface ReadRange {
   readonly atLeastOneBatch: boolean
 }
 
-/** The memory budget that the tail caches of one data directory share. */
 export class TailCacheBudget {
   readonly limitBytes: number
   /** A linked list, so that any entry can be removed in constant time. */
@@ -77,7 +74,6 @@ export class TailCacheBudget {
     }
   }
 
-  /** Called when a TailCache drops an entry. */
   release(entry: TailEntry): void {
     const { older, newer } = entry
     if (older === null) this.#oldest = newer
@@ -160,7 +156,6 @@ export class TailCache {
     return views
   }
 
-  /** Drops the entries that extend beyond `offset`. */
   truncate(offset: Offset): void {
     while (this.#entries.length > this.#first && this.#entries.at(-1)!.endOffset > offset) {
       this.#budget.release(this.#entries.pop()!)
@@ -189,7 +184,6 @@ export class TailCache {
     this.#first = 0
   }
 
-  /** Binary search for the entry that contains the offset. */
   #indexOf(offset: Offset): number {
     let low = this.#first
     let high = this.#entries.length

@@ -8,7 +8,6 @@ import type { OpenSegment } from './open-segment.ts'
 
 /** An active segment's indexes may always use this much: enough for 4 MiB of batches at the default index interval. */
 const ACTIVE_INDEX_MIN_BYTES = 32 * 1024
-/** Indexes this small are not downsampled further. */
 const SEALED_INDEX_MIN_BYTES = 1024
 /** Segments from this size on load their indexes one at a time, since a load needs memory for the complete files. */
 const LARGE_SEGMENT_BYTES = 64 * 1024 * 1024

@@ -89,7 +89,6 @@ export class LocalLog implements LogSegments {
     return this.#active.activate({ discardContent: false })
   }
 
-  /** Recovers the active segment, which determines the log end offset. */
   async recover(options: Omit<RecoveryOptions, 'open'>): Promise<RecoveredSegment> {
     const recovered = await recoverSegment({ ...options, open: this.#active.writable })
     this.#active.endOffset = recovered.endOffset
@@ -296,7 +295,6 @@ export class LocalLog implements LogSegments {
     }
   }
 
-  /** Deletes files that are no longer part of the log, in the background. */
   removeFilesLater(paths: readonly string[], delayMs: number): void {
     const { fileSystem, directory, removals } = this.context
     const run = async (): Promise<void> => {

@@ -7,7 +7,6 @@ import type { ReadableFile } from '../files/file-system.ts'
 import type { OffsetIndex } from './offset-index.ts'
 import type { TimeIndex } from './time-index.ts'
 
-/** The bytes and indexes of an open segment. */
 export interface SegmentView {
   readonly baseOffset: Offset
   readonly path: string

@@ -10,7 +10,6 @@ import type { Offset } from '../../model/ids.ts'
 
 export const OFFSET_INDEX_ENTRY_BYTES = 8
 
-/** The base offset of a batch and its byte position in the log file. */
 export interface OffsetPosition {
   readonly offset: Offset
   readonly position: number
@@ -115,7 +114,6 @@ export class OffsetIndex {
     }
   }
 
-  /** The number of entries below the offset (binary search). */
   #countBelow(offset: Offset): number {
     const relative = offset - this.#baseOffset
     let low = 0

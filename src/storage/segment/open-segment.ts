@@ -18,11 +18,9 @@ interface OpenSegmentOptions {
   readonly baseOffset: Offset
   readonly handle: PooledFile
   readonly sizeBytes: number
-  /** Bytes of batches between two entries of an index. */
   readonly indexIntervalBytes: number
 }
 
-/** The fields of a batch that the indexes need. */
 interface IndexedBatch {
   readonly baseOffset: Offset
   readonly nextOffset: Offset
@@ -41,7 +39,6 @@ export class OpenSegment implements SegmentView {
   #timeIndex: TimeIndex
   #sizeBytes: number
   #maxTimestampMs = -1
-  /** The position of the last indexed batch. */
   #indexedPosition = 0
   /** The number of entries already in each index file. */
   #offsetEntriesWritten = 0
@@ -77,7 +74,6 @@ export class OpenSegment implements SegmentView {
     return this.#timeIndex
   }
 
-  /** The memory used by both indexes. */
   get indexBytes(): number {
     return this.#offsetIndex.memoryBytes + this.#timeIndex.memoryBytes
   }

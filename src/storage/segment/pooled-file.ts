@@ -8,11 +8,9 @@ export interface FileOwner {
   readonly isRetired: boolean
 }
 
-/** The FilePool as seen by its files. */
 export interface DescriptorPool {
   /** Opens a file, waiting if the pool is exhausted. */
   acquire(path: string, mode: OpenMode): Promise<GuardedFileHandle>
-  /** Closes a handle returned by `acquire`. */
   release(handle: GuardedFileHandle): Promise<void>
   /** Removes the file from the eviction candidates, because it is in use or has no descriptor. */
   markBusy(file: PooledFile): void
@@ -31,7 +29,6 @@ export class PooledFile implements GuardedFileHandle {
   #handle: GuardedFileHandle | null = null
   /** The open or close in flight. */
   #transition: Promise<void> | null = null
-  /** The number of calls in flight. */
   #callsInFlight = 0
   /** The number of completed writes and truncations. */
   #writes = 0
@@ -101,7 +98,6 @@ export class PooledFile implements GuardedFileHandle {
     }
   }
 
-  /** Resolves when the file is neither being opened nor closed. */
   async settled(): Promise<void> {
     while (this.#transition !== null) {
       try {

@@ -27,7 +27,6 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   readonly #options: FilePoolOptions
   /** Idle files that have a descriptor, least recently used first. */
   readonly #idle = new Set<PooledFile>()
-  /** Callers that wait for a free descriptor. */
   readonly #waiting: Deferred<void>[] = []
   #openFiles = 0
   /** The number of `closeUnused` calls so far; the clock by which idle time is measured. */

@@ -26,7 +26,6 @@ export class SegmentCache {
     this.#log = log
   }
 
-  /** Marks a segment as recently used, and closes the least recently used ones beyond the limit. */
   touch(segment: CachedSegment): void {
     this.#open.delete(segment)
     this.#open.add(segment)

@@ -57,7 +57,6 @@ class SegmentRead {
   readonly #open: SegmentView
   readonly #start: StartPoint
   readonly #options: SegmentReadOptions
-  /** The file position of the next batch. */
   #position: number
   /** The expected base offset of the next batch. */
   #offset: Offset
@@ -128,7 +127,6 @@ class SegmentRead {
     return this.#bytes.length - (this.#position - this.#bytesPosition)
   }
 
-  /** Refills the buffer from the next batch on. */
   async #fill(wantedBytes: number): Promise<void> {
     const fileBytes = this.#open.sizeBytes - this.#position
     const bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, fileBytes)))

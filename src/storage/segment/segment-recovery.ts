@@ -27,13 +27,11 @@ export interface RecoveryOptions {
   /** The stored leader epochs; null if their file is lost. */
   readonly epochs: EpochView | null
   readonly cpu: Cpu
-  /** Whether to return corruption in the result instead of throwing CorruptLogError. */
   readonly toleratesCorruption: boolean
   /** Called before truncating bytes that may have been acknowledged, so that the caller can record that durably. */
   readonly beforeTruncate: () => Promise<void>
 }
 
-/** The torn tail that recovery truncated. */
 export interface DroppedTail {
   /** The log end offset after the truncation. */
   readonly offset: Offset
@@ -141,7 +139,6 @@ function scanTo(open: OpenSegment, start: ScanPoint, recoveryPoint: Offset): Pro
 
 interface VerifiedTail {
   readonly corruptions: readonly Corruption[]
-  /** The end of the log. */
   readonly end: ScanPoint
   /** Why the bytes after `end` are not a valid batch; null if the file ends at `end`. */
   readonly tornReason: string | null

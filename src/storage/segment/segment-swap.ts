@@ -28,7 +28,6 @@ export interface SwapRange {
   readonly endOffset: Offset
 }
 
-/** The path of the new segment while compaction writes it. */
 export function cleanedPath(files: SegmentFiles): string {
   return `${files.log}${CLEANED_SUFFIX}`
 }

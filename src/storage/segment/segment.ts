@@ -15,7 +15,6 @@ import type { PooledFileSystem } from './pooled-files.ts'
 import type { CachedSegment, SegmentCache } from './segment-cache.ts'
 import { removeIndexFiles, type SegmentFiles, segmentFiles } from './segment-files.ts'
 
-/** The dependencies that all segments of a log share. */
 export interface SegmentContext {
   readonly fileSystem: PooledFileSystem
   readonly directory: string
@@ -41,7 +40,6 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   /** Set while a read is opening the sealed segment. */
   #opening: Promise<OpenSegment> | null = null
   #isActive = false
-  /** The number of reads in flight, which keep the file open. */
   #readsInFlight = 0
   /** Resolves when the last read has ended; `close` waits for it. */
   #readsDone: Deferred<void> | null = null
@@ -168,7 +166,6 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     await removeIfPresent(fileSystem, this.files.log)
   }
 
-  /** Blocks reads until the promise settles. */
   #blockReads<T>(until: Promise<T>): Promise<T> {
     const activation = until.finally(() => {
       if (this.#readBarrier === activation) this.#readBarrier = null

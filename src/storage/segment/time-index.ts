@@ -156,7 +156,6 @@ export function timeIndexTrailer(crc: number): Uint8Array {
   return bytes
 }
 
-/** Whether an entry with this timestamp is the checksum trailer. */
 export function isTrailer(timestampMs: number): boolean {
   return timestampMs === TRAILER_TIMESTAMP_MS
 }

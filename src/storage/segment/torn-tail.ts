@@ -89,7 +89,6 @@ async function hasLostSector(
   return false
 }
 
-/** The number of leading zero bytes in a header with this base offset. */
 function leadingZeroBytes(offset: Offset): number {
   let bytes = OFFSET_BYTES
   for (let rest = offset; rest > 0; rest = Math.floor(rest / 256)) bytes--

@@ -41,7 +41,6 @@ export class CompactionState {
     this.#isCorrupt = isCorrupt
   }
 
-  /** The state of a log that has no `compaction` file. */
   static none(file: AtomicFile): CompactionState {
     return new CompactionState(file, { progress: NEVER_COMPACTED, isCorrupt: false })
   }
@@ -95,7 +94,6 @@ export class CompactionState {
     this.#isCorrupt = false
   }
 
-  /** Records that compaction may have removed records below `offset`. */
   async raiseCompactedBelow(offset: Offset): Promise<void> {
     if (offset > this.compactedBelow) await this.#write({ ...this.#progress, compactedBelow: offset })
   }

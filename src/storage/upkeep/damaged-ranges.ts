@@ -11,7 +11,6 @@ import type { ScanPoint } from '../segment/batch-scan.ts'
 import type { Corruption } from '../segment/batch-verifier.ts'
 
 export interface DamagedRange extends Corruption {
-  /** The base offset of its segment. */
   readonly segmentBaseOffset: Offset
   /** The path of the segment's log file. */
   readonly path: string
@@ -33,12 +32,10 @@ export class CorruptRanges {
     return this.#ranges.includes(range)
   }
 
-  /** The range that contains the offset. */
   at(offset: Offset): DamagedRange | undefined {
     return this.#ranges.find((range) => range.offset <= offset && offset < range.endOffset)
   }
 
-  /** The start offset of the first range after `offset`; Infinity if there is none. */
   nextAfter(offset: Offset): Offset {
     return this.#ranges.find((range) => range.offset > offset)?.offset ?? Number.POSITIVE_INFINITY
   }

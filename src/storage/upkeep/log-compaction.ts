@@ -55,7 +55,6 @@ export interface CompactionRun {
 }
 
 export interface CompactionOutcome {
-  /** The total size of the rewritten segments before compaction. */
   readonly bytesBefore: number
   readonly bytesAfter: number
   readonly keys: number
@@ -74,7 +73,6 @@ class AbortedError extends Error {
 
 export class LogCompaction {
   readonly #options: LogCompactionOptions
-  /** Caches the size and timestamps of sealed segments, which never change. */
   readonly #statsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
   /** `health.changes` at the start of the run. A change aborts the run, because a repair can move batches. */
@@ -254,7 +252,6 @@ export class LogCompaction {
     }
   }
 
-  /** Whether the log is still open and has this sealed segment. */
   #isSealedInLog(segment: LogSegment): boolean {
     const { all, active } = this.#options.localLog
     return active.isActive && segment !== active && all.includes(segment)

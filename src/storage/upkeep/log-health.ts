@@ -16,7 +16,6 @@ import { SegmentRetiredError } from '../segment/pooled-file.ts'
 import { CorruptRanges, type CorruptRangesFile, type DamagedRange } from './damaged-ranges.ts'
 import type { LogTrim } from './log-trim.ts'
 
-/** The corruption found when the log was opened. */
 export interface LoadedCorruption {
   readonly file: CorruptRangesFile
   readonly ranges: readonly DamagedRange[]
@@ -55,7 +54,6 @@ export class LogHealth {
     for (const range of ranges) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
   }
 
-  /** The first readable offset of the log. */
   get startOffset(): Offset {
     return this.#options.trim.readableFrom
   }
@@ -143,7 +141,6 @@ export class LogHealth {
     return check
   }
 
-  /** Drops the ranges at or beyond the new log end offset. */
   truncateTo(endOffset: Offset): void {
     if (this.#ranges.truncateTo(endOffset)) this.#changed()
   }
@@ -211,7 +208,6 @@ export class LogHealth {
     return found.some((range) => this.#isAboveLogStart(range))
   }
 
-  /** Whether the range has a record at or above the log start offset. */
   #isAboveLogStart({ endOffset }: DamagedRange): boolean {
     return endOffset > this.startOffset
   }

@@ -30,7 +30,6 @@ interface LogRepairOptions {
   readonly health: LogHealth
 }
 
-/** Batches fetched from another replica. */
 export interface RepairBatches {
   /** Batches beyond the corrupt range are ignored. */
   readonly bytes: Uint8Array
@@ -147,7 +146,6 @@ export class LogRepair {
     }
   }
 
-  /** Copies the segment with the replacement batches to a new file, which replaces the old one. */
   async #repairByCopy(segment: LogSegment, plan: RepairPlan): Promise<void> {
     const { range } = plan
     const { fileSystem } = this.#options.localLog.context
@@ -181,7 +179,6 @@ export class LogRepair {
     })
   }
 
-  /** Writes the bytes before the corrupt range, then the replacement batches, then the bytes after the range. */
   async #copyRepaired(
     files: { readonly original: ReadableFile; readonly sizeBytes: number; readonly handle: FileHandle },
     plan: RepairPlan,

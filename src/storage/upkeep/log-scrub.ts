@@ -42,12 +42,10 @@ export class LogScrub {
     this.#sleeper = new Sleeper(options.clock)
   }
 
-  /** The number of completed passes over all logs. */
   get passes(): number {
     return this.#passes
   }
 
-  /** Runs until `stop`. */
   async run(): Promise<void> {
     const { clock, settings } = this.#options
     if (settings.intervalMs === 0) return

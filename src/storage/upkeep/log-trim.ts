@@ -48,7 +48,6 @@ export class LogTrim {
     return this.#startOffset
   }
 
-  /** The first readable offset. It is above `startOffset` while a deletion is not yet durable. */
   get readableFrom(): Offset {
     return Math.max(this.#startOffset, this.#options.localLog.first.baseOffset)
   }

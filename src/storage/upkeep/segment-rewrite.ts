@@ -136,7 +136,6 @@ class CompactedBatches {
     this.#removed = { baseOffset: joins ? run.baseOffset : baseOffset, nextOffset, leaderEpoch }
   }
 
-  /** Ends the current run of removed batches. */
   finish(): void {
     if (this.#removed !== null) this.#parts.push(emptyBatch(this.#removed, this.#cpu))
     this.#removed = null
