@@ -37,11 +37,7 @@ export default defineConfig({
   plugins: [withoutApiDocs, brotli],
   logLevel: 'warn',
   resolve: {
-    alias: [
-      // The same part of msgpackr as in scripts/vendor.mjs.
-      { find: /^msgpackr$/, replacement: 'msgpackr/pack' },
-      ...LEFT_OUT.map((find) => ({ find, replacement: '/app/left-out.ts' })),
-    ],
+    alias: LEFT_OUT.map((find) => ({ find, replacement: '/app/left-out.ts' })),
   },
   build: {
     outDir: '../dist/console',

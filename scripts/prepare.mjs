@@ -1,14 +1,31 @@
-// npm runs this when it packs the package, also for an installation by git URL, and behind `npm ci` in a checkout. Only a package has to
-// hold dist: the commands of a checkout build it themselves.
+// npm runs this before it packs the package, for an installation from a git URL, and after `npm ci` in a checkout. A checkout needs
+// nothing from it: its npm scripts build dist themselves. VLTAVA_SKIP_BUILD=1 packs the existing dist.
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+
+const inNodeModules = (path) => new URL(`../node_modules/${path}`, import.meta.url)
+const npm = (...args) => execFileSync('npm', args, { stdio: 'inherit', shell: process.platform === 'win32' })
+
+/**
+ * msgpackr is a bundled dependency so that users do not get its optional native addon, whose install script makes `pnpm add` fail.
+ * The bundled manifest must not list the addon either: npm would pack it, or else `npm ci` would fail in users' projects.
+ */
+function dropMsgpackrAddon() {
+  const file = inNodeModules('msgpackr/package.json')
+  const { optionalDependencies, ...manifest } = JSON.parse(readFileSync(file, 'utf8'))
+  if (optionalDependencies === undefined) return
+  // The file may be a hard link into a package store.
+  rmSync(file)
+  writeFileSync(file, `${JSON.stringify(manifest, null, 2)}\n`)
+  // npm's cache of the installed manifests.
+  rmSync(inNodeModules('.package-lock.json'), { force: true })
+}
 
 const isPacking =
   process.env.npm_package_resolved !== undefined || !['ci', 'install'].includes(process.env.npm_command ?? '')
 if (isPacking) {
-  const run = (...args) =>
-    execFileSync('npm', args, { stdio: 'inherit', shell: process.platform === 'win32' })
   // A fresh clone has no compiler yet.
-  if (!existsSync(new URL('../node_modules/typescript', import.meta.url))) run('ci', '--ignore-scripts')
-  run('run', 'build')
+  if (!existsSync(inNodeModules('typescript-native'))) npm('ci', '--ignore-scripts')
+  if (process.env.VLTAVA_SKIP_BUILD !== '1') npm('run', 'build')
+  dropMsgpackrAddon()
 }

@@ -8,13 +8,19 @@ import { build } from 'rolldown'
 
 const TOOLS = ['esbuild@0.28', 'webpack@5', 'jest@30', 'jest-environment-jsdom@30']
 
+/** webpack warns about the optional peer dependencies of ws in every project that bundles it (docs/client.md). */
+const WS_OPTIONAL_PEERS = {
+  module: /node_modules[\\/]ws[\\/]/,
+  message: /Can't resolve '(bufferutil|utf-8-validate)'/,
+}
+
 export function installTools(project) {
   const args = ['install', '--no-audit', '--no-fund', '--ignore-scripts', '--save-dev', ...TOOLS]
   execFileSync('npm', args, { cwd: project, stdio: 'inherit' })
 }
 
 /**
- * Bundles the main job, minified, with each bundler and in each format. A warning is a failure.
+ * Bundles the main job, minified, with each bundler and in each format. Any other warning is a failure.
  * @param target a directory from which no node_modules can be found
  * @returns the paths of the bundles
  */
@@ -39,6 +45,7 @@ export async function bundleMainJob(project, target) {
       mode: 'production',
       target: 'node20',
       entry,
+      ignoreWarnings: [WS_OPTIONAL_PEERS],
       experiments: { outputModule: format === 'esm' },
       output: { path: target, filename: byWebpack, module: format === 'esm' },
     })

@@ -1,8 +1,9 @@
 // Installs the package into empty projects as users do, packed and by git URL, and runs its main job there: a broker, a topic, records in
 // and out, by the command and by the client. On this Node, on those named, and on Bun: `node scripts/try-package.mjs 22 24 bun`.
-// The packed package is also bundled, and tested under Jest.
+// The tarball is also installed with pnpm, bundled, and tested under Jest.
+import { deepStrictEqual } from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
@@ -18,12 +19,26 @@ function run(command, args, options = {}) {
   return execFileSync(command, args, { encoding: 'utf8', stdio: ['pipe', 'pipe', 'inherit'], ...options })
 }
 
-/** An empty project with the package in it. */
-function projectWith(name, source) {
+function installWithNpm(source, cwd) {
+  run('npm', ['install', '--no-audit', '--no-fund', source], { cwd })
+  // Audits read the lock file, so it must name the bundled msgpackr; and `npm ci` must accept it.
+  const { packages } = JSON.parse(readFileSync(join(cwd, 'package-lock.json'), 'utf8'))
+  const msgpackr = Object.keys(packages).filter((path) => path.includes('msgpackr'))
+  deepStrictEqual(msgpackr, ['node_modules/vltava/node_modules/msgpackr'])
+  run('npm', ['ci', '--dry-run', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd })
+}
+
+/** Fails if any package has an install script. */
+function installWithPnpm(source, cwd) {
+  run('npx', ['-y', 'pnpm@10', 'add', '--config.strict-dep-builds=true', source], { cwd })
+}
+
+/** Creates an empty project and installs the package into it. */
+function projectWith(name, source, install = installWithNpm) {
   const directory = join(work, name)
   mkdirSync(directory)
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ name, version: '1.0.0', type: 'module' }))
-  run('npm', ['install', '--no-audit', '--no-fund', source], { cwd: directory })
+  install(source, directory)
   copyFileSync(join(checkout, 'scripts/main-job.mjs'), join(directory, 'main-job.mjs'))
   return directory
 }
@@ -111,6 +126,7 @@ try {
     await mainJob(fromPack, runtime, bundles)
     await mainJob(fromGit, runtime, [])
   }
+  await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0], [])
   runJest(withTools)
 } finally {
   rmSync(work, { recursive: true, force: true })

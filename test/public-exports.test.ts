@@ -20,16 +20,17 @@ interface Manifest {
   readonly exports: Readonly<Record<string, Export>>
   readonly files: readonly string[]
   readonly dependencies: Readonly<Record<string, string>>
+  readonly bundleDependencies: readonly string[]
   readonly optionalDependencies: Readonly<Record<string, string>>
   readonly devDependencies: Readonly<Record<string, string>>
 }
 
-const DEPENDENCIES = ['fflate', 'jose', 'pino', 'prom-client', 're2js', 'ws', 'yaml'] as const
+const DEPENDENCIES = ['commander', 'fflate', 'jose', 'msgpackr', 'pino', 'prom-client', 're2js', 'ws', 'yaml'] as const
 const OPTIONAL_DEPENDENCIES = ['@node-rs/crc32'] as const
 /** Used where a project installs them beside Vltava. */
 const BESIDE = ['zstd-napi'] as const
-/** The build puts them into dist (scripts/vendor.mjs, scripts/bundle.mjs). */
-const VENDORED = ['commander', 'msgpackr'] as const
+/** Imported only by console/, and compiled into its page. */
+const CONSOLE_DEPENDENCIES = ['preact', 'uplot'] as const
 
 const readText = (path: string): string => readFileSync(join(REPOSITORY_ROOT, path), 'utf8')
 const manifest = JSON.parse(readText('package.json')) as Manifest
@@ -50,8 +51,10 @@ const modules = Object.entries(manifest.exports)
   .filter(([path]) => path !== './package.json')
 
 describe('package: exports', () => {
-  it('ws, of which dist has a copy -> a dependency at exactly that version, so that audits judge the copy', () => {
-    expect(manifest.dependencies['ws']).toBe(JSON.parse(readText('node_modules/ws/package.json')).version)
+  it('a package of which dist has a copy -> a dependency at exactly that version, so that audits judge the copy', () => {
+    const copies = [...readText('dist/console/LICENSES.txt').matchAll(/^## (\S+) - (\S+)/gm)]
+    expect(copies.map(([, name]) => name)).toEqual(['fflate', 'msgpackr', ...CONSOLE_DEPENDENCIES])
+    for (const [, name, version] of copies) expect(manifest.dependencies[name!], name).toBe(version)
   })
 
   it('the type of the option log: exported, as the type check proves', () => {
@@ -120,8 +123,11 @@ describe('package: the command', () => {
     expect(text).toContain("import('../dist/commands/main.js')")
     const bundle = readText('dist/commands/main.js')
     expect(bundle).toContain('// dist/cli/main.js\n')
-    const licenses = readText('dist/commands/LICENSES.txt')
-    for (const name of ['commander', 'msgpackr', 'ws']) expect(licenses).toMatch(new RegExp(`^${name}$`, 'm'))
+  })
+
+  it('the bundle of the commands: it contains no code of another package', () => {
+    for (const file of readdirSync(join(REPOSITORY_ROOT, 'dist/commands')))
+      expect(readText(`dist/commands/${file}`), file).not.toMatch(/^\/\/(#region)? \S*node_modules\//m)
   })
 
   it('the published files: they hold the command and the code', () => {
@@ -149,16 +155,16 @@ describe('package: dependencies', () => {
   }
 
   it('SEC-55: the list: exactly the agreed packages, each with a place in src', () => {
-    expect(Object.keys(manifest.dependencies).sort()).toEqual(DEPENDENCIES)
+    expect(Object.keys(manifest.dependencies).sort()).toEqual([...DEPENDENCIES, ...CONSOLE_DEPENDENCIES].sort())
     expect(Object.keys(manifest.optionalDependencies).sort()).toEqual(OPTIONAL_DEPENDENCIES)
     const withPlace = [...PACKAGE_TABLE.keys()].filter((name) => name !== 'node:')
     expect(withPlace.sort()).toEqual(
-      [...DEPENDENCIES, ...OPTIONAL_DEPENDENCIES, ...VENDORED, ...BESIDE].sort(),
+      [...DEPENDENCIES, ...OPTIONAL_DEPENDENCIES, ...BESIDE].sort(),
     )
   })
 
   it('an import of src: its package is declared', () => {
-    const declared: readonly string[] = [...DEPENDENCIES, ...OPTIONAL_DEPENDENCIES, ...VENDORED, ...BESIDE]
+    const declared: readonly string[] = [...DEPENDENCIES, ...OPTIONAL_DEPENDENCIES, ...BESIDE]
     expect([...bareImports].filter((name) => !declared.includes(name))).toEqual([])
   })
 
@@ -186,7 +192,9 @@ describe('package: installation', () => {
     const withScript = Object.entries(packages).filter(
       ([path, { hasInstallScript = false, dev = false }]) => path !== '' && hasInstallScript && !dev,
     )
-    expect(withScript.map(([path]) => path)).toEqual([])
+    // scripts/prepare.mjs keeps this one out of the bundled msgpackr; `npm run try-package` checks the result.
+    expect(withScript.map(([path]) => path)).toEqual(['node_modules/msgpackr-extract'])
+    expect(manifest.bundleDependencies).toEqual(['msgpackr'])
   })
 
   it('the lock file: it names no addresses and agrees with the manifest', () => {

@@ -1,5 +1,11 @@
 // Byte helpers without Buffer, for browsers too.
 
+/**
+ * Use this alias where an exported type is inferred: the compiler would emit `Uint8Array` with a type argument, which TypeScript
+ * before 5.7 rejects.
+ */
+export type Bytes = Uint8Array
+
 /** Joins the parts; returns a single part uncopied. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   if (parts.length === 1) return parts[0]!

@@ -4,7 +4,7 @@ import { parseCredentials } from '../net/node/tls-credentials.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import { withCredentials } from '../net/tls-transport.ts'
 import { createNodeClock } from '../platform/node/node-clock.ts'
-import { createNodeCpu } from '../platform/node/node-cpu.ts'
+import { createNodeClientCpu } from '../platform/node/node-cpu.ts'
 import { createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
@@ -38,7 +38,7 @@ export function createClient(options: CreateClientOptions): Client {
     clock,
     random: createNodeRandom(),
     log,
-    cpu: createNodeCpu(),
+    cpu: createNodeClientCpu(),
     hashing: createNodeHashing(),
     transport: tls.isRequired === true ? withCredentials(transport, () => credentials) : transport,
   }

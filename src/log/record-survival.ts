@@ -66,7 +66,11 @@ export function hasCompactableKey({ keyBytes }: RecordCursor): boolean {
   return keyBytes >= 0 && keyBytes <= COMPACTION_KEY_MAX_BYTES
 }
 
-export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor) {
+export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor): {
+  bytes: Uint8Array
+  position: number
+  length: number
+} {
   return { bytes, position: keyPosition, length: keyBytes }
 }
 

@@ -2,6 +2,7 @@
 // documentation of a message. A struct is written as an array of its fields. Fields are only ever appended, and a reader ignores
 // fields that it does not know, so old and new nodes understand each other.
 import { unreachable } from '../base/assert.ts'
+import type { Bytes } from '../base/bytes.ts'
 import { inThisRealm, isUint8Array } from '../base/type-checks.ts'
 
 /** The allowed msgpack values: no maps, no extension types. */
@@ -100,7 +101,7 @@ export function decimal(): Schema<number> {
 }
 
 /** Bytes with a length from min to max. The decoded value is a view on the received message. */
-export function bytes(lengthMin: number, lengthMax: number): Schema<Uint8Array> {
+export function bytes(lengthMin: number, lengthMax: number): Schema<Bytes> {
   return {
     encode: inThisRealm,
     decode(wire, path) {

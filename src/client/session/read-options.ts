@@ -1,3 +1,4 @@
+import type { Bytes } from '../../base/bytes.ts'
 import { isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
@@ -26,7 +27,7 @@ const READ_OPTIONS = {
     check: (value) => value === null || isNatural(value),
   }),
   /** Selects the partition by key, as `send` does. This is not a filter: records with other keys are returned too. */
-  key: customOption<string | Uint8Array | null>({
+  key: customOption<string | Bytes | null>({
     fallback: null,
     allowed: 'text or a Uint8Array',
     check: (value) => value === null || typeof value === 'string' || isUint8Array(value),

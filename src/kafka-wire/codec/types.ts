@@ -1,5 +1,6 @@
 // Schema builders for Kafka's wire protocol. A schema is plain data that decode.ts and encode.ts interpret, and from which
 // TypeScript infers the message types.
+import type { Bytes } from '../../base/bytes.ts'
 
 declare const values: unique symbol
 
@@ -100,9 +101,9 @@ export const float64 = (): Field<number> => field('float64', 0)
 export const uuid = (options?: FieldOptions<string>): Field<string> => field('uuid', NO_UUID, options)
 export const string = (options?: FieldOptions): Field<string> => field('string', '', options)
 /** Decoded as a subarray, which keeps the whole frame in memory. */
-export const bytes = (options?: FieldOptions): Field<Uint8Array> => field('bytes', NO_BYTES, options)
+export const bytes = (options?: FieldOptions): Field<Bytes> => field('bytes', NO_BYTES, options)
 /** Record batches, encoded and decoded without copying. */
-export const records = (): Field<Uint8Array, Uint8Array | readonly Uint8Array[]> => field('records', NO_BYTES)
+export const records = (): Field<Bytes, Bytes | readonly Bytes[]> => field('records', NO_BYTES)
 
 export function array<Out, In>(
   item: Field<Out, In>,

@@ -3,7 +3,7 @@ import type { WebSocket } from 'ws'
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import { CLOSE_CODES, closeReasonText } from '../close-codes.ts'
 import type { TlsInfo } from '../tls.ts'
 import type { Channel, ChannelHandlers, CloseReason, Pulse, RequestBytes } from '../transport.ts'
@@ -75,6 +75,7 @@ export class WsChannel implements Channel, Pulse {
   readonly #clock: Clock
   readonly #pausedBy = { owner: false, intake: false }
   #signTimer: Timer | null = null
+  #closeTimer: Timer | null = null
   #localReason: CloseReason | null = null
   #error: unknown
 
@@ -212,6 +213,9 @@ export class WsChannel implements Channel, Pulse {
     this.setPaused(false)
     this.#isDelivering = false
     this.#ws.close(code, closeReasonText(reason))
+    // ws has the same timeout, but on the global timers, which a test runner may have faked.
+    if (this.#ws.readyState === this.#ws.CLOSING)
+      this.#closeTimer ??= this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#socket.destroy())
   }
 
   abort(reason?: CloseReason): void {
@@ -268,6 +272,7 @@ export class WsChannel implements Channel, Pulse {
     this.#isDelivering = false
     this.#keepalive.stop()
     this.#signTimer?.cancel()
+    this.#closeTimer?.cancel()
     this.#reader?.stop()
     const told = this.#localReason ?? { code, reason: closeReasonText(reason.toString('latin1')) }
     this.#handlers?.onClose(this.#error === undefined ? told : { ...told, error: this.#error })

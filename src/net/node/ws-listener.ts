@@ -2,7 +2,6 @@ import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'n
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { type WebSocket, WebSocketServer } from 'ws'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
 import { LimitedLog } from '../../base/limited-log.ts'
@@ -25,7 +24,7 @@ import type { Places } from './places.ts'
 import { type Accepted, TlsGate } from './tls-gate.ts'
 import { dialedUrlOf, pathOf, refusalOf, type UpgradeRefusal } from './upgrade-check.ts'
 import { WsChannel } from './ws-channel.ts'
-import { WS_OPTIONS } from './ws-options.ts'
+import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
 
 /** Listens with one HTTP server that serves WebSockets and, beside them, the paths of the HTTP handler. */
 export class WsListenerFactory implements ListenerFactory {

@@ -1,7 +1,7 @@
 // This room has the sockets of Node: WebSocket for the native protocol (ws-*.ts), Kafka's frames (frame-*.ts), and TLS for both.
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { type ClientOptions, WebSocket } from 'ws'
+import type { ClientOptions } from 'ws'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
@@ -11,7 +11,7 @@ import { dialWith, FrameReads } from './frame-reads.ts'
 import { TlsDialer } from './tls-dialer.ts'
 import { dialProblem } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
-import { WS_OPTIONS } from './ws-options.ts'
+import { WebSocket, WS_OPTIONS } from './ws-library.ts'
 
 const TOLD_MAX_CHARACTERS = 300
 

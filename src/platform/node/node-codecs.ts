@@ -2,6 +2,7 @@
 import zlib from 'node:zlib'
 import { type Codec, CodecError, type CodecName, type Compress } from '../../base/codec.ts'
 import { createPortableCodec } from '../../compression/portable-codecs.ts'
+import { tryNativeZstd } from './node-zstd.ts'
 import { requireOptional } from './optional-package.ts'
 
 export function createNodeCodec(name: CodecName): Codec {
@@ -10,6 +11,12 @@ export function createNodeCodec(name: CodecName): Codec {
   // Node has zstd from 22.15 on.
   const { zstdCompressSync } = zlib as { readonly zstdCompressSync?: Compress }
   return { ...createPortableCodec(name), compress: zstdCompressSync ?? loadZstdPackage() }
+}
+
+export function createNodeClientCodec(name: CodecName): Codec {
+  const codec = createNodeCodec(name)
+  if (name !== 'zstd') return codec
+  return { ...codec, expand: (bytes, maxBytes) => tryNativeZstd(bytes, maxBytes) ?? codec.expand(bytes, maxBytes) }
 }
 
 /** A project may install the package beside Vltava. It is no dependency, because it has an install script. */

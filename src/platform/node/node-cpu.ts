@@ -2,7 +2,7 @@ import { TextDecoder } from 'node:util'
 import { codecsOnDemand } from '../../base/codec.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../base/crc32c.ts'
-import { createNodeCodec } from './node-codecs.ts'
+import { createNodeClientCodec, createNodeCodec } from './node-codecs.ts'
 import { requireOptional } from './optional-package.ts'
 
 type Crc32c = (bytes: Uint8Array, previous?: number) => number
@@ -43,4 +43,9 @@ export function createNodeCpu(native?: Crc32c | null): Cpu {
     decodeUtf8: (bytes) => decoder.decode(bytes),
     codec: codecsOnDemand(createNodeCodec),
   }
+}
+
+/** Also decompresses zstd natively, which a broker must not do (node-zstd.ts). */
+export function createNodeClientCpu(): Cpu {
+  return { ...createNodeCpu(), codec: codecsOnDemand(createNodeClientCodec) }
 }

@@ -1,12 +1,11 @@
-/** Native packages that make Vltava faster or add a codec where they are installed. */
-type OptionalPackage = '@node-rs/crc32' | 'zstd-napi' | 'bufferutil' | 'utf-8-validate'
+// Loads packages in a way that bundlers do not follow.
 
 /**
- * Loads a package in a way that bundlers do not follow, since they fail on native code. In a bundle `import.meta.url` is undefined
- * (esbuild with CommonJS) or a path of the build machine (webpack), so the package is also looked for beside the bundle.
- * @throws Error when it is not installed, or has no binary for this platform.
+ * Loads an optional native package; bundlers fail on native code. In a bundle `import.meta.url` is undefined (esbuild with
+ * CommonJS) or a path on the build machine (webpack), so the package is also resolved from the bundle's location.
+ * @throws Error if it is not installed, or has no binary for this platform.
  */
-export function requireOptional(name: OptionalPackage): unknown {
+export function requireOptional(name: string): unknown {
   const module = process.getBuiltinModule('node:module')
   try {
     return module.createRequire(import.meta.url)(name)
@@ -14,4 +13,10 @@ export function requireOptional(name: OptionalPackage): unknown {
     if (typeof __filename !== 'string') throw error
     return module.createRequire(__filename)(name)
   }
+}
+
+/** Loads the package's index.js by path, bypassing the `browser` condition of its exports. */
+export function requireNodeEntry(name: string): unknown {
+  const { createRequire } = process.getBuiltinModule('node:module')
+  return createRequire(createRequire(import.meta.url).resolve(`${name}/package.json`))('./index.js')
 }

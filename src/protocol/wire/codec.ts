@@ -1,6 +1,6 @@
 // Encodes values with a schema as msgpack, and decodes them; the only user of msgpackr. Received bytes pass the structure scan,
 // then msgpackr, then the schema. Each of them refuses bad bytes with a VltavaError.
-import { Packr, RESERVE_START_SPACE } from 'msgpackr'
+import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Schema, SchemaError, type Wire } from '../../schema/schema.ts'

@@ -1,0 +1,32 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build earlier releases from the git history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          # The oldest supported version; .ci/run also tries newer ones.
+          node-version: 20
+          cache: npm
+      # .ci/run installs system packages only as root. The runner image already has Chromium.
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends kcat
+      - run: .ci/run

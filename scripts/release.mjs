@@ -1,0 +1,61 @@
+// Prepares a release: npm run release -- <version> [--push] [--publish]
+// Sets the version, dates the changelog, runs .ci/run, and creates the commit, the tag and the tarball. Nothing leaves this machine
+// without --push or --publish. Run it again on the tagged commit with these flags to finish a prepared release.
+import { execFileSync } from 'node:child_process'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+
+process.chdir(fileURLToPath(new URL('..', import.meta.url)))
+
+const run = (command, ...args) => execFileSync(command, args, { stdio: 'inherit' })
+const git = (...args) => execFileSync('git', args, { encoding: 'utf8' }).trim()
+
+function fail(message) {
+  console.error(`release: ${message}`)
+  process.exit(1)
+}
+
+function commitAndTag(version, tag) {
+  const changelog = readFileSync('CHANGELOG.md', 'utf8')
+  const heading = `\n## ${version} (unreleased)\n`
+  if (!changelog.includes(heading)) fail(`CHANGELOG.md has no heading "${heading.trim()}".`)
+  const date = new Date().toISOString().slice(0, 10)
+  const files = ['CHANGELOG.md', 'package.json', 'package-lock.json', 'src/base/version.ts']
+  try {
+    writeFileSync('CHANGELOG.md', changelog.replace(heading, `\n## ${version} (${date})\n`))
+    run('npm', 'version', version, '--no-git-tag-version', '--allow-same-version')
+    run(process.execPath, 'scripts/write-version.mjs')
+    run('.ci/run')
+  } catch (error) {
+    git('restore', '--', ...files)
+    fail(`${error.message}\nNothing was committed.`)
+  }
+  git('commit', '--message', `release: Release ${version}`, '--', ...files)
+  git('tag', '--annotate', tag, '--message', `Vltava ${version}`)
+}
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { push: { type: 'boolean' }, publish: { type: 'boolean' } },
+})
+const [version] = positionals
+if (positionals.length !== 1 || !/^\d+\.\d+\.\d+$/.test(version))
+  fail('usage: npm run release -- <major.minor.patch> [--push] [--publish]')
+if (git('status', '--porcelain') !== '') fail('the working tree has uncommitted changes.')
+if (git('branch', '--show-current') !== 'main') fail('releases are made from the branch main.')
+
+const tag = `v${version}`
+const tarball = `vltava-${version}.tgz`
+const isTagged = git('tag', '--list', tag) !== ''
+if (isTagged && git('rev-parse', `${tag}^{commit}`) !== git('rev-parse', 'HEAD'))
+  fail(`the tag ${tag} exists and is not the current commit.`)
+
+if (!isTagged) commitAndTag(version, tag)
+// A second run keeps the tarball, so that the one that was inspected is the one that is published.
+if (!isTagged || !existsSync(tarball)) run('npm', 'pack', '--silent')
+if (values.push) run('git', 'push', '--atomic', 'origin', 'main', tag)
+if (values.publish) run('npm', 'publish', `./${tarball}`)
+console.log(
+  `${tag} is tagged and packed as ${tarball}; ${values.push ? '' : 'not '}pushed, ${values.publish ? '' : 'not '}published.`,
+)

@@ -1,0 +1,34 @@
+// Loads ws so that it also works in users' bundles and test runners.
+import '../../platform/node/global-require.ts'
+
+import * as imported from 'ws'
+import {
+  BUFFERED_CHUNKS_MAX,
+  CLOSE_TIMEOUT_MS,
+  FRAGMENTS_MAX,
+  MESSAGE_MAX_BYTES,
+} from '../../model/limits.ts'
+import { removeGlobalRequire } from '../../platform/node/global-require.ts'
+import { requireNodeEntry } from '../../platform/node/optional-package.ts'
+
+removeGlobalRequire()
+
+// Jest's jsdom environment resolves ws to its browser stub, which only throws.
+const ws = 'WebSocketServer' in imported ? imported : (requireNodeEntry('ws') as typeof imported)
+
+export const WebSocket: typeof imported.WebSocket = ws.WebSocket
+export type WebSocket = imported.WebSocket
+export const WebSocketServer: typeof imported.WebSocketServer = ws.WebSocketServer
+export type WebSocketServer = imported.WebSocketServer
+
+/** Options of ws for both sides (SEC-01). */
+export const WS_OPTIONS = {
+  // Clients compress record batches if that pays. Compression here would cost CPU and allow compression bombs.
+  perMessageDeflate: false,
+  maxPayload: MESSAGE_MAX_BYTES,
+  maxFragments: FRAGMENTS_MAX,
+  maxBufferedChunks: BUFFERED_CHUNKS_MAX,
+  // Text messages are refused, and close reasons are reduced to ASCII.
+  skipUTF8Validation: true,
+  closeTimeout: CLOSE_TIMEOUT_MS,
+} as const
