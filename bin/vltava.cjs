@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 'use strict'
-// The launcher. libuv reads UV_THREADPOOL_SIZE when its pool starts, which an ECMAScript module as entry cannot be
-// earlier than: so a CommonJS file sets it and then loads the commands. 16 threads let as many fsyncs run at once.
+// This launcher is CommonJS because loading an ES module starts libuv's thread pool, after which UV_THREADPOOL_SIZE has no
+// effect. More threads allow more concurrent fsyncs.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 import('../dist/commands/main.js').then(
   ({ main }) => main(process.argv.slice(2)),

@@ -24,5 +24,10 @@ await build({
       '../../compression/portable-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
     },
   },
-  output: { dir: pathOf('dist/commands'), format: 'esm' },
+  output: {
+    dir: pathOf('dist/commands'),
+    format: 'esm',
+    // Nearly every command needs these modules, which would otherwise be split over a dozen small chunks.
+    codeSplitting: { groups: [{ name: 'common', test: /[\\/]dist[\\/](base|model|schema)[\\/]/ }] },
+  },
 })

@@ -1,4 +1,4 @@
-// Removes the build output, so that a file deleted from src cannot live on in dist.
+// Removes the build output, so that a file deleted from src does not stay in dist.
 import { rmSync } from 'node:fs'
 
 for (const output of ['dist', 'dist-benchmarks']) {

@@ -1,4 +1,4 @@
-// The main job of Vltava, as a user would write it. `scripts/try-package.mjs` runs it inside of other projects.
+// A produce and consume smoke test, as a user would write it. `scripts/try-package.mjs` runs it inside other projects.
 import { createClient } from 'vltava/client'
 
 async function main([bootstrap, topic]) {
@@ -26,7 +26,7 @@ async function main([bootstrap, topic]) {
   console.log('the main job is done')
 }
 
-// Without a top-level await, so that it can be bundled as CommonJS.
+// No top-level await, so that this file can be bundled as CommonJS.
 main(process.argv.slice(2)).catch((error) => {
   console.error(error)
   process.exit(1)

@@ -20,7 +20,7 @@ export function installTools(project) {
 }
 
 /**
- * Bundles the main job, minified, with each bundler and in each format. Any other warning is a failure.
+ * Bundles main-job.mjs, minified, with each bundler and in each format. Any other warning is a failure.
  * @param target a directory from which no node_modules can be found
  * @returns the paths of the bundles
  */
@@ -60,7 +60,7 @@ export async function bundleMainJob(project, target) {
   return bundles
 }
 
-/** Runs Jest with the flag that docs/testing.md names, in both environments. */
+/** Runs Jest with the flag that docs/testing.md names, in the node and jsdom environments. */
 export function runJest(project) {
   copyFileSync(new URL('runner-job.mjs', import.meta.url), join(project, 'runner-job.test.js'))
   for (const testEnvironment of ['node', 'jsdom']) {

@@ -1,9 +1,17 @@
-// Installs the package into empty projects as users do, packed and by git URL, and runs its main job there: a broker, a topic, records in
-// and out, by the command and by the client. On this Node, on those named, and on Bun: `node scripts/try-package.mjs 22 24 bun`.
+// Installs the package into empty projects as users do, from a tarball and from a git URL, starts a broker, and produces and consumes
+// with the CLI and the client. Runs on this Node and on the runtimes in the arguments: `node scripts/try-package.mjs 22 24 bun`.
 // The tarball is also installed with pnpm, bundled, and tested under Jest.
 import { deepStrictEqual } from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
@@ -14,7 +22,7 @@ const checkout = fileURLToPath(new URL('..', import.meta.url))
 const work = mkdtempSync(join(tmpdir(), 'vltava-package-'))
 const READY_TIMEOUT_MS = 60_000
 
-/** Runs a program to its end; its output shows only where it fails. */
+/** Runs a program to completion and returns its stdout. */
 function run(command, args, options = {}) {
   return execFileSync(command, args, { encoding: 'utf8', stdio: ['pipe', 'pipe', 'inherit'], ...options })
 }
@@ -69,7 +77,7 @@ async function whenReady(port, broker) {
   throw new Error('the installed broker did not get ready')
 }
 
-/** The main job in a project and in its bundles, on one runtime. Bun runs only the client. */
+/** Runs main-job.mjs, its bundles and the CLI against a new broker, on one runtime. Bun runs only the client. */
 async function mainJob(directory, { name, program }, bundles) {
   const launcher = join(directory, 'node_modules/vltava/bin/vltava.cjs')
   const port = await freePort()
@@ -118,7 +126,7 @@ try {
   const runtimes = ['node', ...process.argv.slice(2)].map((name) => ({ name, program: programOf(name) }))
   const gitUrl = `git+file://${checkout.replace(/\/$/, '')}`
   const [fromPack, fromGit] = [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]
-  // A project of its own, because the tools bring packages that could hide a missing dependency.
+  // Use a separate project, because the tools bring packages that could hide a missing dependency.
   const withTools = projectWith('with-tools', packed)
   installTools(withTools)
   const bundles = await bundleMainJob(withTools, join(work, 'bundles'))

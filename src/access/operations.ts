@@ -1,4 +1,4 @@
-// Sets of operations as bits, and the operations that a rule or a scope opens.
+// Operations as bit masks, and the operations that an ACL or a token scope allows.
 import { ACL_OPERATIONS, type AclOperation, type AclResource } from '../model/acls.ts'
 import { OFFSETS_TOPIC } from '../model/group-names.ts'
 import type { Scope } from '../model/login.ts'
@@ -21,32 +21,34 @@ export const OPERATIONS_OF: Readonly<Record<AclResource, readonly Operation[]>> 
   'transactional-id': ['write', 'describe'],
 }
 
-/** Kafka's number of `all`. The others follow it. */
+/** Kafka's code for the operation `all`. The other codes follow consecutively. */
 const FIRST_CODE = 2
 
-/** Bit n stands for Kafka's operation n, as in its fields of authorized operations. */
+/** Bit n is Kafka's operation code n, as in its `authorizedOperations` fields. */
 export const BITS = Object.fromEntries(
   ACL_OPERATIONS.map((operation, i) => [operation, operation === 'all' ? -1 : 1 << (FIRST_CODE + i)]),
 ) as Readonly<Record<AclOperation, number>>
 
-/** As in Kafka's StandardAuthorizer, only a rule that allows implies more: to deny `read` does not deny `describe`. */
+/** Adds the implied operations. As in Kafka's StandardAuthorizer, only ALLOW ACLs imply others. */
 export function allowedBy(operation: AclOperation): number {
   const bits = BITS[operation]
   if (operation === 'alter-configs') return bits | BITS['describe-configs']
   return bits & (BITS.read | BITS.write | BITS.delete | BITS.alter) ? bits | BITS.describe : bits
 }
 
-/** The internal topic holds the groups of all users, so no prefix or wildcard lets one read it (SEC-22). */
+/**
+ * Operations that a prefix or wildcard may grant. Reading `__consumer_offsets` is excluded: it has all users' groups (SEC-22).
+ */
 export function openToPatterns(resource: AclResource, name: string): number {
   return resource === 'topic' && name === OFFSETS_TOPIC ? ~BITS.read : BITS.all
 }
 
-/** A scope has no wildcard: an application may put a name from its user into a token. */
+/** Scopes do not support wildcards, because an application may put user input into a token's scope. */
 export function allowedByScopes(scopes: readonly Scope[], resource: AclResource, name: string): number {
   let bits = 0
   for (const scope of scopes) {
     if (scope.resource !== resource) continue
-    // Groups know no `write`: a member reads its group, also when it commits.
+    // Groups have no `write` operation: committing offsets needs `read`.
     const opened = allowedBy(resource === 'group' ? 'read' : scope.access)
     if (name === scope.name) bits |= opened
     else if (scope.isPrefix && name.startsWith(scope.name)) bits |= opened & openToPatterns(resource, name)

@@ -5,8 +5,8 @@ import type { QuotaShare } from './quota-shares.ts'
 const SWEEP_INTERVAL_MS = 1_000
 
 /**
- * The budgets in use at one node. Clients choose their ids, so the number needs a limit. Only a full budget is forgotten, which
- * forgives no debt. Beyond the limit, all newcomers under one stored quota share a budget.
+ * A node's token buckets for quotas. Clients choose their own ids, so the count is bounded: only full buckets are evicted, and
+ * beyond the limit new clients share one bucket per configured quota.
  */
 export class QuotaBudgets {
   readonly #budgets = new Map<string, ThrottleBudget>()
@@ -16,7 +16,7 @@ export class QuotaBudgets {
     return this.#budgets.size
   }
 
-  /** @param share its value is the rate for a second. Do not keep the result. */
+  /** @param share its `value` is the rate per second. Do not cache the result: the bucket may be evicted. */
   of(share: QuotaShare, nowMs: number): ThrottleBudget {
     const budget = this.#budgets.get(share.key) ?? this.#add(share, nowMs)
     budget.setRate(Math.max(1, share.value), nowMs)

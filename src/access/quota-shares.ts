@@ -1,19 +1,19 @@
-// Finds the quota of a client, and the clients with which it shares that quota.
+// Resolves the quota that applies to a client, and the token bucket that it uses.
 import { QUOTA_DEFAULT, type Quota, type QuotaEntity, type QuotaName, quotaKey } from '../model/quotas.ts'
 
 export interface QuotaShare {
-  /** Equal for all clients that draw on one budget. A default gives each user, client id or address a budget of its own. */
+  /** Equal for all clients that share a bucket. A default quota gives each user, client id or address its own bucket. */
   readonly key: string
-  /** Equal for all clients under one stored quota. */
+  /** Equal for all clients that match the same configured quota. */
   readonly commonKey: string
   readonly value: number
 }
 
 /**
- * The first entity that has a value of this name counts, in the eight steps of Kafka's DefaultQuotaCallback: the user before the
- * default user before none, and within each the client id before the default one before none.
- * @param client a user with a client id, or an address
- * @param userNames the names under which quotas of that user may be stored
+ * Returns the first match in the order of Kafka's DefaultQuotaCallback: the user, the default user, no user; and within each, the
+ * client id, the default client id, no client id.
+ * @param client a user with a client id, or an IP address
+ * @param userNames the names under which that user's quotas may be stored
  */
 export function shareOf(
   quotas: ReadonlyMap<string, Quota>,

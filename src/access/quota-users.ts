@@ -5,7 +5,7 @@ import type { Quota } from '../model/quotas.ts'
 export class QuotaUsers {
   #indexed: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
 
-  /** @returns the user's own name first, then other spellings of the subject of its certificate */
+  /** @returns the user's own name first, then other spellings of its certificate subject */
   namesOf(user: string, quotas: ReadonlyMap<string, Quota>): readonly string[] {
     if (!user.includes('=')) return [user]
     if (this.#indexed?.quotas !== quotas) {

@@ -1,4 +1,4 @@
-// Finds the rules that apply to a request. Without a rule that allows, nothing is allowed, and a rule that denies wins.
+// Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW.
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../model/acls.ts'
 import { CACHED_SUBJECTS_MAX } from '../model/limits.ts'
 import { PrincipalIndex } from '../model/principal-matching.ts'
@@ -6,7 +6,7 @@ import { allowedBy, BITS, type Operation, openToPatterns } from './operations.ts
 
 export interface Asker {
   readonly principal: string
-  /** As `canonicalIp` spells it. */
+  /** The client's IP address, normalized by `canonicalIp`. */
   readonly host: string
 }
 
@@ -15,26 +15,26 @@ interface Verdict {
   denied: number
 }
 
-/** The rules for one name or prefix. */
+/** The allowed and denied operations for one resource name or prefix, by host. */
 type ByHost = Map<string, Verdict>
 
 interface Prefix {
   readonly text: string
   readonly hosts: ByHost
-  /** The longest other prefix with which this one begins. */
+  /** The longest other prefix that this one starts with. */
   readonly parent: Prefix | null
 }
 
-/** No name in a rule has a line end, so a prefix with it behind stands for the names that no longer rule covers. */
+/** No ACL name contains a newline, so a prefix plus this stands for any name that no more specific ACL matches. */
 const UNNAMED = '\n'
 
-/** One state of the rules. A principal's rules are sorted at its first request, so a change costs little. */
+/** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */
 export class RuleIndex {
   readonly #rules = new Map<string, Acl[]>()
   readonly #sorted = new Map<string, Partial<Record<AclResource, NameRules>>>()
-  /** Built when the first client with a certificate asks. */
+  /** Built on the first request from a client with a certificate. */
   #principals: PrincipalIndex | null = null
-  /** The principals of the ACLs that mean a certificate. It saves parsing the subject for each request. */
+  /** Caches the ACL principals that match each certificate subject, to avoid parsing it on every request. */
   readonly #spellings = new Map<string, readonly string[]>()
 
   constructor(acls: Iterable<Acl>) {
@@ -53,7 +53,7 @@ export class RuleIndex {
     return (verdict.allowed & ~verdict.denied & BITS[operation]) !== 0
   }
 
-  /** Whether any name is allowed, existing or not. */
+  /** Whether the operation is allowed on at least one resource name, existing or not. */
   allowsSome(asker: Asker, operation: Operation, resource: AclResource): boolean {
     const opens = (acl: Acl): boolean =>
       acl.resource === resource &&
@@ -96,11 +96,11 @@ export class RuleIndex {
   }
 }
 
-/** The rules of one principal for one kind of resource. */
+/** The ACLs of one principal for one resource type. */
 class NameRules {
   readonly #resource: AclResource
   readonly #literals = new Map<string, ByHost>()
-  /** Ascending. */
+  /** Sorted lexicographically. */
   readonly #prefixes: Prefix[] = []
 
   constructor(resource: AclResource, acls: readonly Acl[]) {
@@ -119,7 +119,7 @@ class NameRules {
       this.#prefixes.push({ text, hosts: prefixes.get(text)!, parent: this.#longestPrefixOf(text) })
   }
 
-  /** Adds the rules for a name to the verdict. */
+  /** Merges the ACLs that match the resource name and host into `verdict`. */
   judge(name: string, host: string, verdict: Verdict): void {
     const open = openToPatterns(this.#resource, name)
     add(verdict, this.#literals.get(name), host, BITS.all)
@@ -128,7 +128,7 @@ class NameRules {
       add(verdict, prefix.hosts, host, open)
   }
 
-  /** All texts between a name and its prefix begin with that prefix. So it is the last entry up to the name, or a parent of that. */
+  /** Binary search for the last entry that sorts at or before `name`: the longest prefix is that entry or an ancestor. */
   #longestPrefixOf(name: string): Prefix | null {
     let low = 0
     let high = this.#prefixes.length

@@ -1,18 +1,18 @@
-// The messages of SCRAM (RFC 5802, section 7), PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628), for both ends and both protocols.
-// An error never quotes a message: a client with the wrong mechanism may have put its password there (SEC-36).
+// Parses and formats the messages of SCRAM (RFC 5802, section 7), PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628). Errors never quote
+// a message: a client that uses the wrong mechanism may have sent its password in it (SEC-36).
 import { fromBase64, toBase64 } from '../base/bytes.ts'
 import type { Stretching } from '../base/hashing.ts'
 import { VltavaError } from '../model/errors.ts'
 import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN } from '../model/limits.ts'
 
-/** Random bytes of each side in the nonce of SCRAM. */
+/** Random bytes that each side contributes to the SCRAM nonce. */
 export const SCRAM_NONCE_BYTES = 24
 
 const NAME = '(?:[^=,\\0]|=2C|=3D){1,1024}'
 const NONCE = '[!-+\\--~]{1,1024}'
 const BASE64 = '[A-Za-z0-9+/]{1,2048}={0,2}'
 const EXTENSIONS = '(?:,[A-Za-z]+=[^,]*)*'
-/** A client that demands channel binding (`p=`) does not match. */
+/** The GS2 header. A client that requires channel binding (`p=`) does not match. */
 const HEADER = `[ny],(?:a=(${NAME}))?,`
 const CLIENT_FIRST = new RegExp(`^(${HEADER})(n=(${NAME}),r=(${NONCE})${EXTENSIONS})$`)
 const SERVER_FIRST = new RegExp(`^r=(${NONCE}),s=(${BASE64}),i=(\\d{1,20})${EXTENSIONS}$`)
@@ -31,14 +31,14 @@ function partsOf(form: RegExp, message: string, name: string): RegExpExecArray {
 
 const unescaped = (name: string): string => name.replaceAll('=2C', ',').replaceAll('=3D', '=')
 
-/** SASL lets a client ask to act as another user. @param actsAs empty: it does not ask */
+/** Rejects impersonation: the SASL authorization id must be empty or equal to the user. */
 export function checkActsAs(actsAs: string, user: string): void {
   if (actsAs !== '' && actsAs !== user)
     throw loginRefused('A client cannot act as another user. Leave the authorization id empty.')
 }
 
 export interface ClientFirst {
-  /** The message is `header` and `bare` in a row. */
+  /** The GS2 header. The full message is `header + bare`. */
   readonly header: string
   readonly bare: string
   readonly user: string
@@ -64,7 +64,9 @@ export function serverFirstOf(nonce: string, { salt, iterations }: Stretching): 
   return `r=${nonce},s=${toBase64(salt)},i=${iterations}`
 }
 
-/** A false server could ask for one iteration to guess the password cheaply, or for billions to stop the client (SEC-27). */
+/**
+ * Bounds the iteration count: a rogue server could request one to crack the password, or billions to stall the client (SEC-27).
+ */
 export function readServerFirst(
   message: string,
   clientNonce: string,
@@ -83,7 +85,7 @@ export function readServerFirst(
 
 export interface ClientFinal {
   readonly withoutProof: string
-  /** Repeats the header of the first message. */
+  /** The GS2 header, echoed from the client-first message. */
   readonly header: Uint8Array
   readonly nonce: string
   readonly proof: Uint8Array
@@ -99,7 +101,7 @@ export function readClientFinal(message: string): ClientFinal {
   }
 }
 
-/** Makes the proof of the client key, and the client key of the proof. */
+/** XOR with the client signature: turns ClientKey into ClientProof, and back. */
 export function masked(bytes: Uint8Array, signature: Uint8Array): Uint8Array {
   return bytes.map((byte, index) => byte ^ (signature[index] ?? 0))
 }

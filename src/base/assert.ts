@@ -1,6 +1,6 @@
-// Assertions are active in production: a broken invariant is a bug, and a broker that goes on could lose data.
+// Assertions stay on in production: a broker that continues after a broken invariant could lose data.
 
-/** A broken invariant. Code never catches it to go on. */
+/** A broken invariant. Never catch it to continue. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
@@ -9,7 +9,7 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message)
 }
 
-/** The default of an exhaustive switch. It does not compile if a case is missing. */
+/** For the default case of an exhaustive switch: fails to compile if a case is missing. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${String(value)}`)
 }

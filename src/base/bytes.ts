@@ -1,4 +1,4 @@
-// Byte helpers without Buffer, for browsers too.
+// Byte helpers that avoid Buffer, so that they also run in browsers.
 
 /**
  * Use this alias where an exported type is inferred: the compiler would emit `Uint8Array` with a type argument, which TypeScript
@@ -26,7 +26,6 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return true
 }
 
-/** A DataView over exactly these bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
@@ -35,7 +34,7 @@ const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345678
 
 /** base64url without padding (RFC 4648 section 5). */
 export function toBase64Url(bytes: Uint8Array): string {
-  // Appending to a string would leave a chain of pieces: 350 bytes of heap for an id, against 40.
+  // String concatenation would build a rope: 350 bytes of heap per id instead of 40.
   const text: string[] = []
   for (let i = 0; i < bytes.length; i += 3) {
     const word = (bytes[i]! << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0)
@@ -45,7 +44,7 @@ export function toBase64Url(bytes: Uint8Array): string {
   return text.join('')
 }
 
-/** The reverse of `toBase64Url`, for text that was checked. */
+/** Decodes base64url. The caller must have validated the input. */
 export function fromBase64Url(text: string): Uint8Array {
   const bytes = new Uint8Array((text.length * 6) >> 3)
   let word = 0
@@ -63,7 +62,7 @@ export function toBase64(bytes: Uint8Array): string {
   return text.padEnd(Math.ceil(text.length / 4) * 4, '=')
 }
 
-/** The reverse of `toBase64`, for text that was checked. */
+/** Decodes base64. The caller must have validated the input. */
 export function fromBase64(text: string): Uint8Array {
   return fromBase64Url(text.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', ''))
 }

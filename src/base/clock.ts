@@ -1,4 +1,4 @@
-// The clock port. Product code uses no other time and timers, so that the simulator can run it on virtual time.
+// All time and timers come from this interface, so that the simulator can substitute virtual time.
 import { assert } from './assert.ts'
 
 /** A pending timer. Cancelling one that has fired or was cancelled does nothing. */
@@ -17,17 +17,17 @@ export interface Clock {
    */
   setTimer(delayMs: number, callback: () => void): Timer
   /**
-   * Calls back once after the waiting I/O events are handled. After a stall of the own event loop, this reads the sockets before
-   * the node declares a silent peer dead.
+   * Calls back once after pending I/O events are handled, so that a node reads its sockets after an event loop stall before it
+   * declares a peer dead.
    */
   afterPendingIo(callback: () => void): Timer
 }
 
-/** The longest delay a timer can have, in milliseconds (2^31-1, about 24.8 days). */
+/** The longest delay that setTimeout supports, about 24.8 days. */
 export const TIMER_DELAY_MAX_MS = 2 ** 31 - 1
 
 export function clampTimerDelayMs(delayMs: number): number {
-  // Node takes NaN for 1 ms, which would turn a wrong computation into a busy loop.
+  // Node treats NaN as 1 ms, which would turn a miscalculation into a busy loop.
   assert(!Number.isNaN(delayMs), 'the delay of a timer is not a number')
   return Math.min(Math.max(0, delayMs), TIMER_DELAY_MAX_MS)
 }

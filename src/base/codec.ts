@@ -1,20 +1,20 @@
-// A compression codec, as the cpu port hands it out. Codecs are synchronous, so they keep the order of batches.
+// Compression codecs. They are synchronous, so batches stay in order.
 
 export type CodecName = 'gzip' | 'snappy' | 'lz4' | 'zstd'
 
 export type Compress = (bytes: Uint8Array) => Uint8Array
 
 export interface Codec {
-  /** null where this process can only read the format. */
+  /** null if this process can only decompress the format. */
   readonly compress: Compress | null
   /**
-   * Memory and time are in proportion to the input and `maxBytes`, whatever the input says about itself.
+   * Decompresses. Memory and time are bounded by the input size and `maxBytes`, whatever sizes the input declares.
    * @throws CodecError
    */
   expand(bytes: Uint8Array, maxBytes: number): Uint8Array
 }
 
-/** The input of a codec breaks the format, or expands beyond the limit. */
+/** The compressed input is malformed, or decompresses beyond the limit. */
 export class CodecError extends Error {
   override readonly name = 'CodecError'
   readonly kind: 'broken' | 'too-large'
@@ -25,12 +25,12 @@ export class CodecError extends Error {
   }
 }
 
-/** By name, because the commands load the codecs from a bundle with its own copy of the class (scripts/bundle.mjs). */
+/** Checks the name, because the CLI loads the codecs from a bundle with its own copy of the class (scripts/bundle.mjs). */
 export function isCodecError(thrown: unknown): thrown is CodecError {
   return thrown instanceof Error && thrown.name === 'CodecError'
 }
 
-/** Creates each codec once, when it is first asked for. */
+/** Creates each codec lazily, on first use. */
 export function codecsOnDemand(create: (name: CodecName) => Codec): (name: CodecName) => Codec {
   const codecs: Partial<Record<CodecName, Codec>> = {}
   return (name) => {

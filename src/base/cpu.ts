@@ -1,4 +1,4 @@
-// The cpu port: pure functions that native code can do faster.
+// CPU-bound functions that each platform implements in its fastest way.
 import type { Codec, CodecName } from './codec.ts'
 
 export interface Cpu {
@@ -10,13 +10,13 @@ export interface Cpu {
   encodeUtf8(text: string): Uint8Array
   /** Malformed input becomes U+FFFD; it never throws. */
   decodeUtf8(bytes: Uint8Array): string
-  /** A codec loads with its first use. */
+  /** Loads the codec on first use. */
   codec(name: CodecName): Codec
 }
 
-/** Keyed hashing for the proof of the cluster secret. Only servers need it. */
+/** HMAC for authenticating with the cluster secret. Only servers need it. */
 export interface Mac {
   hmacSha256(key: Uint8Array, data: Uint8Array): Uint8Array
-  /** Compares in a time that does not depend on the position of a difference. Different lengths are unequal. */
+  /** Constant-time comparison. Inputs of different length are unequal. */
   equal(a: Uint8Array, b: Uint8Array): boolean
 }

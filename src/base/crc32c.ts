@@ -1,5 +1,4 @@
-// CRC-32C (Castagnoli) with tables, eight bytes at a time. Browsers use it, and Node if the native module is missing or the input
-// is so short that a native call costs more.
+// Table-driven CRC-32C (slicing-by-8). Used in browsers, and in Node for short inputs or when the native module is missing.
 
 /** The polynomial 0x1EDC6F41 with its bits reversed. */
 const POLYNOMIAL = 0x82f63b78

@@ -1,4 +1,4 @@
-/** Levenshtein: letters to add, to drop or to replace. */
+/** Levenshtein distance. */
 export function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i)
   for (let i = 0; i < a.length; i++) {

@@ -1,10 +1,8 @@
-// An error as text, together with its causes. The outer message often says little: `fetch failed` hides a refused connection or an
-// untrusted certificate.
+// Formats an error with its causes. The outer message is often vague: `fetch failed` hides ECONNREFUSED or a certificate error.
 
-/** Also ends a chain of causes that is a cycle. */
 const CAUSES_MAX = 8
 
-/** The message, followed by those causes that it does not quote already. */
+/** The error message, followed by any causes that it does not already quote. */
 export function messageWithCauses(thrown: unknown): string {
   let text = isErrorLike(thrown) ? thrown.message : plainText(thrown)
   for (const cause of causesOf(thrown)) {
@@ -23,7 +21,7 @@ export function stackWithCauses(error: Error): string {
   return (error.stack ?? error.message) + causes.join('')
 }
 
-/** The frames without the message that V8 puts before them, in which a line can look like a frame. */
+/** The stack frames, without V8's leading error message, whose lines could look like frames. */
 export function stackFrames({ stack, message }: Error): string[] {
   if (typeof stack !== 'string' || typeof message !== 'string') return []
   const messageAt = stack.indexOf(`: ${message}`)
@@ -34,7 +32,7 @@ export function stackFrames({ stack, message }: Error): string[] {
     .map((line) => line.trim())
 }
 
-/** Includes the members of an AggregateError, by which Node reports a host with several addresses. */
+/** Also includes the members of an AggregateError, which Node throws when connecting to a host with several addresses. */
 export function causesOf(thrown: unknown): readonly unknown[] {
   const found = new Set<unknown>([thrown])
   for (const one of found) {
@@ -52,12 +50,12 @@ function summary(cause: unknown): string {
   return `${name}: ${message}${typeof code === 'string' && !message!.includes(code) ? ` [${code}]` : ''}`
 }
 
-/** By its shape, because an error of another realm is no instance of this one's Error. */
+/** Duck-typed, because `instanceof Error` is false for an error from another realm. */
 function isErrorLike(value: unknown): value is Error {
   return typeof value === 'object' && value !== null && typeof (value as Error).message === 'string'
 }
 
-/** The properties of an object stay out: those of an HTTP response can hold credentials. */
+/** Omits an object's properties: those of an HTTP response can contain credentials. */
 function plainText(value: unknown): string {
   return typeof value === 'object' && value !== null ? Object.prototype.toString.call(value) : String(value)
 }

@@ -1,4 +1,4 @@
-// The hashing port, for logins. Its answers are promises, because browsers have no other form.
+// Hash functions for SCRAM authentication. They return promises because Web Crypto is asynchronous.
 
 export type HashName = 'SHA-256' | 'SHA-512'
 
@@ -11,8 +11,8 @@ export interface Stretching {
 
 export interface Hashing {
   digest(hash: HashName, data: Uint8Array): Promise<Uint8Array>
-  /** A text counts as its UTF-8. */
+  /** `text` is encoded as UTF-8. */
   hmac(hash: HashName, key: Uint8Array, text: string): Promise<Uint8Array>
-  /** PBKDF2 with the length of one digest: `Hi` of RFC 5802. It takes milliseconds, so it runs off the event loop. */
+  /** PBKDF2 with an output of one digest (`Hi` in RFC 5802). It takes milliseconds, so it runs off the event loop. */
   stretch(hash: HashName, password: string, stretching: Stretching): Promise<Uint8Array>
 }

@@ -3,7 +3,7 @@ import type { Log, LogFields } from './log.ts'
 
 const INTERVAL_MS = 10_000
 
-/** Warns of events that strangers can cause at will, at most once in INTERVAL_MS for each kind (SEC-53). */
+/** Rate-limits warnings that unauthenticated clients can trigger: one per INTERVAL_MS for each kind (SEC-53). */
 export class LimitedLog {
   readonly #clock: Clock
   readonly #log: Log
@@ -14,7 +14,7 @@ export class LimitedLog {
     this.#log = log
   }
 
-  /** @param kind one of a fixed set of texts, never input */
+  /** @param kind the rate-limit key; must come from a fixed set, never from input */
   warn(event: string, fields: LogFields, kind: string = event): void {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs < (this.#nextMs.get(kind) ?? nowMs)) return

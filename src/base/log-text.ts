@@ -1,5 +1,5 @@
-// Log events as text, and errors as plain data. Values may come from records and handlers, so nothing here throws, and no value can
-// begin a line of its own or send a command to a terminal.
+// Formats log events as text, and errors as plain objects. Values may be untrusted, so nothing here throws, and line breaks and
+// terminal control characters are escaped.
 import { causesOf, stackFrames } from './error-causes.ts'
 import type { LogFields } from './log.ts'
 import { printableLine } from './printable.ts'
@@ -10,7 +10,7 @@ const BARE_WORD = /^[\w.:/@+-]+$/
 
 /** The event and its fields on one line: `vltava: handler-failed topic=orders offset=7 error="Error: declined"`. */
 export function eventLine(event: string, fields: LogFields): string {
-  // Some events have an error and its text side by side.
+  // Some events carry both an error and its string form; print it only once.
   const repeated: readonly unknown[] = Object.values(fields).filter(isError).map(summary)
   const pairs = Object.entries(fields)
     .filter(([, value]) => value !== undefined && !repeated.includes(value))
@@ -31,7 +31,7 @@ export function stackLines(fields: LogFields): string[] {
     .map(printableLine)
 }
 
-/** An error for a JSON log. Other properties stay out: those of an HTTP client's error can hold credentials. */
+/** Serializes an error for a JSON log. Omits other properties: those of an HTTP client's error can contain credentials. */
 export function errorFields(error: Error): LogFields {
   const plain = causeChain(error).reduceRight<unknown>((cause, link) => {
     if (!isError(link)) return summary(link)

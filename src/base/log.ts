@@ -1,5 +1,5 @@
-// The log port: structured events. An event has a short kebab-case name. Variable parts are fields, so that logs are searchable
-// and text from outside cannot forge a line.
+// Structured logging. An event has a short kebab-case name; variable parts go in fields, so that logs are searchable and
+// untrusted input cannot forge a line.
 
 export type LogFields = Readonly<Record<string, unknown>>
 
@@ -8,11 +8,10 @@ export interface Log {
   info(event: string, fields?: LogFields): void
   warn(event: string, fields?: LogFields): void
   error(event: string, fields?: LogFields): void
-  /** A log that adds these fields to its events. */
+  /** Returns a logger that adds these fields to every event. */
   child(fields: LogFields): Log
 }
 
-/** Discards everything. */
 export const silentLog: Log = {
   debug() {},
   info() {},

@@ -1,5 +1,4 @@
-// Turns the logger that an application already has into a Log. Loggers agree on the names of their methods, but not on the order
-// of the arguments, and most of them write an Error in a field as {}.
+// Adapts an application's logger to `Log`. Loggers differ in argument order, and most serialize an Error in a field as {}.
 import { type Log, type LogFields, silentLog } from './log.ts'
 import { errorFields, eventLine, stackLines } from './log-text.ts'
 import { isError } from './type-checks.ts'
@@ -10,7 +9,7 @@ export interface Logger {
   info(event: string, fields?: LogFields): void
   warn(event: string, fields?: LogFields): void
   error(event: string, fields?: LogFields): void
-  /** Without it, each method is called with one argument: the event and its fields as text. */
+  /** If `child` is absent, each log method gets one argument: the event and its fields as a string. */
   child?(fields: LogFields): Logger
 }
 
@@ -18,7 +17,7 @@ type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 type Write = (level: LogLevel, event: string, fields: LogFields) => void
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
-/** Fields that pino, bunyan or winston write themselves. A field of the same name would hide theirs, or be lost. */
+/** Fields that pino, bunyan or winston write themselves; an event field of the same name would collide. */
 const RESERVED_FIELDS: ReadonlySet<string> = new Set('level time msg message name pid hostname v'.split(' '))
 
 export function isLogger(value: unknown): value is Logger {
@@ -26,7 +25,7 @@ export function isLogger(value: unknown): value is Logger {
   return LEVELS.every((level) => typeof Reflect.get(value, level) === 'function')
 }
 
-/** @param logger null for no log. */
+/** @param logger null disables logging. */
 export function toLog(logger: Logger | null): Log {
   if (logger === null) return silentLog
   if (takesFieldsFirst(logger)) {
@@ -36,7 +35,7 @@ export function toLog(logger: Logger | null): Log {
   if (isWinston(logger))
     return logWriting((level, event, fields) => logger[level](event, serializable(fields)))
   if (typeof logger.child === 'function') return withPlainErrorFallback(logger as Log)
-  // `console` has no level to set, and in Node it would print every retry to stdout.
+  // Skip debug events for `console`: it has no log level, and in Node it would print every retry to stdout.
   const hasDebug = !('table' in logger && 'dir' in logger)
   return logWriting((level, event, fields) => {
     if (level !== 'debug' || hasDebug)
@@ -55,7 +54,7 @@ export function logWriting(write: Write, bound: LogFields = {}): Log {
   }
 }
 
-/** A Log gets errors as they are. Many call `JSON.stringify`, which throws if the error of a handler holds a cycle or a BigInt. */
+/** Passes errors unchanged, and retries with serialized ones if the logger throws (`JSON.stringify` on a cycle or a BigInt). */
 function withPlainErrorFallback(log: Log): Log {
   const write: Write = (level, event, fields) => {
     try {
@@ -68,7 +67,7 @@ function withPlainErrorFallback(log: Log): Log {
   return { ...logWriting(write), child: (fields) => withPlainErrorFallback(log.child(fields)) }
 }
 
-/** pino, also in browsers, has `levels.values`. bunyan has `addSerializers`. Their children inherit both. */
+/** Detects pino (`levels.values`) and bunyan (`addSerializers`), including their child loggers. */
 function takesFieldsFirst(logger: Logger): boolean {
   const { levels } = logger as { readonly levels?: { readonly values?: unknown } | null }
   return typeof levels?.values === 'object' || 'addSerializers' in logger

@@ -1,4 +1,4 @@
-// The process port: the identity of this process, whether another one runs, and the only way to end this one after a failure.
+// Abstracts the OS process: its identity, resource limits, liveness checks, and exit on a fatal error.
 
 /** Distinguishes a process from a later one with the same pid. */
 export interface ProcessIdentity {
@@ -11,18 +11,18 @@ export interface ProcessIdentity {
 
 export interface Process {
   readonly identity: ProcessIdentity
-  /** The limit of open descriptors, such as files and connections; Infinity without a limit. */
+  /** The file descriptor limit; Infinity if there is none. */
   readonly descriptorsMax: number
-  /** The memory that this process may use: the limit of its container, else the memory of the machine. */
+  /** The container's memory limit, or else the machine's total memory. */
   readonly memoryMaxBytes: number
-  /** The resident memory of this process now; absent where it is unknown. */
+  /** Current resident set size; absent if unknown. */
   readonly memoryBytes?: number
   /** Whether the process still runs on this machine. */
   isRunning(identity: ProcessIdentity): boolean
   /**
-   * Ends the process because going on would be unsafe, as after a failed fsync or a broken invariant. The in-memory process
-   * records the reason and stops its node instead.
-   * @param error null where the reason says everything
+   * Exits on a fatal error, such as a failed fsync or a broken invariant. The in-memory implementation records the reason and
+   * stops its node instead.
+   * @param error null if there is no underlying error
    */
   fail(reason: string, error: unknown): void
 }

@@ -1,16 +1,14 @@
-// The random port and a seeded generator. All ids, jitter and election timeouts come from a Random argument, so that a seed
-// reproduces a run.
+// All ids, jitter and election timeouts come from an injected `Random`, so that a seed reproduces a run.
 
 export interface Random {
   /** An integer in [0, 2^32). */
   u32(): number
   /** An integer in [0, limit). `limit` is 1 to 2^32. */
   below(limit: number): number
-  /** Fills the target with random bytes. */
   fill(target: Uint8Array): void
 }
 
-/** Derives `below` without modulo bias and `fill` from a source of 32-bit integers. */
+/** Builds a `Random` from a source of 32-bit integers. `below` has no modulo bias. */
 export function randomFrom(u32: () => number): Random {
   return {
     u32,

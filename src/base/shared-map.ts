@@ -1,7 +1,7 @@
-// An immutable map whose changed copy shares nearly all of its memory. With a Map, each of 10,000 single changes would copy all
-// entries. The order of the entries is the same on every node, also after they were inserted anew in that order.
+// An immutable map with structural sharing, so that a change does not copy all entries. Iteration order is the same on every
+// node, also after the entries are reinserted in that order.
 
-/** A change copies the list of shards and one shard: some hundred references at 100,000 entries. */
+/** A change copies the shard array and one shard: a few hundred references at 100,000 entries. */
 const SHARDS = 512
 
 type Shards<Value> = readonly (ReadonlyMap<string, Value> | undefined)[]
@@ -44,7 +44,7 @@ class SharedMap<Value> implements ReadonlyMap<string, Value> {
   }
 }
 
-/** The map after the changes, in which null deletes a key. Without changes it is the same object. */
+/** Returns a copy with the changes applied; a null value deletes its key. Returns `base` itself if there are no changes. */
 export function changedMap<Value extends object>(
   base: ReadonlyMap<string, Value>,
   changes: readonly (readonly [string, Value | null])[],
@@ -68,7 +68,7 @@ export function changedMap<Value extends object>(
   return size === 0 ? new Map() : new SharedMap(shards, size)
 }
 
-/** FNV-1a, whose upper bits are the better ones. */
+/** FNV-1a, folded because its upper bits are better distributed. */
 function shardOf(key: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)

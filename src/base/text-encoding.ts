@@ -1,7 +1,4 @@
-/**
- * The encoding of a text file: UTF-16 where a byte-order mark says so, or where every other byte of the first characters is
- * zero; else UTF-8.
- */
+/** Detects UTF-16 by a byte-order mark or by alternating zero bytes at the start; otherwise assumes UTF-8. */
 export function encodingOf(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   const [first, second, third, fourth] = bytes
   if (first === 0xff && second === 0xfe) return 'utf-16le'
@@ -11,7 +8,7 @@ export function encodingOf(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be'
   return 'utf-8'
 }
 
-/** The text of a file without its byte-order mark. Invalid bytes become U+FFFD. */
+/** Decodes a text file and strips its byte-order mark. Invalid bytes become U+FFFD. */
 export function decodeText(bytes: Uint8Array): string {
   return new TextDecoder(encodingOf(bytes)).decode(bytes)
 }

@@ -1,6 +1,4 @@
-/**
- * Splits a typed list at commas, blanks and line ends. Empty entries, as after a final comma, are dropped.
- */
+/** Splits a list at commas and whitespace, and drops empty entries. */
 export function listEntries(text: string): readonly string[] {
   return text.split(/[\s,]+/).filter((entry) => entry !== '')
 }

@@ -1,14 +1,14 @@
-// The arithmetic of a throttle or a quota. While budget is left, a whole batch may pass, however large; the debt is paid before the
-// next. So everybody advances, and the rate holds over time. Quotas also count microseconds and connections in place of bytes.
+// A token bucket for throttles and quotas. While any budget is left, a whole batch may pass and overdraw it, so large batches
+// make progress and the average rate holds. Quotas also use it to count microseconds and connections.
 import { assert } from './assert.ts'
 
-/** The budget of this time can be saved up; with more, an idle link would allow a flood later. */
+/** The bucket holds this much time's worth of budget, which limits the burst after an idle period. */
 const WINDOW_MS = 1_000
 
 export class ThrottleBudget {
-  /** null without a limit. */
+  /** null if unlimited. */
   #bytesPerSecond: number | null = null
-  /** Bytes that may be copied at `#countedAtMs`; negative for a debt. */
+  /** Bytes available at `#countedAtMs`; negative when overdrawn. */
   #budget = 0
   #countedAtMs = 0
 
@@ -16,13 +16,13 @@ export class ThrottleBudget {
     return this.#bytesPerSecond !== null
   }
 
-  /** The most bytes that one request for a partition should bring; Infinity without a limit. */
+  /** Maximum bytes that one request should fetch for a partition; Infinity if unlimited. */
   get burstBytes(): number {
     return this.#bytesPerSecond === null ? Number.POSITIVE_INFINITY : this.#capacity
   }
 
   /**
-   * A debt stays and is paid at the new rate; without a limit it is forgotten.
+   * An overdraft carries over to the new rate, unless the limit is removed.
    * @param bytesPerSecond 1 or more; null for no limit.
    */
   setRate(bytesPerSecond: number | null, nowMs: number): void {
@@ -36,21 +36,20 @@ export class ThrottleBudget {
     this.#countedAtMs = nowMs
   }
 
-  /** Counts copied bytes. */
   charge(bytes: number, nowMs: number): void {
     if (!this.isOn) return
     this.#refill(nowMs)
     this.#budget -= bytes
   }
 
-  /** Milliseconds until there is budget; 0 when there is some. */
+  /** Milliseconds until budget is available; 0 if it is now. */
   waitMs(nowMs: number): number {
     if (this.#bytesPerSecond === null) return 0
     this.#refill(nowMs)
     return this.#budget >= 1 ? 0 : Math.ceil(((1 - this.#budget) * 1_000) / this.#bytesPerSecond)
   }
 
-  /** Whether a new budget would be the same. */
+  /** A full bucket equals a new one, so the caller may discard it. */
   isFull(nowMs: number): boolean {
     this.#refill(nowMs)
     return this.#budget >= this.#capacity
@@ -60,7 +59,6 @@ export class ThrottleBudget {
     return ((this.#bytesPerSecond ?? 0) * WINDOW_MS) / 1_000
   }
 
-  /** Adds the budget of the time that passed. */
   #refill(nowMs: number): void {
     const elapsedMs = Math.max(0, nowMs - this.#countedAtMs)
     this.#countedAtMs = nowMs

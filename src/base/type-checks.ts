@@ -1,5 +1,5 @@
-// Checks for built-in types that also accept values of another realm. Jest, Vitest's vmThreads and jsdom give the code under test
-// other constructors than Node's own modules use, so that `instanceof` is false for a Buffer or for an error of node:fs.
+// Type checks that work across realms. Under Jest, Vitest's vmThreads and jsdom, `instanceof` is false for a Buffer or an error
+// created by Node's own modules.
 
 function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value)
@@ -16,7 +16,7 @@ export function isUint8Array(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array || (ArrayBuffer.isView(value) && tagOf(value) === '[object Uint8Array]')
 }
 
-/** The same bytes, uncopied, for a library that checks them with `instanceof`. */
+/** Returns a view that is a Uint8Array of this realm, for libraries that check with `instanceof`. */
 export function inThisRealm(bytes: Uint8Array): Uint8Array {
   const isForeign = !((bytes as unknown) instanceof Uint8Array) && ArrayBuffer.isView(bytes)
   return isForeign ? new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength) : bytes

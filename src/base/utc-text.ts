@@ -4,10 +4,10 @@
 const DAY_MS = 86_400_000
 /** Days in 400 years, after which the calendar repeats. */
 const ERA_DAYS = 146_097
-/** Days from March 1 of the year 0 to 1970. Years that begin in March have the leap day at their end. */
+/** Days from March 1 of the year 0 to 1970. Starting years in March puts the leap day last. */
 const DAYS_TO_1970 = 719_468
 
-/** @param ms since 1970, 0 or more: `2026-01-31T23:59:00.000Z` */
+/** Formats non-negative epoch milliseconds as `2026-01-31T23:59:00.000Z`. */
 export function utcText(ms: number): string {
   const days = Math.floor(ms / DAY_MS) + DAYS_TO_1970
   const ofEra = days % ERA_DAYS

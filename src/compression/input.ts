@@ -1,4 +1,4 @@
-// Reads the input of a codec from front to back, never beyond its end.
+// A bounds-checked cursor over a codec's input.
 import { viewOf } from '../base/bytes.ts'
 import { CodecError } from '../base/codec.ts'
 
@@ -6,7 +6,7 @@ export function broken(problem: string): CodecError {
   return new CodecError('broken', problem)
 }
 
-/** Positions count from the start of `bytes`, in a part too. All methods throw a CodecError at the end. */
+/** Positions are relative to `bytes`, also in a sub-range from `part`. Reading past the end throws a CodecError. */
 export class Input {
   readonly bytes: Uint8Array
   readonly view: DataView
@@ -48,7 +48,7 @@ export class Input {
     return value
   }
 
-  /** The next bytes as an input of their own. */
+  /** Consumes `count` bytes and returns a cursor limited to them. */
   part(count: number): Input {
     const part = new Input(this.bytes, this.view)
     part.position = this.skip(count)
@@ -57,10 +57,10 @@ export class Input {
   }
 }
 
-/** The upper 28 bits of the magic number of a frame that holds no content. */
+/** The upper 28 bits of a skippable frame's magic number. */
 const SKIPPABLE_MAGIC = 0x184d2a5
 
-/** Calls back behind the magic number of each frame. LZ4 and Zstandard chain their frames in the same way. */
+/** Calls `readFrame` after each frame's magic number. LZ4 and Zstandard concatenate frames in the same way. */
 export function forEachFrame(input: Input, magic: number, readFrame: () => void): void {
   do {
     const found = input.uint(4)

@@ -1,5 +1,5 @@
-// LZ4 frames (doc/lz4_Frame_format.md and doc/lz4_Block_format.md of lz4/lz4). This file reads every frame without a dictionary.
-// It writes independent blocks of 64 KiB, because Kafka's Java client refuses dependent ones.
+// LZ4 frames (doc/lz4_Frame_format.md and doc/lz4_Block_format.md of lz4/lz4). Reads any frame without a dictionary. Writes
+// independent blocks of 64 KiB, because Kafka's Java client rejects dependent ones.
 import { broken, forEachFrame, type Input } from './input.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
 import type { Output } from './output.ts'
@@ -7,18 +7,18 @@ import { xxhash32 } from './xxhash32.ts'
 
 const MAGIC = 0x184d2204
 
-/** The flags of a frame. The mask covers the version, a reserved bit and the flag for a dictionary. */
+/** Frame flags. The mask covers the version, a reserved bit and the dictionary flag. */
 const FIXED_FLAGS_MASK = 0xc3
 const VERSION_1 = 0x40
 const INDEPENDENT_BLOCKS = 0x20
 const BLOCK_CHECKSUMS = 0x10
 const CONTENT_SIZE = 0x08
 const CONTENT_CHECKSUM = 0x04
-/** The smallest of the four codes for the size of blocks, which step by 0x10. */
+/** The smallest of the four block size codes, which step by 0x10. */
 const BLOCKS_OF_64_KIB = 0x40
-/** Added to the size of a block that is not compressed. */
+/** Set in the block size of an uncompressed block. */
 const STORED = 2 ** 31
-/** Half a token with this value says that more bytes of the count follow. */
+/** A token nibble of this value means that more length bytes follow. */
 const COUNT_GOES_ON = 15
 
 export function expandLz4(input: Input, output: Output): void {
@@ -47,7 +47,7 @@ function expandFrame(input: Input, output: Output): void {
     if (output.length - blockStart > blockMaxBytes) throw broken('a block is larger than its frame allows')
   }
   if (flags & CONTENT_CHECKSUM) requireChecksum(xxhash32(output.view, start, output.length), input.uint(4))
-  // liblz4 takes 0 for an unknown size.
+  // liblz4 treats a content size of 0 as unknown.
   if (statedBytes !== 0 && statedBytes !== output.length - start) {
     throw broken(`a frame states ${statedBytes} bytes and holds ${output.length - start}`)
   }
@@ -91,7 +91,7 @@ export function compressLz4(input: Input, output: Output, finder: MatchFinder): 
     const size = output.length - sizeAt - 4
     output.view.setUint32(sizeAt, size, true)
     if (size < leftBytes) continue
-    // A block that has grown could be larger than the frame allows.
+    // Store an incompressible block raw, or it could exceed the frame's block size.
     output.length = sizeAt
     block.position = position
     output.uint(STORED + leftBytes, 4)

@@ -1,7 +1,7 @@
-// Finds repeated bytes for the writers of Snappy and LZ4: greedy, with one candidate for each hash.
+// Greedy LZ77 match finder for the Snappy and LZ4 compressors, with one candidate per hash.
 import type { Input } from './input.ts'
 
-/** The largest block. Its positions and distances fit into 16 bits. */
+/** Maximum block size, so that positions and distances fit in 16 bits. */
 const BLOCK_BYTES = 64 * 1024
 export const MATCH_MIN_BYTES = 4
 
@@ -11,26 +11,26 @@ const LAST_LITERALS_BYTES = 5
 const HASH_BITS = 13
 
 export class MatchFinder {
-  /** Of the match that `next` has found: the bytes before it, how far it reaches back, and its length. */
+  /** Set by `next`: the literal bytes before the match, the match distance, and the match length. */
   literalBytes = 0
   distance = 0
   matchBytes = 0
   readonly #positions = new Uint16Array(1 << HASH_BITS)
   #blockStart = 0
 
-  /** Takes the next block off the input, and forgets the one before. */
+  /** Consumes the next block of the input and resets the hash table. */
   takeBlock(input: Input): Input {
     this.#positions.fill(0)
     this.#blockStart = input.position
     return input.part(Math.min(BLOCK_BYTES, input.leftBytes))
   }
 
-  /** Searches from the position of the block on, and does not move it. @returns whether there is a match. */
+  /** Searches from the block's position without advancing it. @returns whether a match was found. */
   next(block: Input): boolean {
     const { view, position, end } = block
     const positions = this.#positions
     const start = this.#blockStart
-    // The steps grow while nothing matches, so random bytes cost little.
+    // The step grows while nothing matches, so incompressible data is skipped quickly.
     for (let at = position, misses = 0; at < end - LAST_MATCH_BYTES; at += 1 + (misses++ >> 5)) {
       const word = view.getInt32(at, true)
       // A hash of six bytes finds fewer and longer matches than one of four.

@@ -1,16 +1,16 @@
-// The output of a codec. Every byte passes `reserve`, so this file alone enforces the limit on the expanded size (SEC-14).
+// A codec's output buffer. Every write goes through `reserve`, which enforces the limit on the decompressed size (SEC-14).
 import { viewOf } from '../base/bytes.ts'
 import { CodecError } from '../base/codec.ts'
 import { broken, type Input } from './input.ts'
 
-/** Copies move whole words, so they may touch this many bytes behind their end. */
+/** Copies move whole words, so they may overrun their end by this many bytes. */
 const SLACK_BYTES = 8
-/** From this length on a call into the engine copies faster than a loop. */
+/** From this length on, a typed array method copies faster than a loop. */
 const LONG_BYTES = 128
-/** A larger buffer is not kept for the next run. */
+/** A buffer larger than this is released after use. */
 const KEPT_MAX_BYTES = 2 * 1024 * 1024
 
-/** One buffer serves run after run, so that a run allocates only its result. */
+/** The buffer is reused between calls, so each call allocates only its result. */
 export class Output {
   bytes: Uint8Array = new Uint8Array(SLACK_BYTES)
   view: DataView = viewOf(this.bytes)
@@ -18,7 +18,7 @@ export class Output {
   /** A match must not reach before this position. */
   windowStart = 0
   #maxBytes = 0
-  /** The length up to which neither the limit nor the buffer ends. */
+  /** The smaller of the size limit and the buffer's capacity. */
   #roomBytes = 0
 
   /** @returns a copy of the bytes that `write` has appended. */
@@ -35,7 +35,7 @@ export class Output {
     }
   }
 
-  /** Appends bytes that the caller must set; `bytes` and `view` may change. @returns their position. */
+  /** Appends `count` uninitialized bytes, and may reallocate `bytes` and `view`. @returns their position. */
   reserve(count: number): number {
     const start = this.length
     if (start + count > this.#roomBytes) this.#grow(start + count)
@@ -71,7 +71,7 @@ export class Output {
     for (let i = 0; i < count; i += 4) view.setInt32(to + i, input.view.getInt32(from + i, true), true)
   }
 
-  /** Repeats the bytes from `distance` back. A count above the distance repeats them several times. */
+  /** Copies a match from `distance` bytes back. If `count` exceeds the distance, the pattern repeats. */
   match(distance: number, count: number): void {
     if (distance < 1 || distance > this.length - this.windowStart)
       throw broken('a match points outside of the data')

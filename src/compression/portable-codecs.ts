@@ -1,5 +1,5 @@
-// The codecs that need nothing of a platform. Every platform reads with them, so a consumer reads each batch that a leader took.
-// docs/dependencies.md says why they are no packages.
+// Codecs in pure JavaScript. Every platform has them, so any consumer can read any batch that a leader accepted.
+// docs/dependencies.md explains why they are not npm packages.
 import type { Codec, CodecName } from '../base/codec.ts'
 import { Input } from './input.ts'
 import { compressLz4, expandLz4 } from './lz4.ts'
@@ -8,7 +8,7 @@ import { Output } from './output.ts'
 import { compressSnappy, expandSnappy } from './snappy.ts'
 import { expandZstd } from './zstd.ts'
 
-/** Far more than a batch can have, and still a small integer of the engine. */
+/** Far larger than any batch, but still a small integer (Smi) in V8. */
 const COMPRESSED_MAX_BYTES = 2 ** 30 - 1
 
 export function createPortableCodec(name: Exclude<CodecName, 'gzip'>): Codec {

@@ -5,7 +5,7 @@ import { broken, type Input } from './input.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
 import type { Output } from './output.ts'
 
-/** No raw block begins like this: its first element would be a match. */
+/** No raw block starts with these bytes: its first element would be a match. */
 const XERIAL_MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0)
 /** The magic and two version numbers. */
 const XERIAL_HEADER_BYTES = 16
@@ -14,7 +14,7 @@ const XERIAL_HEADER_BYTES = 16
 const LITERALS = 0
 const MATCH_11_BITS = 1
 const MATCH_16_BITS = 2
-/** A tag holds up to this many literals; larger values say how many bytes the count takes. */
+/** Literal lengths up to this fit in the tag; larger tag values give the number of length bytes. */
 const TAG_LITERALS_MAX = 60
 const MATCH_MAX_BYTES = 64
 

@@ -13,7 +13,7 @@ import {
 
 export const BLOCK_MAX_BYTES = 128 * 1024
 
-/** The modes of literals and of tables. The fourth mode uses the table of an earlier block. */
+/** Encoding modes of literals and of tables. The fourth mode reuses the table of an earlier block. */
 const RAW_OR_PREDEFINED = 0
 const ONE_SYMBOL = 1
 const NEW_TABLE = 2
@@ -48,7 +48,7 @@ const ALPHABETS: readonly Alphabet[] = [
   },
 ]
 
-/** For each symbol `smallest length << 8 | extra bits`. The ranges of the symbols follow each other. */
+/** Builds `baseline << 8 | extra bits` for each length code. The codes cover consecutive ranges. */
 function lengthCodes(smallest: number, extraBits: readonly number[]): Int32Array {
   let next = smallest
   return Int32Array.from(extraBits, (bits) => {
@@ -106,10 +106,10 @@ const MATCH_CODES = lengthCodes(3, [
   16,
 ])
 
-/** Holds what a block inherits from the earlier ones of its frame. */
+/** Decodes the compressed blocks of one frame, and keeps the tables and repeat offsets that later blocks reuse. */
 export class ZstdBlocks {
   readonly #output: Output
-  /** The last three distances, the newest first. */
+  /** The repeat offsets: the last three match distances, newest first. */
   readonly #distances = [1, 4, 8]
   #huffman: CodeTable | null = null
   #tables: readonly CodeTable[] = []
@@ -136,7 +136,7 @@ export class ZstdBlocks {
       const count = format & 1 ? (first >> 4) | (block.uint((format + 1) >> 1) << 4) : first >> 3
       return mode === RAW_OR_PREDEFINED ? block.part(count) : new Input(newLiterals(count).fill(block.byte()))
     }
-    // Two sizes of 10, 14 or 18 bits each.
+    // The decompressed and the compressed size, of 10, 14 or 18 bits each.
     const moreBytes = Math.max(2, format + 1)
     const sizes = (first >> 4) + 16 * block.uint(moreBytes)
     const range = 1 << (4 * moreBytes + 2)
@@ -179,7 +179,7 @@ export class ZstdBlocks {
     let match = matchTable.entries[bits.read(matchTable.log)]!
     for (let left = count; bits.leftBits >= 0; ) {
       const offsetBits = offset & 0xff
-      // Such a distance is 64 MiB or more, which no batch has.
+      // The distance would be 64 MiB or more, larger than any batch.
       if (offsetBits > READ_BITS_MAX) throw broken('a match points outside of the data')
       const offsetValue = (1 << offsetBits) + bits.read(offsetBits)
       const matchCode = MATCH_CODES[match & 0xff]!
@@ -196,7 +196,7 @@ export class ZstdBlocks {
     if (bits.leftBits !== 0) throw broken('the sequences do not fit their bit stream')
   }
 
-  /** The values 1 to 3 name earlier distances, and shift by one in a sequence without literals (section 3.1.1.5). */
+  /** Offset values 1 to 3 select a repeat offset, shifted by one in a sequence without literals (section 3.1.1.5). */
   #distanceOf(offsetValue: number, literalBytes: number): number {
     const distances = this.#distances
     const rank = literalBytes === 0 ? offsetValue : offsetValue - 1

@@ -6,7 +6,7 @@ import { broken, type Input } from './input.ts'
  * only after a sequence, which takes up to 83 bits.
  */
 export const PADDING_BYTES = 16
-/** A word holds this many bits at any bit position. */
+/** The most bits that one 32-bit read yields at any bit offset. */
 export const READ_BITS_MAX = 25
 
 const HUFFMAN_BITS_MAX = 11
@@ -32,7 +32,7 @@ function bitsAt(view: DataView, bit: number, count: number): number {
   return (view.getInt32(bit >> 3, true) >> (bit & 7)) & ((1 << count) - 1)
 }
 
-/** Reads the rest of an input from back to front. The highest set bit of the last byte marks the beginning. */
+/** Reads the remaining input backwards as a bit stream. The highest set bit of the last byte marks its start. */
 export class BackwardBits {
   readonly #view: DataView
   readonly #firstBit: number
@@ -55,7 +55,7 @@ export class BackwardBits {
     return bitsAt(this.#view, this.#bit, count)
   }
 
-  /** The entry of the FSE state that follows this one. */
+  /** Reads the next FSE state and returns its table entry. */
   nextEntry(table: CodeTable, entry: number): number {
     return table.entries[(entry >> 16) + this.read((entry >> 8) & 0xff)]!
   }
@@ -72,7 +72,7 @@ export class BackwardBits {
   }
 }
 
-/** @param shares the states of each symbol, 2^log in all; -1 is one state for a very rare symbol. */
+/** @param shares the normalized count of each symbol, summing to 2^log; -1 means "less than 1" and takes one state. */
 export function buildFseTable(shares: readonly number[], log: number): CodeTable {
   const size = 1 << log
   const entries = new Int32Array(size)
@@ -150,7 +150,7 @@ function readPlainWeights(input: Input, count: number): number[] {
   return Array.from({ length: count }, (_, i) => (input.bytes[start + (i >> 1)]! >> (i & 1 ? 0 : 4)) & 15)
 }
 
-/** Two states take turns until one of them reads beyond the stream. */
+/** Two interleaved FSE states decode the weights until one reads past the end of the stream. */
 function readCodedWeights(input: Input): number[] {
   const table = readFseTable(input, { logMax: 6, symbolMax: HUFFMAN_BITS_MAX })
   const bits = new BackwardBits(input)

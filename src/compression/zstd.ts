@@ -1,5 +1,5 @@
-// Reads Zstandard frames without a dictionary (RFC 8878 section 3.1). The output is the window, so the window size and the
-// content size that a frame states allocate nothing.
+// Decompresses Zstandard frames without a dictionary (RFC 8878 section 3.1). The output buffer is the window, so the window size
+// and content size that a frame declares allocate nothing.
 import { broken, forEachFrame, Input } from './input.ts'
 import type { Output } from './output.ts'
 import { BLOCK_MAX_BYTES, ZstdBlocks } from './zstd-block.ts'
@@ -7,7 +7,6 @@ import { PADDING_BYTES } from './zstd-entropy.ts'
 
 const MAGIC = 0xfd2fb528
 
-/** The flags of a frame. */
 const SINGLE_SEGMENT = 0x20
 const RESERVED = 0x08
 const CHECKSUM = 0x04
@@ -17,8 +16,8 @@ const ONE_BYTE_BLOCK = 1
 const COMPRESSED_BLOCK = 2
 
 /**
- * A compressed block of a few bytes can demand tables of 3,000 entries. Beyond the first blocks the output must pay for that
- * work. Kafka's clients write blocks of 16 KiB or more.
+ * Bounds CPU time: a tiny compressed block can require tables of 3,000 entries, so blocks after the first 16 must produce a
+ * minimum of output on average. Kafka's clients write blocks of 16 KiB or more.
  */
 const FREE_BLOCKS = 16
 const BYTES_PER_BLOCK_MIN = 512
@@ -57,14 +56,14 @@ function expandFrame(input: Input, output: Output, countBlock: () => void): void
     if (Math.max(size, output.length - start) > BLOCK_MAX_BYTES)
       throw broken('a block is larger than 128 KiB')
   }
-  // XXH64 is slow without 64-bit integers, and the CRC of the batch covers the frame.
+  // Skip the checksum: XXH64 is slow without 64-bit integers, and the batch CRC covers the frame.
   if (flags & CHECKSUM) input.skip(4)
   const foundBytes = output.length - output.windowStart
   if (statedBytes !== null && statedBytes !== foundBytes)
     throw broken(`a frame states ${statedBytes} bytes and holds ${foundBytes}`)
 }
 
-/** @returns the content size; null when the frame does not state it. */
+/** @returns the content size; null if the frame does not declare it. */
 function readHeader(input: Input, flags: number): number | null {
   if (flags & RESERVED) throw broken('a frame has a reserved bit set')
   const hasWindowSize = (flags & SINGLE_SEGMENT) === 0

@@ -1,12 +1,12 @@
-// Chooses rules to list or to remove, as Kafka's AclBindingFilter does. A filter compares the text of rules: the operation `all`
-// finds only rules for `all`, and `User:*` only rules for `User:*`. The subject of a certificate is found in any spelling.
+// Selects ACLs to list or delete, like Kafka's AclBindingFilter. Values are compared literally: the operation `all` matches only
+// ACLs for `all`, and `User:*` only ACLs for `User:*`. Certificate subjects match in any spelling.
 import { ACL_WILDCARD, type Acl, type AclPattern } from './acls.ts'
 import { canonicalIp } from './ip-address.ts'
 import { type PrincipalIndex, principalMatcher } from './principal-matching.ts'
 
-/** null finds any value. */
+/** A null field matches any value. */
 export type AclQuery = { readonly [Field in Exclude<keyof Acl, 'pattern'>]: Acl[Field] | null } & {
-  /** `match` finds all rules that bind the resource of this name: by the name, by a prefix, or by `*`. */
+  /** `match` selects every ACL that applies to the named resource: literal, prefixed or wildcard. */
   readonly pattern: AclPattern | 'match' | null
 }
 
@@ -32,7 +32,7 @@ function matchesName({ name, pattern }: AclQuery, acl: Acl): boolean {
     : acl.name === name || acl.name === ACL_WILDCARD
 }
 
-/** Whether the filter names one rule, which a lookup for each spelling of its principal finds without a search. */
+/** Whether the filter identifies a single ACL, so that it can be looked up by key instead of scanning. */
 export function isExact(query: AclQuery): query is Acl {
   return query.pattern !== 'match' && !Object.values(query).includes(null)
 }

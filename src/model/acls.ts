@@ -1,10 +1,10 @@
-// Rules in Kafka's model: a principal from a host may, or may not, do an operation on resources.
+// ACLs in Kafka's model: a principal from a host is allowed or denied an operation on a resource.
 import { oneOf, type Schema, struct, text } from '../schema/schema.ts'
 import { canonicalIp } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 import { nameProblem } from './plain-name.ts'
 
-// The lists have Kafka's order. The metadata stores the indexes, so names are only ever appended.
+// These lists are in Kafka's order. The metadata log stores their indexes, so only append to them.
 export const ACL_RESOURCES = ['topic', 'group', 'cluster', 'transactional-id'] as const
 export const ACL_PATTERNS = ['literal', 'prefixed'] as const
 export const ACL_PERMISSIONS = ['deny', 'allow'] as const
@@ -27,24 +27,24 @@ export type AclPattern = (typeof ACL_PATTERNS)[number]
 export type AclPermission = (typeof ACL_PERMISSIONS)[number]
 export type AclOperation = (typeof ACL_OPERATIONS)[number]
 
-/** As a host: every host. As a literal name: every resource of its kind. */
+/** Matches every host, or as a literal name every resource of its type. */
 export const ACL_WILDCARD = '*'
-/** Every principal, the anonymous one too. */
+/** Matches every principal, including the anonymous one. */
 export const ANY_PRINCIPAL = 'User:*'
 /** The name of the resource `cluster`, as Kafka's tools send it. */
 export const CLUSTER_RESOURCE_NAME = 'kafka-cluster'
 
-/** A rule binds to names, not to ids: it also holds for a topic that is created later, or again (SEC-38). */
+/** ACLs refer to names, not ids, so they also apply to a topic that is created or recreated later (SEC-38). */
 export interface Acl {
   /** `User:alice`, or `User:*` for all. */
   readonly principal: string
   /** An IP address, or `*` for all. */
   readonly host: string
   readonly operation: AclOperation
-  /** A rule that denies wins over all that allow. */
+  /** `deny` overrides `allow`. */
   readonly permission: AclPermission
   readonly resource: AclResource
-  /** A name or a prefix; the literal `*` stands for all. */
+  /** A resource name or prefix; the literal `*` matches all. */
   readonly name: string
   readonly pattern: AclPattern
 }
@@ -56,22 +56,22 @@ export const aclSchema: Schema<Acl> = struct({
   host: text(IP_ADDRESS_MAX_CHARACTERS),
   /** As in Kafka. */
   operation: oneOf(ACL_OPERATIONS),
-  /** A rule that denies wins over all that allow. */
+  /** `deny` overrides `allow`. */
   permission: oneOf(ACL_PERMISSIONS),
   /** The kind of resource. */
   resource: oneOf(ACL_RESOURCES),
   /** A name or a prefix; the literal `*` stands for all. The cluster has the name `kafka-cluster`. */
   name: text(TOPIC_NAME_MAX_CHARACTERS),
-  /** Whether the name is whole or a prefix. */
+  /** Whether the name is literal or a prefix. */
   pattern: oneOf(ACL_PATTERNS),
 })
 
-/** Equal for equal rules only, as no part of a rule has a line end. Sorted keys keep the rules of a resource together. */
+/** A unique key, since no field contains a newline. Sorting by key groups the ACLs by resource. */
 export function aclKey({ resource, name, pattern, principal, host, operation, permission }: Acl): string {
   return [resource, name, pattern, principal, host, operation, permission].join('\n')
 }
 
-/** Why the rule cannot be stored; null if it can. A rule that could never match is refused, as its denial would protect nothing. */
+/** Returns a validation error, or null. An ACL that can never match is invalid, because such a DENY would protect nothing. */
 export function aclProblem({ principal, host, resource, name, pattern }: Acl): string | null {
   const problem =
     nameProblem('A principal', principal, PRINCIPAL_MAX_CHARACTERS) ??

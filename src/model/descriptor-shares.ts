@@ -1,30 +1,27 @@
-// Shares the descriptors of a process between files, connections and the rest. So idle clients cannot take the descriptors that
-// partitions need for their files.
+// Divides the file descriptor limit between log files and connections, so that idle clients cannot starve the partitions.
 import { CONNECTIONS_MAX, NODES_MAX } from './limits.ts'
 
-/**
- * Reserved for Node itself, the log, connections to other nodes, and files outside of the data directory: about 30 are in use.
- */
+/** Reserved for Node itself, logging, outgoing peer connections and files outside the data directory; about 30 are used. */
 const RESERVE = 64
-/** No broker writes to more files at the same time, so more would not help. */
+/** Upper bound on open log files; no broker writes to more at once. */
 const FILES_MAX = 8_192
-/** A smaller share would not work. The descriptors may then run out. */
+/** Minimum descriptors for files and for connections, even if that exceeds the process limit. */
 const SHARE_MIN = 8
-/** One of eight connections is reserved for other nodes, which need one each, and briefly a second one. */
+/** One in eight connections is reserved for other nodes, which need one each, and briefly two. */
 const PEERS_PART = 8
 
 export interface DescriptorShares {
-  /** The most open files of the data directory, for any number of partitions. */
+  /** Maximum open files in the data directory, regardless of the partition count. */
   readonly files: number
-  /** The most connections of all listeners together. */
+  /** Maximum connections across all listeners. */
   readonly connections: number
-  /** The connections among these that are reserved for other nodes. */
+  /** How many of `connections` are reserved for other nodes. */
   readonly peerConnections: number
 }
 
 /**
- * @param descriptorsMax the limit of the process; Infinity without a limit
- * @param clientsMax the connections of clients that fit into its memory
+ * @param descriptorsMax the process limit; Infinity if there is none
+ * @param clientsMax the number of client connections that fit in memory
  */
 export function shareDescriptors(
   descriptorsMax: number,

@@ -1,5 +1,5 @@
-// Reads the subject of a certificate as tools print it (RFC 4514, RFC 1779, OpenSSL, Java), and writes it in one spelling.
-// Only the spelling is normalized. The order of the RDNs, and the case and inner spaces of values, tell subjects apart, as in Kafka.
+// Parses a certificate subject as tools print it (RFC 4514, RFC 1779, OpenSSL, Java), and formats it canonically. As in Kafka,
+// the order of RDNs and the case and inner spaces of values are significant.
 
 export interface Attribute {
   /** OpenSSL's short name, which Node reports. For a type that ATTRIBUTE_TYPES lacks: the OID or the name as written. */
@@ -55,19 +55,19 @@ const ATTRIBUTE_TYPES: readonly (readonly [oid: string, name: string, ...aliases
   ['1.3.6.1.4.1.311.60.2.1.3', 'jurisdictionC', 'jurisdictionCountryName'],
 ]
 
-/** By the lower-case spelling. The first row wins, so `uid` is the user id of LDAP and Java. */
+/** Keyed by lower-case name. The first row wins, so `uid` means the user id, as in LDAP and Java. */
 const TYPES_BY_SPELLING: ReadonlyMap<string, string> = new Map(
   ATTRIBUTE_TYPES.toReversed().flatMap((row) => row.map((text) => [text.toLowerCase(), row[1]] as const)),
 )
 
 const TYPE = String.raw`(?:[a-z][\w-]*|(?:oid\.)?\d+(?:\.\d+)+)`
 /**
- * One attribute and the separator after it. A separator that no further attribute follows belongs to the value, so that
- * `O=Shop, Inc.` means what its author meant.
+ * Matches one attribute and its trailing separator. A separator that is not followed by an attribute is part of the value, as in
+ * `O=Shop, Inc.`.
  */
 const ATTRIBUTE = String.raw`(${TYPE}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\])*?))(?:$|([,;+]) *(?=${TYPE} *=))`
 
-/** Bytes of a character for each string type of ASN.1, by its tag. UTF8String (0x0c) has no fixed width. */
+/** Bytes per character of each ASN.1 string type, by tag. UTF8String (0x0c) has no fixed width. */
 const CHARACTER_BYTES: Readonly<Record<number, number>> = { 18: 1, 19: 1, 20: 1, 22: 1, 26: 1, 28: 4, 30: 2 }
 const UTF8_STRING_TAG = 0x0c
 
@@ -90,12 +90,12 @@ export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): D
   return rdns
 }
 
-/** The spelling of Node, and so of the principals of certificates: `CN=billing,O=Shop\, Inc.`. */
+/** Formats as Node does, which is the form of certificate principals: `CN=billing,O=Shop\, Inc.`. */
 export function formatDistinguishedName(name: DistinguishedName): string {
   return name.map((rdn) => rdn.map(formatAttribute).join('+')).join(',')
 }
 
-/** Equal for equal names only. The attributes of one RDN are a set, and tools print them in different orders. */
+/** A key for comparing names. Sorts the attributes within an RDN, because tools print them in different orders. */
 export function distinguishedNameKey(name: DistinguishedName): string {
   return name.map((rdn) => rdn.map(formatAttribute).sort().join('+')).join(',')
 }
@@ -136,7 +136,7 @@ function bareValue(text: string): string | null {
   return /^#(?:[\da-f]{2})+$/i.test(trimmed) ? derString(trimmed.slice(1)) : unescaped(trimmed)
 }
 
-/** `\,` is a comma, and `\C5\99` are bytes of UTF-8. */
+/** Decodes escapes: `\,` is a comma, and `\C5\99` is a UTF-8 byte sequence. */
 function unescaped(text: string): string | null {
   try {
     return text.replace(/(?:\\[\da-f]{2})+|\\(.)/gis, (bytes, character?: string) =>

@@ -1,9 +1,9 @@
-// The error table. An error that Kafka has too gets Kafka's number and name; others start at 1000. A released number never
-// changes its meaning.
+// The error table. Errors that Kafka also has use Kafka's code and name; the others start at 1000. A released code never changes
+// its meaning.
 //
-// `definite` tells a producer whether a failed request had no effect. After a definite error no replica has appended the records
-// of the request. After an indefinite error they may become visible later (CHK-0). NOT_LEADER_OR_FOLLOWER is indefinite because a
-// leader can lose its role after the append (KAFKA-13574).
+// `definite` means that the failed request had no effect: no replica appended its records. After an indefinite error they may
+// still become visible (CHK-0). NOT_LEADER_OR_FOLLOWER is indefinite because a leader can lose leadership after the append
+// (KAFKA-13574).
 
 export interface ErrorRow {
   readonly code: number
@@ -163,7 +163,7 @@ export const ERRORS = {
   NEW_LEADER_ELECTED: row(108, true, true, 'The change made another broker the leader.'),
   DUPLICATE_VOTER: row(126, false, true, 'The node is a voter of the controller quorum already.'),
   VOTER_NOT_FOUND: row(127, false, true, 'No voter of the controller quorum has this node and directory id.'),
-  // Groups.
+  // Consumer group errors.
   COORDINATOR_LOAD_IN_PROGRESS: row(14, true, true, 'The coordinator is still loading its groups.'),
   COORDINATOR_NOT_AVAILABLE: row(
     15,
@@ -188,7 +188,7 @@ export const ERRORS = {
   UNSUPPORTED_ASSIGNOR: row(112, false, true, 'The coordinator has no such assignor.'),
   STALE_MEMBER_EPOCH: row(113, false, true, 'The member does not own the partition in this epoch.'),
   INVALID_REGULAR_EXPRESSION: row(128, false, true, 'The pattern of topics is not allowed.'),
-  // Ours.
+  // Errors that Kafka does not have.
   PROTOCOL_VIOLATION: row(1000, false, true, 'The bytes received are not a valid message.'),
   AUTHENTICATION_FAILED: row(1001, false, true, 'The proof of the cluster secret is wrong.'),
   SERVER_BUSY: row(1002, true, true, 'A queue of the server is full; try again.'),
@@ -204,7 +204,7 @@ export const ERRORS = {
   QUORUM_AT_RISK: row(1007, false, true, 'Too few of the voters that would be left answer.'),
   REPLICA_BEHIND: row(1020, true, true, 'The replica does not have the records that the read needs yet.'),
   LOGIN_UNAVAILABLE: row(1210, true, true, 'The login cannot be checked at the moment.'),
-  // Errors of the client itself, which are never sent.
+  // Client-side errors, never sent over the wire.
   CONNECTION_FAILED: row(1100, true, true, 'No connection could be made.'),
   CONNECTION_LOST: row(1101, true, false, 'The connection broke while the request was under way.'),
   DELIVERY_TIMEOUT: row(1102, false, true, 'delivery.timeout.ms passed before the record was acknowledged.'),
@@ -233,7 +233,7 @@ const nameByCode: ReadonlyMap<number, ErrorName> = new Map(
   (Object.keys(ERRORS) as ErrorName[]).map((name) => [ERRORS[name].code, name]),
 )
 
-/** The name of a received code; UNKNOWN_SERVER_ERROR for an unknown code, as of a newer server. */
+/** Returns UNKNOWN_SERVER_ERROR for an unknown code, such as one from a newer server. */
 export function errorNameOf(code: number): ErrorName {
   return nameByCode.get(code) ?? 'UNKNOWN_SERVER_ERROR'
 }

@@ -3,7 +3,7 @@ import { isError } from '../base/type-checks.ts'
 import { ERRORS, type ErrorName } from './error-codes.ts'
 import type { LeaderEpoch, Offset } from './ids.ts'
 
-/** A place in a partition, and the leader epoch of the record before it. */
+/** An offset in a partition, and the leader epoch of the record before it. */
 export interface EpochPosition {
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
@@ -11,7 +11,7 @@ export interface EpochPosition {
 
 export interface VltavaErrorOptions {
   readonly cause?: unknown
-  /** Overrides the value of the table. For example, a delivery time-out is indefinite once the request was sent. */
+  /** Overrides the default in the error table. For example, a delivery timeout is indefinite once the request was sent. */
   readonly definite?: boolean
   readonly retriable?: boolean
   readonly divergence?: EpochPosition
@@ -26,10 +26,10 @@ export class VltavaError extends Error {
   readonly code: ErrorName
   readonly retriable: boolean
   readonly definite: boolean
-  /** With LOG_TRUNCATED: the log may still have the records that were read up to here. null with other codes. */
+  /** For LOG_TRUNCATED: records read before this offset may still be in the log. null for other codes. */
   readonly divergence: EpochPosition | null
 
-  /** @param detail the wrong value, the allowed ones and the remedy. Default: the message of the table */
+  /** @param detail states the invalid value, the allowed ones and the remedy. Defaults to the message in the error table */
   constructor(code: ErrorName, detail?: string, options: VltavaErrorOptions = {}) {
     super(detail ?? ERRORS[code].message, options.cause === undefined ? undefined : { cause: options.cause })
     this.code = code
@@ -38,7 +38,7 @@ export class VltavaError extends Error {
     this.divergence = options.divergence ?? null
   }
 
-  /** Without it, `JSON.stringify` leaves out the message and the cause of an error. */
+  /** Without this, `JSON.stringify` omits the message and the cause. */
   toJSON(): Readonly<Record<string, unknown>> {
     const { name, code, message, retriable, definite, divergence } = this
     const cause = this.cause === undefined ? {} : { cause: messageWithCauses(this.cause) }
@@ -54,7 +54,7 @@ export class VltavaError extends Error {
   }
 }
 
-/** Makes a VltavaError of any thrown value. Other errors become the cause of an UNKNOWN_SERVER_ERROR. */
+/** Wraps any other thrown value as the cause of an UNKNOWN_SERVER_ERROR. */
 export function toVltavaError(thrown: unknown): VltavaError {
   if (thrown instanceof VltavaError) return thrown
   const message = isError(thrown) ? thrown.message : String(thrown)

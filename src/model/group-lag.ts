@@ -1,17 +1,17 @@
-// The rules for the lag of a group, so that `describe` and the metrics tell the same.
+// Consumer lag calculations, shared so that `group describe` and the metrics agree.
 import type { GroupKind } from './group-names.ts'
 import type { Offset, PartitionIndex, TopicId, TopicName } from './ids.ts'
 
-/** From the best to the worst. */
+/** Ordered from best to worst. */
 export const GROUP_VERDICTS = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
 export interface GroupPlace {
   readonly topic: TopicName
   readonly topicId: TopicId
   readonly partition: PartitionIndex
-  /** 0 without a stored position: such a partition is read from its beginning. */
+  /** The committed offset; 0 if there is none, since the group then starts at the beginning. */
   readonly offset: Offset
-  /** null without a stored position. */
+  /** null if there is no committed offset. */
   readonly committedAtMs: number | null
 }
 
@@ -30,13 +30,16 @@ interface GroupTopics {
   }[]
 }
 
-/** The topics that a group reads or has positions in. */
+/** The topics that a group is assigned or has committed offsets for. */
 export function topicsOfGroup({ positions, members }: GroupTopics): ReadonlyMap<TopicId, TopicName> {
   const all = [...positions, ...members.flatMap(({ assignment }) => assignment)]
   return new Map(all.map(({ topicId, topic }) => [topicId, topic]))
 }
 
-/** Every partition of these topics, sorted. Records also wait in a partition that was added while the group was stopped. */
+/**
+ * The committed offset for every partition of the group's topics, sorted. Includes partitions without a commit, which have lag
+ * too.
+ */
 export function placesOfGroup(
   group: GroupTopics,
   partitionsCount: (topicId: TopicId) => number,
@@ -59,14 +62,14 @@ export function placesOfGroup(
     )
 }
 
-/** Without a position a classic member starts where its own settings say, mostly at the end. So such a partition has no lag to tell. */
+/** Without a committed offset, a classic consumer starts at its `auto.offset.reset`, so the partition's lag is unknown. */
 export function countsForLag(kind: GroupKind, { committedAtMs }: Pick<GroupPlace, 'committedAtMs'>): boolean {
   return kind !== 'classic' || committedAtMs !== null
 }
 
 /**
- * A group that has moved to other topics keeps its committed offsets in the former ones until they expire. It will never read
- * what arrives there, so that is no lag. A group without members has no former topics: it may come back to any.
+ * Returns a predicate for topics that the group has committed offsets for but no longer subscribes to; these have no lag. A group
+ * without members has no such topics, since it may resume any of them.
  */
 export function isFormerTopicOf(group: {
   readonly kind: GroupKind
@@ -85,12 +88,12 @@ export function isFormerTopicOf(group: {
   return (topic) => !read.has(topic)
 }
 
-/** null if a part is unknown, because a partial sum would look like progress. */
+/** null if any lag is unknown, because a partial sum would look like progress. */
 export function sumOfLags(lags: readonly (number | null)[]): number | null {
   return lags.reduce<number | null>((sum, lag) => (sum === null || lag === null ? null : sum + lag), 0)
 }
 
-/** The largest known lag. null instead of 0 if a part is unknown, because 0 says that nothing waits. */
+/** The largest known lag. null instead of 0 if any lag is unknown, because 0 would mean caught up. */
 export function largestLag(lags: readonly (number | null)[]): number | null {
   const largest = lags.reduce<number>((most, lag) => Math.max(most, lag ?? 0), 0)
   return largest === 0 && lags.includes(null) ? null : largest

@@ -1,23 +1,23 @@
-// The names around consumer groups that clients and brokers share.
+// Consumer group constants that clients and brokers share.
 import { VltavaError } from './errors.ts'
 import type { TopicName } from './ids.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from './limits.ts'
 
-/** The internal topic that stores groups and their positions. */
+/** The internal topic that stores group state and committed offsets. */
 export const OFFSETS_TOPIC: TopicName = '__consumer_offsets'
 
 export const ASSIGNORS = ['uniform', 'range'] as const
 export type AssignorName = (typeof ASSIGNORS)[number]
 
-/** `consumer`: the coordinator assigns partitions. `classic`: a member does, in Kafka's older protocol. */
+/** `consumer`: the coordinator assigns partitions (KIP-848). `classic`: the group leader does. */
 export const GROUP_KINDS = ['consumer', 'classic'] as const
 export type GroupKind = (typeof GROUP_KINDS)[number]
 
-/** `reconciling`: a partition is on its way to another member. */
+/** `reconciling`: a partition is being moved to another member. */
 export const GROUP_STATES = ['empty', 'reconciling', 'stable'] as const
 export type GroupState = (typeof GROUP_STATES)[number]
 
-/** Ids of groups and members. Half a surrogate pair would come back from UTF-8 as another id. */
+/** Valid group and member ids. Lone surrogates are excluded, because they do not round-trip through UTF-8. */
 export const GROUP_NAME_PATTERN = {
   regex: /^[^\p{Cc}\p{Cs}]+$/u,
   meaning: `1 to ${GROUP_NAME_MAX_CHARACTERS} characters without control characters`,

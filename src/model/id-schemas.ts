@@ -1,4 +1,4 @@
-// Schemas of the ids: the gateway where values from outside become trusted ids.
+// Schemas that validate ids received from the network or read from disk.
 import { integer, text } from '../schema/schema.ts'
 import type {
   BrokerEpoch,
@@ -14,13 +14,13 @@ import type {
   TopicId,
 } from './ids.ts'
 
-/** Ids and epochs go over the wire and into files as signed 32-bit numbers. */
+/** Ids and epochs are signed 32-bit integers on the wire and on disk. */
 export const INT32_MAX = 2 ** 31 - 1
 const id128 = { regex: /^[A-Za-z0-9_-]{22}$/, meaning: '22 characters of base64url (128 bits)' } as const
 
 export const offsetSchema = integer<Offset>(0, Number.MAX_SAFE_INTEGER)
 export const leaderEpochSchema = integer<LeaderEpoch>(0, INT32_MAX)
-/** -1 says "not known" or "none yet". */
+/** -1 means unknown or none yet. */
 export const leaderEpochOrNoneSchema = integer<LeaderEpoch>(-1, INT32_MAX)
 export const partitionEpochSchema = integer<PartitionEpoch>(0, INT32_MAX)
 export const brokerEpochSchema = integer<BrokerEpoch>(0, Number.MAX_SAFE_INTEGER)

@@ -1,15 +1,14 @@
-// Ids, offsets and epochs for all layers. A flavoured type accepts a plain number or string, so that arithmetic stays readable,
-// but no other flavour: an offset passed as a leader epoch does not compile. The schemas in model/id-schemas.ts check values from
-// outside.
+// Ids, offsets and epochs. A flavoured (weakly branded) type accepts a plain number or string but no other flavour, so passing an
+// offset as a leader epoch does not compile.
 
 declare const flavour: unique symbol
 type Flavoured<T, Name extends string> = T & { readonly [flavour]?: Name }
 
 /** A logical record number, from 0. End offsets are exclusive. Safe integer. */
 export type Offset = Flavoured<number, 'Offset'>
-/** Counts leaderships of one partition, from 0. */
+/** Incremented on each leader change of a partition, from 0. */
 export type LeaderEpoch = Flavoured<number, 'LeaderEpoch'>
-/** Counts committed changes of one partition's leader and ISR state, from 0. */
+/** Incremented on each committed change of a partition's leader or ISR, from 0. */
 export type PartitionEpoch = Flavoured<number, 'PartitionEpoch'>
 /** The metadata offset of a broker's registration. Each registration in the cluster has a higher one. */
 export type BrokerEpoch = Flavoured<number, 'BrokerEpoch'>
@@ -26,16 +25,15 @@ export type TopicName = Flavoured<string, 'TopicName'>
 export type ClusterId = Flavoured<string, 'ClusterId'>
 /** Identifies one data directory; created with it. */
 export type DirectoryId = Flavoured<string, 'DirectoryId'>
-/** Identifies one run of one process. */
+/** Identifies a node process; changes on every restart. */
 export type IncarnationId = Flavoured<string, 'IncarnationId'>
 
-/** One partition of one topic. */
 export interface TopicPartition {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
 }
 
-/** A text key for maps; unique because topic ids have no '/' in them. */
+/** A string key for maps; unique because topic ids contain no '/'. */
 export type PartitionKey = Flavoured<string, 'PartitionKey'>
 
 export function partitionKey(topicId: TopicId, partition: PartitionIndex): PartitionKey {

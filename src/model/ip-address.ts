@@ -1,9 +1,9 @@
-// One spelling for each IP address. Rules and quotas compare addresses as text, and a second spelling would escape them.
+// Normalizes IP addresses. ACLs and quotas compare addresses as strings, so an alternative notation would bypass them.
 
 const OCTET = /^(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/
 const GROUP = /^[\da-f]{1,4}$/i
 
-/** The address as RFC 5952 writes it, and an IPv4-mapped one as IPv4; null for other text. A zone is dropped. */
+/** Returns the RFC 5952 form without a zone id, or IPv4 for an IPv4-mapped address; null if the input is not an IP address. */
 export function canonicalIp(address: string): string | null {
   if (!address.includes(':')) return octetsOf(address) === null ? null : address
   const groups = groupsOf(address.split('%', 1)[0]!)

@@ -7,7 +7,7 @@ export interface KafkaAddress {
   readonly port: number
 }
 
-/** null: the broker has no Kafka listener. */
+/** null if the broker has no Kafka listener. */
 export const kafkaAddressSchema = withUnwrittenFallback(nullable(text(500)), null)
 
 export function formatKafkaAddress({ host, port }: KafkaAddress): string {

@@ -1,22 +1,21 @@
-// The trend of a group's lag in one partition. The lag itself is a sawtooth, which rises between two commits even while the group
-// catches up. So the trend compares two rates that have no such noise: that of the high watermark, and that of the committed
-// offset by the times of its commits.
+// Estimates whether a group's lag in one partition is growing. The lag itself is a sawtooth that rises between commits, so this
+// compares two smoother rates: that of the high watermark, and that of the committed offset over commit times.
 import type { Offset } from './ids.ts'
 
 export const LAG_SAMPLE_INTERVAL_MS = 5_000
 /** Six intervals: the trend looks back 30 s. */
 const SAMPLES_MAX = 7
-/** Two intervals. A burst that is older than these no longer counts as growth. */
+/** Two intervals. An older produce burst no longer counts as growth. */
 const RECENT_SAMPLES = 3
-/** A longer pause between two samples, as after a stall of the broker or a jump of its clock, starts a new history. */
+/** A longer gap between samples, as after a broker stall or a clock jump, resets the history. */
 const SAMPLE_GAP_MAX_MS = 3 * LAG_SAMPLE_INTERVAL_MS
-/** An older commit ended an earlier period of work, and says nothing about the present rate. */
+/** The time of an older commit is ignored: it says nothing about the current consume rate. */
 const COMMIT_AGE_MAX_MS = 30_000
-/** Rates that differ by less than this share count as equal. */
+/** Rates that differ by less than this fraction count as equal. */
 const RATE_TOLERANCE = 0.02
 
 export interface LagSample {
-  /** By the clock of the coordinator, like `committedAtMs`. */
+  /** Sample time on the coordinator's clock, like `committedAtMs`. */
   readonly atMs: number
   readonly highWatermark: Offset
   readonly committedOffset: Offset
@@ -24,7 +23,7 @@ export interface LagSample {
   readonly committedAtMs: number | null
 }
 
-/** The history with a new sample, oldest first. It starts anew once the group has caught up or moved back. */
+/** Appends a sample. The history is reset when the group has caught up or its committed offset has moved back. */
 export function withSample(history: readonly LagSample[], sample: LagSample): readonly LagSample[] {
   if (sample.committedOffset >= sample.highWatermark) return []
   const last = history.at(-1)
@@ -55,7 +54,7 @@ function consumeRate(samples: readonly LagSample[]): number {
   const timesMs = samples.map(({ atMs, committedAtMs }) =>
     committedAtMs === null || atMs - committedAtMs > COMMIT_AGE_MAX_MS ? atMs : committedAtMs,
   )
-  // The group works on after its last commit, so a silence counts against it only beyond its usual pause between commits.
+  // The group keeps consuming between commits, so only time beyond its usual commit interval counts as no progress.
   const pauseMs = Math.max(...timesMs.slice(1).map((timeMs, i) => timeMs - timesMs[i]!))
   const spanMs = Math.max(timesMs.at(-1)!, last.atMs - pauseMs) - timesMs[0]!
   return spanMs <= 0 ? 0 : ((last.committedOffset - first.committedOffset) * 1_000) / spanMs

@@ -1,17 +1,17 @@
-// The identity of a client, in one form for both protocols.
+// The authenticated identity of a client, for both the native and the Kafka protocol.
 import { GROUP_NAME_MAX_CHARACTERS, TOKEN_SCOPES_MAX } from './limits.ts'
 import { nameProblem } from './plain-name.ts'
 
-/** Kafka's name for a client without a login. */
+/** Kafka's principal for an unauthenticated client. */
 export const ANONYMOUS_PRINCIPAL = 'User:ANONYMOUS'
 
 /**
- * A client that has the cluster secret. It is always a super user, since it could speak as a node anyway. All other principals
- * begin with `User:`, so no user, certificate or foreign token has this name.
+ * The principal of a client that has the cluster secret. It is always a super user, since it could impersonate a node anyway. All
+ * other principals start with `User:`, so none can collide with it.
  */
 export const OPERATOR_PRINCIPAL = 'Cluster:operator'
 
-/** A part of the cluster that a token of the cluster opens. */
+/** A topic or group, by name or prefix, to which a cluster-issued token grants access. */
 export interface Scope {
   readonly resource: 'topic' | 'group'
   readonly name: string
@@ -22,13 +22,13 @@ export interface Scope {
 export interface Login {
   /** `User:alice`, or `User:CN=billing` for a certificate. */
   readonly principal: string
-  /** A token narrows the rights of its principal to these. null: not narrowed. */
+  /** A token restricts its principal's permissions to these scopes; null if unrestricted. */
   readonly scopes: readonly Scope[] | null
 }
 
 export const ANONYMOUS: Login = { principal: ANONYMOUS_PRINCIPAL, scopes: null }
 
-/** Why no token can have these scopes; null if one can. */
+/** Returns a validation error, or null. */
 export function scopesProblem(scopes: readonly Scope[]): string | null {
   if (scopes.length === 0 || scopes.length > TOKEN_SCOPES_MAX)
     return `A token has 1 to ${TOKEN_SCOPES_MAX} scopes, got ${scopes.length}.`
@@ -44,7 +44,7 @@ export function scopesProblem(scopes: readonly Scope[]): string | null {
   return null
 }
 
-/** `alice` for `User:alice`. Any other text stays as it is. */
+/** Strips the `User:` prefix, if there is one. */
 export function userNameOf(principal: string): string {
   return principal.replace(/^User:/, '')
 }

@@ -10,33 +10,33 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const NO_MAXIMUM = Number.POSITIVE_INFINITY
 
-/** Resident bytes of one item, measured in Node 20 and rounded up. A budget of objects counts them at these sizes. */
+/** Resident bytes per item, measured on Node 20 and rounded up. Budgets account for objects at these sizes. */
 export const ITEM_BYTES = {
   connection: 20 * KIB,
-  /** With its metadata and its series in /metrics. */
+  /** Includes the replica's metadata and its series in /metrics. */
   replica: 24 * KIB,
-  /** The promises and timers of one partition in a produce request, beside its batches. */
+  /** The promises and timers for one partition in a produce request, excluding its batches. */
   append: 2 * KIB,
-  /** A fetch session with its waiting fetch, without the partitions. */
+  /** A fetch session with its delayed fetch, excluding its partitions. */
   session: 6 * KIB,
   /** One partition in a fetch session. */
   sessionPartition: 768,
-  /** A waiting fetch without a session, and without its partitions. */
+  /** A delayed fetch without a session, excluding its partitions. */
   waitingFetch: 4 * KIB,
-  /** One partition in such a fetch. */
+  /** One partition in a delayed fetch without a session. */
   waitingPartition: 512,
 } as const
 
 /**
- * The memory of a controller's metadata log, as a multiple of the bytes between two snapshots: it keeps some older entries too,
- * and the objects of a small entry are larger than its bytes.
+ * A controller's in-memory metadata log as a multiple of the bytes between snapshots: it also keeps some older entries, and a
+ * decoded entry is larger than its bytes.
  */
 export const METADATA_LOG_FACTOR = 4
 
 interface MemoryBudget {
   /**
-   * `spare` is for budgets that refuse clients when they are used up. These must be small where the runtime and the traffic take
-   * most of the memory, but must not refuse anything that a larger node can hold.
+   * The base of the budget: the memory limit, or (`spare`) the limit minus RESERVED_BYTES. Budgets that reject clients when
+   * exhausted use `spare`, so that they are small in a small container but generous on a larger node.
    */
   readonly of: 'limit' | 'spare'
   readonly divisor: number
@@ -72,7 +72,7 @@ export interface MemoryUse {
   readonly limitBytes: number
 }
 
-/** The runtime and the traffic of a busy broker in a small container. */
+/** Memory for the runtime and the traffic of a busy broker in a small container. */
 const RESERVED_BYTES = 192 * MIB
 
 /** @param memoryMaxBytes the memory limit of the process; may be Infinity */
@@ -82,12 +82,11 @@ export function budgetBytes(name: MemoryBudgetName, memoryMaxBytes: number): num
   return Math.min(Math.floor((of === 'spare' ? spareBytes : memoryMaxBytes) / divisor), maxBytes)
 }
 
-/** The most connections of clients at a node with this memory limit. */
 export function clientConnectionsMax(memoryMaxBytes: number): number {
   return Math.floor(budgetBytes('connections', memoryMaxBytes) / ITEM_BYTES.connection)
 }
 
-/** The most replicas that the controller places on a broker with this memory limit. */
+/** Maximum replicas that the controller assigns to a broker with this memory limit. */
 export function hostedReplicasMax(memoryMaxBytes: number): number {
   return Math.floor(budgetBytes('replicas', memoryMaxBytes) / ITEM_BYTES.replica)
 }

@@ -1,17 +1,16 @@
-// Forms of metadata records that 0.1.0 does not know, in the order of their introduction. A node ends when it reads an unknown
-// record. So the controller writes a form only once every node of the cluster knows it, and until then the older form of its line
-// (metadata/readable-records.ts).
+// Metadata format changes since 0.1.0, in order of introduction. A node exits on an unknown record, so the controller uses a new
+// form only once every node supports it, and writes the older form until then (metadata/readable-records.ts).
 //
-// The metadata version of a release is its number of lines. Lines are only ever appended, and released lines never change. A new
-// field needs a line if a node that ignores it would get another image of the cluster.
+// A release's metadata version is the number of entries here. Only append, and never change a released entry. A new field needs
+// an entry if a node that ignores it would build a different metadata image.
 import { integer } from '../schema/schema.ts'
 
 export type MetadataForm =
-  /** A new cause, and the older one to write until every node knows it. */
+  /** A new value of a record's `cause`, and the older value to write until every node supports it. */
   | { readonly cause: string; readonly before: string }
   /** A new field of a record. Older nodes can read the record only if the field has the value `without`. */
   | { readonly record: string; readonly field: string; readonly without: null | boolean | number | string }
-  /** A new kind of record. */
+  /** A new record type. */
   | { readonly record: string }
 
 export const METADATA_FORMS = [
@@ -28,5 +27,5 @@ export const METADATA_FORMS = [
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
 export const METADATA_VERSION = METADATA_FORMS.length
 
-/** The same limit as for versions of APIs. */
+/** Has the same upper bound as API versions. */
 export const metadataVersionSchema = integer(0, 1_000)

@@ -1,4 +1,4 @@
-/** The settings that limit the bytes per second of replicas that move. Commands and console set both, for all brokers. */
+/** The configs that throttle partition reassignment, in bytes per second. The CLI and the console set both on all brokers. */
 export const THROTTLE_SETTINGS: readonly string[] = [
   'leader.replication.throttled.rate',
   'follower.replication.throttled.rate',

@@ -1,8 +1,8 @@
-// The check for names in users, rules and quotas. Operators must be able to read them in a table and to type them again.
+// Validates names in users, ACLs and quotas. Operators must be able to read them in a table and to retype them.
 
 const UNREADABLE = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]|^\s|\s$/u
 
-/** Why the name is not allowed; null if it is. */
+/** Returns a validation error, or null. */
 export function nameProblem(subject: string, name: string, charactersMax: number): string | null {
   if (name.length === 0 || name.length > charactersMax) {
     return `${subject} has 1 to ${charactersMax} characters, got ${name.length}.`

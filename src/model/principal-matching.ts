@@ -1,5 +1,5 @@
-// Decides which principals in ACLs, quotas and super.users mean a client. Stored text is never rewritten: it matches the client with
-// exactly that name, and the certificate whose subject it spells in any other way. ACLs have `User:` in front of a name, quotas do not.
+// Matches a client against the principals in ACLs, quotas and super.users. A configured name is never rewritten: it matches the
+// identical client name, and any certificate with an equivalent subject. ACL names have the `User:` prefix; quota names do not.
 import {
   distinguishedNameKey,
   formatDistinguishedName,
@@ -7,7 +7,7 @@ import {
 } from './distinguished-name.ts'
 import { userNameOf } from './login.ts'
 
-/** The keys of the subjects that a configured name can mean: none for `alice`, and two if it has the ambiguous type `uid`. */
+/** Canonical subject keys for a configured name: none for `alice`, and two if it has the ambiguous attribute `uid`. */
 function subjectKeys(configured: string): readonly string[] {
   if (!configured.includes('=')) return []
   const name = userNameOf(configured)
@@ -16,7 +16,7 @@ function subjectKeys(configured: string): readonly string[] {
   return [...new Set(parsed.map((one) => prefixOf(configured) + distinguishedNameKey(one)))]
 }
 
-/** Finds the configured names that mean the same as this one, for the filters that list and delete. */
+/** Returns a predicate for configured names that are equivalent to `wanted`, for list and delete filters. */
 export function principalMatcher(wanted: string, stored?: PrincipalIndex): (configured: string) => boolean {
   const keys = subjectKeys(wanted)
   if (keys.length === 0) return (configured) => configured === wanted
@@ -35,7 +35,7 @@ export function principalMatcher(wanted: string, stored?: PrincipalIndex): (conf
   }
 }
 
-/** A set of configured names, indexed by the subjects that they spell. */
+/** Configured names, indexed by canonical certificate subject. */
 export class PrincipalIndex {
   readonly #bySubject = new Map<string, string[]>()
 
@@ -47,11 +47,11 @@ export class PrincipalIndex {
         else names.push(name)
       }
     }
-    // Every node must prefer the same spelling, in whatever order it has loaded them.
+    // Sort, so that every node prefers the same spelling regardless of load order.
     for (const names of this.#bySubject.values()) names.sort()
   }
 
-  /** The name of an authenticated client, followed by the other configured names that mean it. */
+  /** The authenticated client's name, followed by the configured names that are equivalent to it. */
   namesOfClient(client: string): readonly string[] {
     const key = this.#bySubject.size === 0 ? null : certificateKey(client)
     return this.#withSpellings(client, key === null ? [] : [key])
@@ -68,8 +68,8 @@ export class PrincipalIndex {
 }
 
 /**
- * null unless the name has exactly the spelling that certificates get. A user or a JWT called `cn=admin` therefore does not gain
- * the permissions of the certificate `CN=admin`.
+ * null unless the name is exactly in the canonical form of certificate principals, so that a SCRAM or JWT user named `cn=admin`
+ * does not gain the permissions of the certificate `CN=admin`.
  */
 function certificateKey(client: string): string | null {
   const name = userNameOf(client)

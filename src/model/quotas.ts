@@ -5,7 +5,7 @@ import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from './limits.ts
 import { nameProblem } from './plain-name.ts'
 import { principalMatcher } from './principal-matching.ts'
 
-/** The metadata stores the indexes, so names are only ever appended. */
+/** The metadata log stores the indexes, so only append to this list. */
 export const QUOTA_NAMES = [
   'producer_byte_rate',
   'consumer_byte_rate',
@@ -14,18 +14,18 @@ export const QUOTA_NAMES = [
 ] as const
 export type QuotaName = (typeof QUOTA_NAMES)[number]
 
-/** Stands for each user, client id or address that has no quota of its own. */
+/** The default entity: applies to each user, client id or address without a quota of its own. */
 export const QUOTA_DEFAULT = '<default>'
 
 /** A user, a client id, both, or an address alone. Each part is a name, `<default>`, or null if the entity lacks it. */
 export interface QuotaEntity {
-  /** Without `User:`. */
+  /** The user name, without the `User:` prefix. */
   readonly user: string | null
   readonly clientId: string | null
   readonly ip: string | null
 }
 
-/** Each value is above 0 and holds for each broker alone. Addresses have `connection_creation_rate`, the others the rest. */
+/** Values are positive and apply per broker. IP entities have only `connection_creation_rate`; other entities never have it. */
 export type QuotaValues = { readonly [Name in QuotaName]?: number }
 
 export interface Quota {
@@ -65,7 +65,7 @@ export const quotaValuesSchema: Schema<readonly QuotaValue[]> = list(
   QUOTA_NAMES.length,
 )
 
-/** Equal for equal entities only, whatever a client calls itself. */
+/** A unique key per entity, even if a client id contains separator characters. */
 export function quotaKey({ user, clientId, ip }: QuotaEntity): string {
   return JSON.stringify([user, clientId, ip])
 }
@@ -82,7 +82,7 @@ export function withCanonicalIp(entity: QuotaEntity): QuotaEntity {
   return entity.ip === null ? entity : { ...entity, ip: canonicalIp(entity.ip) ?? entity.ip }
 }
 
-/** Finds the entities that have the parts of the filter, whatever their others. */
+/** Returns a predicate for quotas whose entity matches the non-null parts of the filter. */
 export function quotaMatcher(filter: QuotaEntity): (quota: Quota) => boolean {
   const { user, clientId, ip } = withCanonicalIp(filter)
   const isUser = user === null ? null : principalMatcher(user)
@@ -92,7 +92,7 @@ export function quotaMatcher(filter: QuotaEntity): (quota: Quota) => boolean {
     (isUser === null || (entity.user !== null && isUser(entity.user)))
 }
 
-/** Why the change cannot be stored; null if it can. */
+/** Returns a validation error, or null. */
 export function quotaChangeProblem({ entity, values, removed }: QuotaChange): string | null {
   const problem = entityProblem(entity)
   if (problem !== null) return problem

@@ -3,22 +3,16 @@ import { VltavaError } from './errors.ts'
 import type { NodeId } from './ids.ts'
 import { RACK_MAX_CHARACTERS } from './limits.ts'
 
-/**
- * The allowed names of racks. Only ASCII, since Unicode has names that look the same but differ, such as an accent written in two
- * ways.
- */
+/** Valid rack names. ASCII only, because different Unicode strings can look identical. */
 export const RACK_PATTERN = {
   regex: new RegExp(`^[!-~]([ -~]{0,${RACK_MAX_CHARACTERS - 2}}[!-~])?$`),
   meaning: `1 to ${RACK_MAX_CHARACTERS} printable ASCII characters without blanks at the ends, such as eu-central-1a`,
 } as const
 
-/** The rack of a broker; null: none. */
+/** null if the broker has no rack. */
 export const rackSchema = withUnwrittenFallback(nullable(text(RACK_MAX_CHARACTERS)), null)
 
-/**
- * Checks the rack of a broker that registers; null: none.
- * @throws VltavaError INVALID_REQUEST
- */
+/** Validates the rack in a broker registration. @throws VltavaError INVALID_REQUEST */
 export function checkRack(brokerId: NodeId, rack: string | null): void {
   if (rack === null || RACK_PATTERN.regex.test(rack)) return
   throw new VltavaError(

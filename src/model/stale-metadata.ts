@@ -1,6 +1,6 @@
-// The warning about stale metadata, so that commands, the console and the health routes agree.
+// The stale metadata warning, shared by the CLI, the console and the health endpoints.
 
-/** One broker cannot know whether the quorum is lost, or whether only it is cut off. */
+/** A broker cannot tell a lost controller quorum from its own network partition. */
 export const STALE_METADATA_CAUSE =
   'No active controller can be reached: the controller quorum has no leader, or is cut off. Brokers, leaders and in-sync replicas are as last known.'
 
@@ -9,6 +9,6 @@ export const STALE_METADATA_EFFECT =
 
 export const STALE_METADATA_WARNING = `The metadata is stale. ${STALE_METADATA_CAUSE} ${STALE_METADATA_EFFECT}`
 
-/** Why a broker that has just started has no metadata at all. */
+/** Explains why a broker that has just started has no metadata. */
 export const WAITS_FOR_CONTROLLER =
   'It finds no active controller, and takes no reads or writes until a majority of the controller quorum runs.'

@@ -14,7 +14,7 @@ export function checkTopicName(name: string): TopicName {
   return name
 }
 
-/** The reason why `checkTopicName` refuses a name; null for a good one. */
+/** Returns a validation error, or null. */
 export function topicNameProblem(name: string): string | null {
   const shown = JSON.stringify(name.length > 60 ? `${name.slice(0, 60)}...` : name)
   if (name.length === 0) return 'The topic name is empty.'
@@ -26,7 +26,7 @@ export function topicNameProblem(name: string): string | null {
   return name.startsWith('__') ? `Topic name ${shown} is reserved: names with "__" are internal.` : null
 }
 
-/** Like `checkTopicName`, for commands that the internal topic allows too. */
+/** Like `checkTopicName`, but also accepts `__consumer_offsets`. */
 export function checkExistingTopicName(name: string): TopicName {
   return name === OFFSETS_TOPIC ? name : checkTopicName(name)
 }

@@ -1,4 +1,4 @@
-// Users as the metadata stores them: keys that check a password, never the password (RFC 5802, section 3).
+// SCRAM users as stored in the metadata: derived keys, never the password (RFC 5802, section 3).
 import { bytes, integer, list, oneOf, type Schema, struct, text } from '../schema/schema.ts'
 import {
   SCRAM_ITERATIONS_MAX,
@@ -18,7 +18,7 @@ export const SCRAM_KEY_BYTES: Readonly<Record<ScramMechanism, number>> = {
   'SCRAM-SHA-512': 64,
 }
 
-/** A reader of this can guess passwords offline and pose as the server, so no client ever gets it (SEC-36). */
+/** Never sent to clients: it allows offline password guessing and impersonating the server (SEC-36). */
 export interface ScramCredential {
   readonly mechanism: ScramMechanism
   readonly iterations: number
@@ -28,13 +28,13 @@ export interface ScramCredential {
 }
 
 export interface User {
-  /** Without `User:`. */
+  /** The user name, without the `User:` prefix. */
   readonly name: string
   /** At least one, and at most one for each mechanism. */
   readonly credentials: readonly ScramCredential[]
 }
 
-/** All that a client may know of a user. */
+/** The non-secret part of a user, which clients may list. */
 export interface UserListing {
   readonly name: string
   readonly credentials: readonly Pick<ScramCredential, 'mechanism' | 'iterations'>[]
@@ -53,7 +53,7 @@ export const credentialsSchema: Schema<readonly ScramCredential[]> = list(
     mechanism: scramMechanismSchema,
     /** The rounds of PBKDF2. */
     iterations: integer(0, 2 ** 31 - 1),
-    /** Random bytes. Like both keys, they are empty in answers to clients. */
+    /** Random bytes. The salt and both keys are empty in responses to clients. */
     salt: bytes(0, SCRAM_SALT_MAX_BYTES),
     /** StoredKey of RFC 5802. */
     storedKey: bytes(0, 64),
@@ -63,7 +63,7 @@ export const credentialsSchema: Schema<readonly ScramCredential[]> = list(
   SCRAM_MECHANISMS.length,
 )
 
-/** Why no user can have this name; null if one can. */
+/** Returns a validation error, or null. */
 export function userNameProblem(name: string): string | null {
   if (name === '*' || `User:${name}` === ANONYMOUS_PRINCIPAL) {
     return `The user name ${name} has a meaning of its own in rules. Choose another.`
@@ -72,7 +72,7 @@ export function userNameProblem(name: string): string | null {
   return nameProblem('A user name', name, USER_NAME_MAX_CHARACTERS)
 }
 
-/** Why a credential cannot be stored; null if it can. */
+/** Returns a validation error, or null. */
 export function credentialProblem(credential: ScramCredential): string | null {
   const { mechanism, iterations, salt, storedKey, serverKey } = credential
   if (iterations < SCRAM_ITERATIONS_MIN || iterations > SCRAM_ITERATIONS_MAX) {

@@ -1,6 +1,5 @@
-// Combinators for schemas. One schema value gives the TypeScript type, the encoder, the decoder with its checks, and the
-// documentation of a message. A struct is written as an array of its fields. Fields are only ever appended, and a reader ignores
-// fields that it does not know, so old and new nodes understand each other.
+// Schema combinators. One schema gives a message's TypeScript type, encoder, validating decoder and documentation. A struct is
+// encoded as an array of its fields. Fields are only appended and readers ignore unknown ones, so versions stay compatible.
 import { unreachable } from '../base/assert.ts'
 import type { Bytes } from '../base/bytes.ts'
 import { inThisRealm, isUint8Array } from '../base/type-checks.ts'
@@ -8,7 +7,7 @@ import { inThisRealm, isUint8Array } from '../base/type-checks.ts'
 /** The allowed msgpack values: no maps, no extension types. */
 export type Wire = null | boolean | number | string | Uint8Array | readonly Wire[]
 
-/** A received value breaks its schema. The path names the place, such as `request.partitions[3].offset`. */
+/** A received value violates its schema. The path locates the field, such as `request.partitions[3].offset`. */
 export class SchemaError extends Error {
   override readonly name = 'SchemaError'
   readonly path: string
@@ -19,7 +18,6 @@ export class SchemaError extends Error {
   }
 }
 
-/** The documentation of a schema. */
 export interface SchemaDoc {
   readonly type: string
   readonly fields?: readonly { readonly name: string; readonly doc: SchemaDoc }[]
@@ -29,7 +27,7 @@ export interface Schema<T> {
   encode(value: T): Wire
   /** @throws SchemaError */
   decode(wire: unknown, path: string): T
-  /** Readers use this value if the array of an older writer ends before this field. Absent: the field is required. */
+  /** The default for a field that an older writer does not send. Absent if the field is required. */
   readonly fallback?: { readonly value: T; readonly isLeftOut: boolean }
   describe(): SchemaDoc
 }
@@ -67,7 +65,7 @@ export function boolean(): Schema<boolean> {
   }
 }
 
-/** Text with a limit in UTF-16 units and an optional pattern. */
+/** A string with a maximum length in UTF-16 code units and an optional pattern. */
 export function text<T extends string = string>(
   charactersMax: number,
   pattern?: { readonly regex: RegExp; readonly meaning: string },
@@ -86,7 +84,7 @@ export function text<T extends string = string>(
   }
 }
 
-/** A finite number that may have a fraction. It is written as text, as all numbers of the wire are whole. */
+/** A finite number that may have a fraction. Encoded as a string, because the wire format allows only integers. */
 export function decimal(): Schema<number> {
   const digits = text(32)
   return {
@@ -136,14 +134,14 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
   }
 }
 
-/** Marks a field that a client or node written for release 0.1.0 may leave out: readers use `value` then. */
+/** Makes a field optional: readers use `value` if an older client or node omits it. */
 export function withFallback<T>(inner: Schema<T>, value: T): Schema<T> {
   return { ...inner, fallback: { value, isLeftOut: false } }
 }
 
 /**
- * Like `withFallback`, but a writer leaves the field out if it has that value and no written field follows. So messages that do
- * not use the field keep their bytes.
+ * Like `withFallback`, but writers omit a trailing field that has the default value, so the encoding of messages that do not use
+ * it is unchanged.
  */
 export function withUnwrittenFallback<T extends null | boolean | number | string>(
   inner: Schema<T>,
@@ -152,7 +150,7 @@ export function withUnwrittenFallback<T extends null | boolean | number | string
   return { ...inner, fallback: { value, isLeftOut: true } }
 }
 
-/** One of the names, written as its index. Names are only ever appended. */
+/** An enum, encoded as the index of the name. Only append to `names`. */
 export function oneOf<const N extends readonly string[]>(names: N): Schema<N[number]> {
   return {
     encode: (value) => names.indexOf(value),
@@ -165,7 +163,7 @@ export function oneOf<const N extends readonly string[]>(names: N): Schema<N[num
   }
 }
 
-/** Any wire value, unchecked: another schema decodes it later. */
+/** Any wire value, not validated here: another schema decodes it later. */
 export function wire(): Schema<Wire> {
   return {
     encode: (value) => value,
@@ -179,7 +177,7 @@ type StructValue<F> = { readonly [K in keyof F]: F[K] extends Schema<infer T> ? 
 // biome-ignore lint/suspicious/noExplicitAny: only any is assignable both from and to every Schema<T> here.
 type AnySchema = Schema<any>
 
-/** Written as an array with one element for each field, in their order. */
+/** Encoded as an array of the field values, in declaration order. */
 export function struct<F extends Readonly<Record<string, AnySchema>>>(fields: F): Schema<StructValue<F>> {
   const entries = Object.entries(fields)
   const alwaysWritten = 1 + entries.findLastIndex(([, { fallback }]) => fallback?.isLeftOut !== true)

@@ -6,21 +6,20 @@ import { tlsConfigOf } from './security/tls-config.ts'
 
 export interface AdvertisedUrl {
   readonly url: string
-  /** The URL may not work for every client, so each is told the address that it used. */
+  /** True if the URL may not work for every client; each client is then given the address that it connected to. */
   readonly isGuess: boolean
 }
 
 /**
- * The address where others reach a node: `advertised.url`, else where it listens. A node that listens on all addresses (0.0.0.0,
- * ::) takes its own entry in the list of voters.
- * @param listener `reachableHost`: an address of this machine that may work for others.
+ * Returns `advertised.url`, or else the listen address. A node that listens on a wildcard address (0.0.0.0, ::) uses its own
+ * entry in the voter list.
  */
 export function advertisedUrlOf(
   config: NodeConfig,
   listener: Pick<Listener, 'port' | 'reachableHost'>,
 ): AdvertisedUrl {
   const found = addressOf(config, listener)
-  // While plain callers are allowed, they need ws://. Callers with TLS keep it whatever the address says.
+  // Advertise ws:// while plaintext is allowed. TLS clients keep using TLS regardless of the scheme.
   return tlsConfigOf(config)?.allowsPlain === false ? { ...found, url: secureUrlOf(found.url) } : found
 }
 
@@ -30,7 +29,7 @@ function addressOf(config: NodeConfig, listener: Pick<Listener, 'port' | 'reacha
   if (!isWildcardUrl(listening)) return { url: listening, isGuess: false }
   const own = config.peers?.find(({ nodeId }) => nodeId === config.integers['node.id'])
   if (own !== undefined && !isWildcardUrl(own.url)) {
-    // Nodes of one machine may list each other by loopback, which leads clients elsewhere to themselves.
+    // Nodes on one machine may list each other by loopback address, which remote clients cannot use.
     return { url: own.url, isGuess: isLoopbackHost(parseServerUrl(own.url).host) }
   }
   const host = hostInUrl(listener.reachableHost ?? '127.0.0.1')

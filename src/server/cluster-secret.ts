@@ -1,4 +1,4 @@
-// Reads the secret that the nodes of a cluster share, from a file or from text.
+// Reads the secret that the nodes of a cluster share, from a file or a config value.
 import { isUtf8 } from 'node:buffer'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,9 +10,9 @@ import type { NodeConfig } from './config.ts'
 import { readBoundedFileSync } from './security/bounded-file.ts'
 
 /**
- * Reads the secret that the settings name; null: none. A file that could give another secret elsewhere although it looks the same
- * is refused for a new node. A node with data keeps the secret that it always had, and logs a warning.
- * @throws VltavaError INVALID_CONFIG naming the source and the problem; never the secret.
+ * Returns null if no secret is configured. A new node rejects a file with an ambiguous encoding; a node that has data only logs a
+ * warning, so that it keeps its secret.
+ * @throws VltavaError INVALID_CONFIG naming the source and the problem, never the secret.
  */
 export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log: Log): Uint8Array | null {
   const path = texts['cluster.secret.file']
@@ -34,7 +34,7 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
   return secret
 }
 
-/** The secret of a file as a node reads it, for a command that logs in with it. @throws VltavaError INVALID_CONFIG */
+/** Reads a secret file as a node does, for CLI authentication. @throws VltavaError INVALID_CONFIG */
 export function readSecretOf(path: string, source: string): Uint8Array {
   return checkedSecret(readSecretFile(path, source), `${source}: ${path}`)
 }
@@ -60,12 +60,12 @@ function invalidSecret(place: string, problem: string, cause?: unknown): VltavaE
   return new VltavaError('INVALID_CONFIG', `${place}: ${problem}`, { cause })
 }
 
-/** The bytes of the secret. This must never change, or nodes of two versions would refuse each other. */
+/** Never change this normalization, or nodes of different versions would fail to authenticate each other. */
 function secretIn(given: Buffer): Uint8Array {
   return new TextEncoder().encode(given.toString('utf8').trim())
 }
 
-/** Why files that look the same may give different secrets, or different files the same one; null: no doubt. */
+/** Explains why identical-looking files could yield different secrets, or different files the same one; null if they cannot. */
 function doubtOf(given: Buffer): string | null {
   if (encodingOf(given) !== 'utf-8')
     return 'is saved as UTF-16, so that it differs from the same text in UTF-8'

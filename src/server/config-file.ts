@@ -1,4 +1,4 @@
-// Reads the configuration file: names and values of settings in YAML, which includes JSON.
+// Reads the configuration file, in YAML or JSON.
 import type { Document, ErrorCode, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { decodeText } from '../base/text-encoding.ts'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/settings/node-settings.ts'
@@ -37,22 +37,22 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   } catch (cause) {
     throw invalidFile(path, `cannot be read: ${(cause as Error).message}`, cause)
   }
-  // Loaded only here: most nodes have no file, and the parser costs 38 ms of their start.
+  // Loaded lazily: most nodes have no config file, and the parser adds 38 ms to startup.
   const yaml = await import('yaml')
   const lines = new yaml.LineCounter()
-  // YAML takes a carriage return alone, as old editors write it, for no end of a line.
+  // The YAML parser does not treat a lone carriage return as a line break.
   const text = decodeText(bytes).replaceAll(/\r\n?/g, '\n')
   if (countEntries(text) > CONFIG_FILE_ENTRIES_MAX)
     throw invalidFile(
       path,
       `has more than ${CONFIG_FILE_ENTRIES_MAX} entries; check that this is the right file`,
     )
-  // Without the prettier errors, which quote the line: it may hold the secret.
+  // Disable pretty errors: they quote the line, which may contain the secret.
   const document = yaml.parseDocument(text, { lineCounter: lines, prettyErrors: false })
   return new SettingsReader({ path, text, yaml, document, lines }).read()
 }
 
-/** An estimate from the punctuation outside of comment lines. */
+/** Estimates the entry count from the punctuation outside comment lines. */
 function countEntries(text: string): number {
   return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
 }
@@ -69,7 +69,7 @@ interface Parsed {
   readonly lines: LineCounter
 }
 
-/** Takes the settings out of one parsed document. */
+/** Extracts the settings from a parsed YAML document. */
 class SettingsReader {
   readonly #parsed: Parsed
   readonly #values = new Map<string, Value>()
@@ -81,12 +81,12 @@ class SettingsReader {
 
   read(): ConfigFile {
     const { path, yaml, document } = this.#parsed
-    // An unknown tag is only a warning to the parser, which then leaves out that part of the value.
+    // The parser only warns about an unknown tag, and then drops that part of the value.
     const error = document.errors[0] ?? document.warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
     if (error !== undefined) {
       const { line, col } = this.#parsed.lines.linePos(error.pos[0])
       const problem = this.#problemOf(error.code, { line, col })
-      // Without the error as a cause: logs show causes.
+      // Do not attach the parser's error as the cause: it would be logged, and may quote the secret.
       throw invalidFile(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
     }
     if (!yaml.isMap(document.contents)) {
@@ -109,7 +109,7 @@ class SettingsReader {
     for (const { key, value: given } of map.items) {
       const at = (key as ParsedNode).range[0]
       const name = prefix + this.#nameOf(key)
-      // An alias is not followed: it could lead back to this map.
+      // Aliases to maps are not followed, because they could form a cycle.
       if (yaml.isMap(given) && !this.#isValueInBraces(name, given)) {
         this.#readMap(given, `${name}.`)
         continue
@@ -128,7 +128,7 @@ class SettingsReader {
     return this.#parsed.yaml.isScalar(key) ? textOf(key) : String(key)
   }
 
-  /** A secret without quotes may look like a map; its words would be shown as unknown names. */
+  /** Detects an unquoted value that parses as a map. It may be a secret, whose words would be reported as unknown keys. */
   #isValueInBraces(name: string, { items }: YAMLMap): boolean {
     return isNodeSetting(name) && !items.every(({ key }) => isNodeSetting(`${name}.${this.#nameOf(key)}`))
   }
@@ -165,17 +165,17 @@ class SettingsReader {
   }
 }
 
-/** The text as written: 0101 and yes stay text. Only a null without quotes becomes empty. */
+/** The scalar's source text, so that 0101 and yes stay strings. An unquoted null becomes the empty string. */
 function textOf(scalar: Scalar): string {
   return scalar.value === null ? '' : (scalar.source ?? '')
 }
 
-/** A number in any form of YAML, such as 1e3 and 0x10; else the text, for the message. */
+/** Accepts any YAML number, such as 1e3 or 0x10; otherwise returns the source text for the error message. */
 function numberOf(scalar: Scalar): Value {
   return typeof scalar.value === 'number' ? scalar.value : textOf(scalar)
 }
 
-/** Decoders put this character in place of bytes that are not text. */
+/** Decoders substitute this character for invalid bytes. */
 const REPLACEMENT = '\ufffd'
 
 function hasInvalidBytes(text: string): boolean {

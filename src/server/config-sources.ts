@@ -1,4 +1,4 @@
-// Where the value of a setting comes from: the command line wins over the environment, that over the file.
+// Resolves a setting from its sources, in order of precedence: command line, environment, file.
 import type { NodeSettingName } from '../metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { environmentNameOf } from './setting-names.ts'
@@ -6,7 +6,7 @@ import { environmentNameOf } from './setting-names.ts'
 export type ConfigSource = Readonly<Record<string, string | number | boolean | null | undefined>>
 
 export interface ConfigSources {
-  /** From the command line; wins over everything. Keys are names of the table. */
+  /** From the command line; highest precedence. Keys are setting names. */
   readonly flags: ConfigSource
   /** The process environment. */
   readonly environment: ConfigSource
@@ -14,12 +14,12 @@ export interface ConfigSources {
   readonly file: {
     readonly path: string
     readonly values: ConfigSource
-    /** The line of each name, for messages; from 1. */
+    /** The 1-based line of each key, for error messages. */
     readonly lines?: Readonly<Record<string, number>>
   } | null
 }
 
-/** A value and the place that names it, for messages. */
+/** A setting's raw value and its origin, for error messages. */
 export interface GivenValue {
   readonly value: string | number | boolean
   readonly source: string
@@ -29,7 +29,7 @@ export function invalidSetting(source: string, problem: string): VltavaError {
   return new VltavaError('INVALID_CONFIG', `${source}: ${problem}`)
 }
 
-/** A program in plain JavaScript may give anything. @throws VltavaError INVALID_ARGUMENT */
+/** Validates the argument's shape for plain JavaScript callers. @throws VltavaError INVALID_ARGUMENT */
 export function checkSources(sources: ConfigSources): void {
   const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null
   const { flags, environment, file } = isObject(sources) ? sources : ({} as Partial<ConfigSources>)
@@ -40,16 +40,16 @@ export function checkSources(sources: ConfigSources): void {
   )
 }
 
-/** The place of a name in the file, for messages. */
+/** The file and line of a key, for error messages. */
 export function placeIn(file: NonNullable<ConfigSources['file']>, name: string): string {
   const line = file.lines?.[name]
   return line === undefined ? file.path : `${file.path}, line ${line}`
 }
 
 /**
- * The value of a setting. An empty one counts as not set, in every source: compose files write `${HOST:-}`, and an empty host
- * would listen on all addresses.
- * @throws VltavaError INVALID_CONFIG for an empty list of voters: without one, the node would form a cluster of its own.
+ * An empty value counts as unset in every source: Compose files write `${HOST:-}`, and an empty host would listen on all
+ * addresses.
+ * @throws VltavaError INVALID_CONFIG for an empty voter list, which would make the node form a cluster of its own.
  */
 export function givenValueOf(name: NodeSettingName, sources: ConfigSources): GivenValue | null {
   for (const given of valuesOf(name, sources)) {
@@ -66,8 +66,8 @@ export function isSecretName(name: NodeSettingName): name is SecretName {
 }
 
 /**
- * The setting that gives the secret: the first source that has one wins, and within one source the file.
- * @throws VltavaError INVALID_CONFIG where only empty values are set: the node would draw its own secret.
+ * Finds the cluster secret in the source with the highest precedence; within a source, `cluster.secret.file` wins.
+ * @throws VltavaError INVALID_CONFIG if only empty values are set, since the node would generate a random secret.
  */
 export function givenSecretOf(sources: ConfigSources): (GivenValue & { readonly name: SecretName }) | null {
   const names = ['cluster.secret.file', 'cluster.secret'] as const
@@ -90,7 +90,7 @@ function emptyValue({ source }: GivenValue): VltavaError {
   )
 }
 
-/** The values given for a setting, the winning one first. */
+/** All values supplied for a setting, highest precedence first. */
 function valuesOf(name: NodeSettingName, sources: ConfigSources): (GivenValue & { readonly rank: number })[] {
   const { flags, environment, file } = sources
   const variable = environmentNameOf(name)

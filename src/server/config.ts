@@ -27,15 +27,15 @@ import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
 import { type UnknownName, unknownFlags, unknownSetting, unknownVariables } from './setting-names.ts'
 import { type PeerAddress, readSetting, votersIn } from './setting-readers.ts'
 
-/** The checked settings of one node. */
+/** The validated configuration of one node. */
 export interface NodeConfig extends StartSettings {
-  /** Where the secret of the cluster comes from, for messages; absent where it has none. */
+  /** Where the cluster secret comes from, for error messages; absent if there is none. */
   readonly secretSource?: string
-  /** Given names that are no settings. The node warns of them; absent without any. */
+  /** Flags and environment variables that match no setting, logged as warnings; absent if there are none. */
   readonly unknownNames?: readonly UnknownName[]
   readonly roles: { readonly broker: boolean; readonly controller: boolean }
   readonly rules: RuleSettings
-  /** null: this node is a cluster of its own. */
+  /** The controller quorum voters; null for a single-node cluster. */
   readonly peers: readonly PeerAddress[] | null
 }
 
@@ -50,7 +50,7 @@ function checkInteger(row: IntegerSetting, { value, source }: GivenValue): numbe
 }
 
 function checkText(row: TextSetting, { value, source }: GivenValue): string {
-  // Lines of files from Windows end with a carriage return, which env files of containers leave in the value.
+  // Docker env files with Windows line endings leave a carriage return in the value.
   const given = String(value).replace(/[\r\n]+$/, '')
   const read = readSetting(row.form, given)
   const allowed = row.pattern === undefined ? '' : `must be ${row.pattern.meaning}`
@@ -67,7 +67,7 @@ function checkText(row: TextSetting, { value, source }: GivenValue): string {
 function checkFileNames(file: ConfigSources['file']): void {
   if (file === null) return
   for (const [name, value] of Object.entries(file.values)) {
-    // Such as "ssl:" when all lines below it are comments.
+    // For example "ssl:" with all keys under it commented out.
     const isEmptySection = value === '' && NODE_SETTING_NAMES.some((known) => known.startsWith(`${name}.`))
     if (isNodeSetting(name) || isEmptySection) continue
     const known = Object.keys(NODE_SETTINGS).join(', ')
@@ -76,8 +76,7 @@ function checkFileNames(file: ConfigSources['file']): void {
 }
 
 /**
- * Reads all settings from their sources: the command line wins over the environment, the environment over the file,
- * the file over the defaults of the table.
+ * Reads and validates all settings. Precedence: command line, environment, file, default.
  * @throws VltavaError INVALID_CONFIG naming the source, the setting, the value and what is allowed; INVALID_ARGUMENT.
  */
 export function readConfig(sources: ConfigSources): NodeConfig {

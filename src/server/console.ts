@@ -1,4 +1,4 @@
-// Serves the files of the console. The page is a client like any other, so nothing here reads or changes the cluster (ADR 36).
+// Serves the web console's static files. The page is an ordinary client, so nothing here accesses the cluster (ADR 36).
 import { readdir, readFile } from 'node:fs/promises'
 import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -19,12 +19,12 @@ const CONTENT_SECURITY_POLICY = [
   "script-src 'self'",
   "style-src 'self'",
   "img-src 'self'",
-  // A list of brokers would show their addresses before the login, miss those that join later, and could not hold IPv6.
+  // Listing brokers here would leak their addresses before authentication, miss new brokers, and not work for IPv6.
   'connect-src ws: wss:',
   "base-uri 'none'",
   "form-action 'none'",
   "frame-ancestors 'none'",
-  // The browser refuses to turn any text into markup or code.
+  // Trusted Types: the browser rejects any string passed to a DOM injection sink such as innerHTML.
   "require-trusted-types-for 'script'",
   "trusted-types 'none'",
 ].join('; ')
@@ -32,11 +32,11 @@ const CONTENT_SECURITY_POLICY = [
 interface PageFile {
   readonly contentType: string
   readonly plain: Uint8Array
-  /** By encoding, the smallest first. Browsers accept Brotli only over TLS and loopback. */
+  /** Compressed bodies by content encoding, smallest first. Browsers accept Brotli only over TLS and loopback. */
   readonly compressed: ReadonlyMap<string, Uint8Array>
 }
 
-/** Adds the page to a listener, and lets the pages of the registered brokers connect. */
+/** Adds the console's routes to a listener, and allows the origins of all registered brokers. */
 export function withConsole(
   options: ListenOptions,
   brokers: () => Iterable<{ readonly url: string }>,
@@ -44,12 +44,12 @@ export function withConsole(
   let files: Promise<ReadonlyMap<string, PageFile>> | null = null
   const answer = async (request: HttpRequest): Promise<HttpAnswer | null> => {
     files ??= readPage().catch((error: unknown) => {
-      // A program that bundles the server has no page, and answers as with console.enable=false.
+      // A bundled server has no console files, and behaves as with console.enable=false.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Map<string, PageFile>()
       files = null
       throw error
     })
-    // The path of a request is only ever a key, and never reaches the file system (SEC-25).
+    // The request path is only used as a map key, and never reaches the file system (SEC-25).
     const file = (await files).get(request.path)
     return file === undefined ? null : answerOf(request, file)
   }
@@ -63,7 +63,7 @@ export function withConsole(
   }
 }
 
-/** Reads all files at once, so that they fit each other even after the package is upgraded under a running broker. */
+/** Reads all files at once, so that they stay consistent if the package is upgraded while the broker runs. */
 async function readPage(): Promise<ReadonlyMap<string, PageFile>> {
   const folder = packageFile('dist/console')
   const assets = (await readdir(join(folder, 'assets'))).map((name) => `/assets/${name}`)
@@ -90,7 +90,7 @@ function answerOf({ path, encodings = [] }: HttpRequest, file: PageFile): HttpAn
     contentType: file.contentType,
     body,
     headers: {
-      // The name of an asset holds the hash of its content.
+      // Asset names contain a content hash, so they can be cached forever.
       'Cache-Control': path === '/' ? 'no-store' : 'max-age=31536000, immutable',
       'Content-Security-Policy': CONTENT_SECURITY_POLICY,
       'Referrer-Policy': 'no-referrer',

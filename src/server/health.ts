@@ -2,30 +2,30 @@ import type { ClusterId, NodeId } from '../model/ids.ts'
 import { STALE_METADATA_WARNING } from '../model/stale-metadata.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../net/transport.ts'
 
-/** The node that answers, so that a launcher can tell its own node from others at the same port. */
+/** Identifies the responding node, so that a launcher can tell its own node from another one on the same port. */
 interface NodeIdentity {
   readonly nodeId: NodeId
   readonly clusterId: ClusterId | null
-  /** Names this run of the node. The lock in its data directory names it as well. */
+  /** Identifies this node process; also stored in the data directory's lock file. */
   readonly runId: string
 }
 
 export interface HealthOptions {
   readonly identity: () => NodeIdentity
   readonly readiness: () => Readiness
-  /** Answers GET /metrics. */
+  /** Handles GET /metrics. */
   readonly metrics: (request: HttpRequest) => Promise<HttpResponse>
-  /** Why the node serves records but takes none; null when it takes them. */
+  /** Why the node rejects writes; null if it accepts them. */
   readonly readOnlyReason: () => string | null
   readonly isMetadataStale?: () => boolean
-  /** About TLS and logins. */
+  /** Warnings about TLS and authentication. */
   readonly warnings?: (() => readonly string[]) | undefined
 }
 
 /**
- * GET /healthz: the process answers. GET /readyz: a JSON object with the progress of each role; 503 while the node does not
- * serve. Both report when the node is read-only or its metadata is stale. Neither changes the status: the node still serves
- * reads, and a lost quorum would take all brokers out of service at once. GET /metrics: for Prometheus.
+ * Serves /healthz (liveness), /readyz (readiness of each role as JSON; 503 until ready) and /metrics (Prometheus). Read-only mode
+ * and stale metadata are reported but do not change the status: the node still serves reads, and a lost quorum would otherwise
+ * take all brokers out of service at once.
  */
 export function healthHandler(options: HealthOptions): HttpHandler {
   return (request) => {
@@ -62,27 +62,27 @@ function readyAnswer(
   }
 }
 
-/** The steps of a starting broker, in order. */
+/** A broker's startup steps, in order. */
 export interface BrokerReadiness {
-  /** The controller knows this run of it. */
+  /** The broker has registered with the controller since it started. */
   readonly registered: boolean
-  /** It has applied its own registration and all metadata before it, and has opened its logs. */
+  /** The broker has applied the metadata up to its own registration, and has opened its logs. */
   readonly caughtUp: boolean
-  /** The controller lets it serve, and its metadata says so too. */
+  /** The controller has unfenced the broker, and the broker's own metadata shows it. */
   readonly unfenced: boolean
 }
 
 export interface Readiness {
   readonly ready: boolean
-  /** The missing step, in a few words; null when the node is ready. */
+  /** Why the node is not ready; null if it is. */
   readonly reason: string | null
-  /** null without that role. */
+  /** null if the node is not a broker. */
   readonly broker: BrokerReadiness | null
-  /** null without that role. */
+  /** null if the node is not a controller. */
   readonly controller: { readonly leaderKnown: boolean } | null
 }
 
-/** A node with both roles is ready with its broker: a broker needs a quorum to become unfenced. */
+/** A combined node is ready when its broker is, because unfencing requires a controller quorum. */
 export function readinessOf(node: {
   readonly isStopping: boolean
   readonly broker: BrokerReadiness | null
@@ -95,7 +95,7 @@ export function readinessOf(node: {
 
 function missingStep(broker: Readiness['broker'], controller: Readiness['controller']): string | null {
   if (broker !== null) {
-    // A broker has caught up before it is unfenced. Later it may open the log of a new replica, for which nothing waits.
+    // Unfenced implies caught up. Opening the log of a new replica later must not make the broker unready.
     if (broker.registered && broker.unfenced) return null
     if (!broker.registered) return 'the broker is not registered yet'
     if (!broker.caughtUp) return 'the broker has not caught up with the metadata yet'

@@ -1,4 +1,4 @@
-// Opens the port for Kafka's clients, and works out the address that they are told.
+// Opens the listener for Kafka clients, and determines its advertised address.
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { KafkaService } from '../kafka/listener/kafka-service.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -14,14 +14,14 @@ import type { Environment } from './node-environment.ts'
 export interface KafkaListenerOptions {
   readonly environment: Environment
   readonly config: NodeConfig
-  /** The port to try where no setting names `kafka.listener.port`. If it is in use, a free one is taken. Default: no listener. */
+  /** The port to try if `kafka.listener.port` is not set; falls back to a free port if it is in use. Default: no listener. */
   readonly defaultKafkaPort?: number
 }
 
 export interface KafkaListener extends Listener {
   /** The advertised host:port. */
   readonly address: string
-  /** The broker is made after the port, because it registers the address. */
+  /** Starts serving. The broker is created after the listener, because it registers the listener's address. */
   serve(broker: BrokerNode): void
 }
 

@@ -11,8 +11,8 @@ const STDERR = 2
 const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'event'])
 
 /**
- * Converts fields for pino. Errors become text with their causes, as pino would print them as {}. A name that the line has already gets "other" in
- * front: readers of JSON keep the last of two equal names, which would hide the first value.
+ * Converts fields for pino. Errors become stack traces with causes, as pino would print {}. A name that is already in the line
+ * gets the prefix "other", because JSON parsers keep only the last duplicate key.
  */
 function plain(fields: LogFields | undefined, taken: ReadonlySet<string>): Record<string, unknown> {
   const copy: Record<string, unknown> = {}
@@ -36,14 +36,14 @@ function adapt(logger: Logger, taken: ReadonlySet<string>): Log {
   }
 }
 
-/** A line as pino writes it, at any log level. */
+/** Formats the dropped-lines warning as pino would; it is written at any log level. */
 function lostLines(lines: number): string {
   return `{"level":"warn"${pino.stdTimeFunctions.isoTime()},"lines":${lines},"event":"log-lines-lost"}\n`
 }
 
 /**
- * Logs to stderr, so that stdout stays free for data: JSON lines, or readable text on a terminal. Writing is synchronous, as the
- * last lines before a crash matter most. A full, slow or closed stderr never ends or stops the process.
+ * Logs to stderr, so that stdout stays free for data: JSON lines, or readable text on a terminal. Writes are synchronous, so the
+ * last lines before a crash are kept. A full, slow or closed stderr never blocks or crashes the process.
  * @param level debug, info, warn, error or silent.
  */
 export function createLogger(level: string): Log {

@@ -1,4 +1,4 @@
-// Lowers the defaults of settings that reserve memory to their budgets. A value that the operator sets stays as it is.
+// Caps the defaults of memory settings at their budgets. Explicitly configured values are not changed.
 import type { IntegerSettingName } from '../metadata/settings/node-settings.ts'
 import { budgetBytes, METADATA_LOG_FACTOR } from '../model/memory-budgets.ts'
 import type { NodeConfig } from './config.ts'

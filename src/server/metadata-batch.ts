@@ -15,10 +15,10 @@ export function decodeMetadataBatch(entry: Uint8Array): readonly MetadataRecord[
   return decodeWire(metadataBatchSchema, entry)
 }
 
-/** A change of a user is a batch of its own, so it begins with these bytes of msgpack: a list of one, and a pair. */
+/** A user change is always a batch of one record, so it starts with these msgpack bytes: an array of one, an array of two. */
 const ONE_RECORD = [0x91, 0x92] as const
 
-/** Whether the value of a record in any log is an entry of the metadata log with salts and keys. */
+/** Whether a record value from any log is a metadata entry that contains SCRAM credentials. */
 export function holdsCredentials(value: Uint8Array | null): boolean {
   if (value === null || ONE_RECORD.some((byte, i) => value[i] !== byte)) return false
   try {
@@ -31,7 +31,7 @@ export function holdsCredentials(value: Uint8Array | null): boolean {
   }
 }
 
-/** Rewrites an answer for a caller of an earlier release, which does not know newer records. */
+/** Down-converts a response for an older client, which cannot decode newer metadata records. */
 export function asCallerReads(
   { apiVersion }: Pick<Call<typeof readMetadataLog>, 'apiVersion'>,
   { body }: { readonly body: ResponseOf<typeof readMetadataLog> },

@@ -22,16 +22,16 @@ import { createNodeProcess, readProcessIdentity } from '../platform/node/node-pr
 import type { FileSystem } from '../storage/files/file-system.ts'
 import { NodeFileSystem } from '../storage/files/node-file-system.ts'
 
-/** All ports of one node, for one run of its process. The code below reaches the outside only through them. */
+/** The injected dependencies of one node process. All its I/O, time and randomness go through them. */
 export interface Environment {
   readonly clock: Clock
   readonly random: Random
   readonly fileSystem: FileSystem
   readonly transport: Transport
   readonly listeners: ListenerFactory
-  /** For Kafka's clients; absent without real sockets. */
+  /** Creates TCP listeners for Kafka clients; absent on an in-memory network. */
   readonly frameListeners?: FrameListenerFactory
-  /** The connections and the memory that all listeners share; absent without real sockets. */
+  /** The connection and memory limits that all listeners share; absent on an in-memory network. */
   readonly listenerCapacity?: Capacity
   readonly process: Process
   readonly cpu: Cpu
@@ -42,7 +42,7 @@ export interface Environment {
   readonly tuneHeap?: () => Timer
 }
 
-/** The ports of a real process. @param logger from `createLogger`, or any logger that `createClient` takes. */
+/** Creates the production environment. @param logger from `createLogger`, or any logger that `createClient` accepts. */
 export function createNodeEnvironment(logger: Logger): Environment {
   const log = toLog(logger)
   const clock = createNodeClock()
@@ -77,12 +77,11 @@ export function createNodeEnvironment(logger: Logger): Environment {
   }
 }
 
-/** This process and its neighbours, for commands that start and stop nodes. */
+/** For CLI commands that start and stop nodes and check whether they run. */
 export function nodeProcess(): Process {
   return createNodeProcess()
 }
 
-/** Distinguishes a process from a later one with the same pid. */
 export function processIdentityOf(pid: number): ProcessIdentity {
   return readProcessIdentity(pid)
 }

@@ -17,11 +17,11 @@ export interface GuardOptions {
   readonly environment: Environment
   readonly config: NodeConfig
   readonly secret: Uint8Array
-  /** The broker is made after the guard. null: the node has none. */
+  /** A getter, because the broker is created after the guard. Returns null on a controller-only node. */
   readonly broker: () => BrokerNode | null
 }
 
-/** Makes the guard of a node from its settings, before the node listens. */
+/** Creates a node's authenticator, authorizer, quotas and audit log. */
 export function makeGuard(options: GuardOptions): Guard {
   const metadata = new KnownMetadata()
   const audit = new AuditLog(options.environment)
@@ -41,7 +41,7 @@ function makeAuthenticator(
     environment,
     secret,
     checkJwt: provider === null ? null : jwtCheckOf(provider, environment),
-    // No client depends on a node without a broker, so that one judges by what it has.
+    // A controller-only node serves no clients, so it authenticates against its local metadata without catching up.
     askCommitted: async (timeoutMs) =>
       (await broker()?.flows.forward(describeQuorum, { timeoutMs }))?.committedOffset ?? 0,
   })

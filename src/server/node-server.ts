@@ -1,4 +1,4 @@
-// The composition root: puts the ports, the data directory, the connections and the roles of one node together.
+// The composition root: wires up the data directory, listeners, peer connections and roles of one node.
 
 import { resolve } from 'node:path'
 import { toBase64Url } from '../base/bytes.ts'
@@ -49,11 +49,11 @@ const GUESSED =
 export interface NodeServerOptions extends Pick<KafkaListenerOptions, 'defaultKafkaPort'> {
   readonly environment: Environment
   readonly config: NodeConfig
-  /** The secret of the cluster; a node that is alone may have none, and then draws one for itself. */
+  /** The cluster secret. A single node may pass null, and then generates a random one. */
   readonly secret: Uint8Array | null
   /** Name and version, shown to every peer and client. */
   readonly software: string
-  /** Threads of the libuv pool (UV_THREADPOOL_SIZE), which bounds the fsyncs at once. Default 4, as in Node. */
+  /** Size of the libuv thread pool (UV_THREADPOOL_SIZE), which bounds concurrent fsyncs. Default 4, as in Node. */
   readonly threadPoolSize?: number
 }
 
@@ -76,9 +76,9 @@ interface Parts extends Roles {
   readonly heapTuning: Timer | undefined
 }
 
-/** One running node. */
+/** A running broker, controller or combined node. */
 export class NodeServer {
-  /** Where others reach it. */
+  /** The advertised URL. */
   readonly url: string
   readonly #parts: Parts
   readonly #network: SecuredNetwork | null
@@ -91,8 +91,7 @@ export class NodeServer {
   }
 
   /**
-   * Opens the data directory, listens, and starts the roles. It resolves when the node answers, not when it serves:
-   * `isReady` and GET /readyz tell that.
+   * Opens the data directory, listens, and starts the roles. Resolves before the node is ready; check `isReady` or GET /readyz.
    * @throws VltavaError INVALID_CONFIG (no data directory, no secret, a directory of another node), INVALID_ARGUMENT
    *   (port in use), INVALID_REQUEST (directory in use), INCONSISTENT_CLUSTER_ID, STORAGE_ERROR.
    */
@@ -109,11 +108,11 @@ export class NodeServer {
     const secret = secretOf(options)
     const network = await secureNetwork(environment, config)
     const secured = { ...options, config, environment: network?.environment ?? environment, network }
-    // The broker keeps them up to date with the metadata: only its records need room on the disk.
+    // Only the broker applies dynamic config changes to these, since the disk limits concern only its partitions.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
       ...environment,
-      // The lock tells this path to processes in other working directories.
+      // Absolute, because processes with other working directories read this path from the lock.
       path: resolve(path),
       nodeId: config.integers['node.id'],
       settings: storageSettingsOf(current, {
@@ -136,7 +135,7 @@ export class NodeServer {
     return this.#parts.listeners[0]!.port
   }
 
-  /** Where Kafka's clients reach it, as host:port; null without that listener. */
+  /** The advertised host:port for Kafka clients; null without a Kafka listener. */
   get kafka(): string | null {
     return this.#parts.kafka?.address ?? null
   }
@@ -153,7 +152,7 @@ export class NodeServer {
     return this.#parts.controller
   }
 
-  /** Whether the node serves what its roles promise. */
+  /** Whether the node is ready to serve requests, as GET /readyz reports it. */
   get isReady(): boolean {
     return this.#stopping === null && readiness(this.#parts).ready
   }
@@ -164,7 +163,7 @@ export class NodeServer {
     return this.#stopping
   }
 
-  /** Takes every step even if earlier ones failed, and throws the first failure at the end. */
+  /** Runs every shutdown step even if one fails, and then throws the first error. */
   async #stop(): Promise<void> {
     const { broker, controller, peers, listeners, directory, heapTuning } = this.#parts
     heapTuning?.cancel()
@@ -261,7 +260,7 @@ async function assemble(
   const listener = await listen({ options, roles, directory, onChannel })
   const listeners = [listener, await loopback.listen({ host: 'self', port: 1, onChannel })]
   const { url, isGuess: isUrlGuess } = advertisedUrlOf(config, listener)
-  // A node without a secret is alone: only clients reach it, and each is told the address that it used.
+  // A node without a secret has no peers, and each client is given the address that it connected to.
   if (isUrlGuess && options.secret !== null) log.warn('advertised-url-guessed', { url, reason: GUESSED })
   const voters = config.peers ?? [{ nodeId: identity.nodeId, url }]
   const peers = new PeerConnections({
@@ -277,7 +276,7 @@ async function assemble(
   try {
     const kafka = await listenForKafka(options, { url, isGuess: isUrlGuess })
     if (kafka !== null) listeners.push(kafka)
-    // A node that is alone tells its clients itself, and its metadata stays readable for 0.1.0.
+    // A single node does not register its Kafka address, so that release 0.1.0 can still read its metadata.
     const kafkaAddress = options.secret === null ? null : (kafka?.address ?? null)
     const broker = { ...identity, url, isUrlGuess, kafkaAddress, rack: config.texts['broker.rack'] }
     Object.assign(roles, makeRoles({ options, directory, current, peers, voters, guard, identity: broker }))
@@ -330,7 +329,7 @@ function listen(parts: {
 function makeRoles(parts: {
   readonly options: NodeServerOptions
   readonly directory: LogDirectory
-  /** The settings for the broker and its directory. */
+  /** The dynamic settings of the broker and its data directory. */
   readonly current: CurrentSettings
   readonly peers: PeerConnections
   readonly voters: readonly PeerAddress[]
@@ -342,7 +341,7 @@ function makeRoles(parts: {
   const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> =>
     parts.peers.connect(id, url)
   const { nodeId } = identity
-  // Each role follows the metadata by itself.
+  // The controller has its own copy, because each role applies the metadata log independently.
   const ofController = new CurrentSettings(config)
   const controller = config.roles.controller
     ? new ControllerNode({
@@ -357,10 +356,10 @@ function makeRoles(parts: {
         rules: config.rules,
       })
     : null
-  // Called before the controller reacts to the image.
+  // Registered first, so that settings are updated before the controller reacts to the image.
   controller?.onImage((image) => void ofController.follow(image))
   if (!config.roles.broker) controller?.onImage((image) => guard.metadata.follow(image))
-  // This node first: the answer of its own controller costs no network.
+  // Try the local controller first: it needs no network round trip.
   const ordered = [...voters].sort((a, b) => Number(b.nodeId === nodeId) - Number(a.nodeId === nodeId))
   const broker = config.roles.broker
     ? new BrokerNode({
@@ -380,8 +379,8 @@ function makeRoles(parts: {
 }
 
 /**
- * Registers what the roles serve. Both roles of a combined node have a handler for an API that is `controller through any broker`:
- * that of the broker forwards the requests of clients to the active controller, and that of the controller serves peers.
+ * Registers the roles' handlers. If both roles of a combined node handle an API, clients get the broker's handler, which forwards
+ * to the active controller, and peers get the controller's.
  */
 function addHandlers(router: Pick<Router, 'handle'>, { broker, controller }: Roles): void {
   const ofBroker = handlersOf(broker)

@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 /**
- * The path of a file that ships beside the code. Commands run from `src`, from `dist` or from a bundle, so the package is the
- * nearest parent folder with a package.json.
+ * Resolves a path in the package. The code runs from `src`, `dist` or a bundle, so the package root is the nearest parent
+ * directory with a package.json.
  */
 export function packageFile(path: string): string {
   return fileURLToPath(new URL(path, packageFolder(new URL('./', import.meta.url))))

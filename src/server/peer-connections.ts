@@ -20,23 +20,23 @@ export interface PeerConnectionsOptions {
   readonly secret: Uint8Array
   readonly software: string
   readonly clusterId: () => ClusterId | null
-  /** Connects the node to itself without a socket: a combined node reaches its own controller this way. */
+  /** An in-memory transport through which a combined node reaches its own controller. */
   readonly loopback: { readonly transport: Transport; readonly url: string }
-  /** The configured address of another node; null: none. */
+  /** The configured address of another node; null if there is none. */
   readonly urlOf: (nodeId: NodeId) => string | null
 }
 
-/** Holds one authenticated connection to each other node, opened at its first use and shared. It also opens and serves relays. */
+/** Keeps one shared, authenticated connection to each other node, opened on first use. Also relays connections between nodes. */
 export class PeerConnections {
   readonly #options: PeerConnectionsOptions
   readonly #open = new Map<NodeId, Connection>()
   readonly #dialling = new Map<NodeId, Promise<Connection>>()
   readonly #refused: RefusedPeers
-  /** Also ends dials under way, whose timers would keep a stopped process alive. */
+  /** Also aborts pending connection attempts, whose timers would keep a stopped process alive. */
   readonly #closing = new AbortController()
   readonly #stuck: StuckWatch
   readonly #relays: Relays
-  /** The address at which each connection was dialled. */
+  /** The URL that each connection was opened to. */
   readonly #urls = new WeakMap<Connection, string>()
 
   constructor(options: PeerConnectionsOptions) {
@@ -52,8 +52,8 @@ export class PeerConnections {
   }
 
   /**
-   * @param url the address that the other node advertises; used where none is configured.
-   * @throws VltavaError CONNECTION_FAILED and the errors of the handshake.
+   * @param url the other node's advertised address; used if none is configured.
+   * @throws VltavaError CONNECTION_FAILED, or a handshake error.
    */
   connect(nodeId: NodeId, url: string | null = null): Promise<Connection> {
     if (this.#closing.signal.aborted)
@@ -72,8 +72,8 @@ export class PeerConnections {
   }
 
   /**
-   * Opens a connection through another node, to which this one has an open connection. It is not shared; the caller closes it.
-   * @throws VltavaError CONNECTION_FAILED and the errors of the handshake.
+   * Opens a connection that is relayed through another, already connected node. It is not shared; the caller closes it.
+   * @throws VltavaError CONNECTION_FAILED, or a handshake error.
    */
   async connectVia(nodeId: NodeId, viaNodeId: NodeId): Promise<Connection> {
     const carrier = this.#open.get(viaNodeId)
@@ -137,7 +137,7 @@ export class PeerConnections {
     return connection
   }
 
-  /** Dials only an address at which a node of the cluster has proved its identity, so a caller cannot use this node as a proxy. */
+  /** Connects only to addresses of authenticated cluster nodes, so a caller cannot use this node as an open proxy. */
   async #dialForRelay(nodeId: NodeId): Promise<Channel> {
     const open = this.#open.get(nodeId)
     const url = open === undefined ? undefined : this.#urls.get(open)
@@ -146,7 +146,7 @@ export class PeerConnections {
         'CONNECTION_FAILED',
         `Node ${this.#options.nodeId} has no link to node ${nodeId}.`,
       )
-    // An older controller would accept an ISR change that a newer one, sent on the other route, has overtaken.
+    // An older controller would accept a stale ISR change that a newer one overtook on the direct connection.
     if (!open.knows(openRelay))
       throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
     const { signal } = this.#closing

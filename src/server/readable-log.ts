@@ -1,5 +1,4 @@
-// Formats log lines for people; programs get JSON. Values stay in JSON, so that text from outside cannot forge a line or a
-// field.
+// Pretty-prints JSON log lines for a terminal. Values stay JSON-quoted, so that untrusted input cannot forge a line or a field.
 import { printable, printableLine } from '../base/printable.ts'
 
 const LEVEL_WIDTH = 5
@@ -13,12 +12,12 @@ function shown(value: unknown): string {
     : printableLine(JSON.stringify(value) ?? 'undefined')
 }
 
-/** The fields that hold errors. A client may send a name that looks like a stack, so the value alone does not decide. */
+/** Names of error fields. The value alone does not decide, because a client can send a string that looks like a stack trace. */
 const ERROR_FIELD = /^(?:error|cause)$|(?:Error|Cause)$/
-/** A line break of the stack itself. Any other belongs to a message, which may quote a client. */
+/** Line breaks between stack frames. Others are part of an error message, which may quote client input. */
 const STACK_BREAK = /\n(?= {4}at | *[Cc]aused by)/
 
-/** The stack of an error, one frame on each line below; everything else stays on the line. */
+/** Stack traces are printed below the log line, one frame per line; all other values stay inline. */
 function isStack(name: string, value: unknown): value is string {
   return ERROR_FIELD.test(name) && typeof value === 'string' && /\n {4}at /.test(value)
 }
@@ -28,8 +27,8 @@ function indentedStack(name: string, stack: string): string {
 }
 
 /**
- * `{"level":"info","time":"2026-12-10T09:30:00.123Z","event":"serving","url":"ws://..."}` as `09:30:00.123 INFO  serving url=ws://...`,
- * in local time. A line that is no such JSON stays, save that it does nothing to the terminal.
+ * Formats a pino line as `09:30:00.123 INFO serving url=ws://...`, in local time. Any other line is returned with only its
+ * control characters escaped.
  */
 export function readableLine(line: string): string {
   let fields: Readonly<Record<string, unknown>>

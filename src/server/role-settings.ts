@@ -4,15 +4,15 @@ import { shareDescriptors } from '../model/descriptor-shares.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../storage/log-directory.ts'
 
-/** How long a broker waits for one answer of the controller before it looks for another one. */
+/** How long a broker waits for a controller response before it tries another controller. */
 const CONTROLLER_REQUEST_TIMEOUT_MS = 2_000
 
-/** Heartbeats that fit into one session, one after the other. */
+/** This many consecutive heartbeats can time out within one session timeout. */
 const HEARTBEATS_PER_SESSION = 4
 
 export function brokerSettingsOf(current: CurrentSettings): BrokerSettings {
   const heartbeatShareMs = Math.floor(current.value('broker.session.timeout.ms') / HEARTBEATS_PER_SESSION)
-  // Added to the object, as a copy would freeze the live settings.
+  // Extend the object in place: a copy would not see dynamic config changes.
   return Object.assign(current.of('broker'), {
     controllerRequestTimeoutMs: CONTROLLER_REQUEST_TIMEOUT_MS,
     heartbeatTimeoutMs: Math.min(CONTROLLER_REQUEST_TIMEOUT_MS, Math.max(1, heartbeatShareMs)),
@@ -24,9 +24,8 @@ export function brokerSettingsOf(current: CurrentSettings): BrokerSettings {
   })
 }
 
-/** The limits of the process. */
 export interface ProcessLimits {
-  /** Threads of the libuv pool. A quarter stays free for reads, which must not wait behind fsyncs of a disk that hangs (STO-18). */
+  /** Size of the libuv thread pool. A quarter is kept for reads, which must not queue behind hung fsyncs (STO-18). */
   readonly threadPoolSize: number
   readonly descriptorsMax: number
   readonly memoryMaxBytes: number

@@ -1,4 +1,4 @@
-// Applies the settings for TLS to the ports of a node, so that no listener and no dial can leave them out.
+// Wraps a node's listeners and transport with its TLS settings, so that no connection can bypass them.
 import type { KnownMetadata } from '../guard/common/known-metadata.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeConfig } from './config.ts'
@@ -10,15 +10,15 @@ import { loadCaFile } from './security/tls-files.ts'
 
 export interface SecuredNetwork {
   readonly environment: Environment
-  /** For GET /readyz and `cluster status`. */
+  /** Security warnings for GET /readyz and `cluster status`. */
   readonly warnings: () => readonly string[]
-  /** Call it before the roles start. */
+  /** Must be called before the roles start. */
   start(metadata: KnownMetadata): void
   stop(): void
 }
 
 /**
- * @returns null for a network in memory, which has no TLS and exposes nothing
+ * @returns null for an in-memory network, which needs no TLS
  * @throws VltavaError INVALID_CONFIG
  */
 export async function secureNetwork(
@@ -28,7 +28,7 @@ export async function secureNetwork(
   const { clock, log, frameListeners } = environment
   const tlsConfig = tlsConfigOf(config)
   const caFile = config.texts['ssl.ca.location']
-  // Without TLS it is only for the identity provider. A wrong file must stop the start, not the first login.
+  // Without TLS, the CA file is only for the identity provider. Validate it now, to fail at startup and not at the first login.
   if (tlsConfig === null && caFile !== null) await loadCaFile(caFile, clock.wallMs())
   if (frameListeners === undefined) {
     if (tlsConfig === null) return null

@@ -1,4 +1,4 @@
-// Names of settings in the environment, and suggestions for unknown names.
+// Environment variable names of settings, and "did you mean" suggestions for unknown names.
 import { editDistance } from '../base/edit-distance.ts'
 import {
   isNodeSetting,
@@ -10,7 +10,7 @@ export function environmentNameOf(name: NodeSettingName): string {
   return `VLTAVA_${name.toUpperCase().replace(/[.-]/g, '_')}`
 }
 
-/** Names that people try and that share no word with the setting: options of `vltava serve`, and names from Kafka. */
+/** Common wrong names that edit distance would not find: `vltava serve` options and Kafka config names. */
 const OTHER_NAMES: ReadonlyMap<string, NodeSettingName> = new Map([
   ['peers', 'controller.quorum.voters'],
   ['data.dir', 'log.dir'],
@@ -26,10 +26,10 @@ const OTHER_NAMES: ReadonlyMap<string, NodeSettingName> = new Map([
   ['sasl.jaas.config', 'login'],
 ])
 
-/** Letters in ten that may differ between a name and the one that was meant. */
+/** A suggestion may differ from the given name in at most this many of every ten characters. */
 const DIFFERENT_OF_TEN = 3
 
-/** The setting that a name most likely means; null: none is near. */
+/** The setting that was most likely meant; null if none is similar. */
 export function nearestSetting(name: string): NodeSettingName | null {
   const given = name.toLowerCase().replaceAll(/[-_]/g, '.')
   const other = OTHER_NAMES.get(given)
@@ -42,13 +42,13 @@ export function nearestSetting(name: string): NodeSettingName | null {
   return nearest.distance * 10 <= nearest.known.length * DIFFERENT_OF_TEN ? nearest.known : null
 }
 
-/** The message for a name that is no setting. */
+/** The error message for an unknown setting. */
 export function unknownSetting(name: string): string {
   const meant = nearestSetting(name)
   return `unknown setting ${JSON.stringify(name)}${meant === null ? '' : ` (did you mean ${meant}?)`}`
 }
 
-/** One letter may differ in words that are long enough, such as a plural. */
+/** Allows one edit, such as a plural, in words of more than three letters. */
 function hasWord(name: string, word: string): boolean {
   return name
     .split('.')
@@ -59,7 +59,7 @@ function shortest(names: readonly NodeSettingName[]): NodeSettingName {
   return names.reduce((best, next) => (next.length < best.length ? next : best))
 }
 
-/** Variables that other commands than `vltava serve` use. */
+/** Environment variables of the client commands, which `vltava serve` does not warn about. */
 const CLIENT_VARIABLES: ReadonlySet<string> = new Set([
   'VLTAVA_BOOTSTRAP',
   'VLTAVA_CA',
@@ -74,8 +74,8 @@ const CLIENT_VARIABLES: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Kubernetes gives every container the addresses of the services around it: of one named vltava VLTAVA_SERVICE_HOST,
- * VLTAVA_SERVICE_PORT_<NAME>, VLTAVA_PORT=tcp://10.0.0.1:7101, VLTAVA_PORT_7101_TCP_ADDR and the like.
+ * Kubernetes injects variables for each service; for one named vltava: VLTAVA_SERVICE_HOST, VLTAVA_SERVICE_PORT_<NAME>,
+ * VLTAVA_PORT=tcp://10.0.0.1:7101, VLTAVA_PORT_7101_TCP_ADDR and so on.
  */
 function isOfKubernetes(name: string, value: string): boolean {
   return (
@@ -86,18 +86,18 @@ function isOfKubernetes(name: string, value: string): boolean {
 
 export interface UnknownName {
   readonly name: string
-  /** The probable name; null: none is near. */
+  /** The suggested name; null if none is similar. */
   readonly meant: string | null
 }
 
-/** Release 0.1.0 ignored such flags of a program, so they are not refused. */
+/** Unknown flags only cause a warning, because release 0.1.0 ignored them. */
 export function unknownFlags(flags: object): readonly UnknownName[] {
   return Object.keys(flags)
     .filter((name) => !isNodeSetting(name))
     .map((name) => ({ name, meant: nearestSetting(name) }))
 }
 
-/** Variables that look like settings but are unknown, each with the probable one. */
+/** VLTAVA_* environment variables that match no setting, each with a suggestion. */
 export function unknownVariables(
   environment: Readonly<Record<string, string | number | boolean | null | undefined>>,
 ): readonly UnknownName[] {

@@ -1,4 +1,4 @@
-// Reads settings that are lists, addresses or names. Every usual spelling becomes the one form that the node uses.
+// Parses and normalizes settings that are lists, addresses or names.
 import { listEntries } from '../base/text-list.ts'
 import type { TextSetting } from '../metadata/settings/node-settings.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
@@ -6,7 +6,7 @@ import type { NodeId } from '../model/ids.ts'
 import { readServerAddress, withoutBrackets } from '../net/server-address.ts'
 import { readOrigin } from '../net/web-origin.ts'
 
-/** The value in its one form, or the problem with it. */
+/** The normalized value, or a validation error. */
 type Reading = { readonly text: string } | { readonly problem: string }
 
 type SettingReader = (text: string) => Reading
@@ -16,7 +16,7 @@ export interface PeerAddress {
   readonly url: string
 }
 
-/** Brings a text into its one form; without a form it stays as it is. */
+/** Normalizes a value according to the setting's `form`; without one it is unchanged. */
 export function readSetting(form: TextSetting['form'], text: string): Reading {
   return form === undefined ? { text } : READERS[form](text)
 }
@@ -28,7 +28,7 @@ const readUrl: SettingReader = (text) => {
     : { text: url }
 }
 
-/** `id@host:port`, or with `ws://` or `wss://` before the host. */
+/** Entries are `id@host:port`, optionally with `ws://` or `wss://` before the host. */
 const readVoters: SettingReader = (text) => {
   const peers: PeerAddress[] = []
   for (const entry of listEntries(text)) {
@@ -45,7 +45,7 @@ const readVoters: SettingReader = (text) => {
   return { text: peers.map(({ nodeId, url }) => `${nodeId}@${url.replace(/^ws:\/\//, '')}`).join(',') }
 }
 
-/** The voters of a text that `readVoters` takes. */
+/** Parses a voter list that was already validated. */
 export function votersIn(text: string): readonly PeerAddress[] {
   return listEntries(text).map((entry) => peerOf(entry)!)
 }
@@ -76,7 +76,7 @@ const READERS: Readonly<Record<NonNullable<TextSetting['form']>, SettingReader>>
   claims: (text) => ({ text: entriesWithBlanks(text, ',').join(',') }),
 }
 
-/** Splits a list whose entries may hold blanks, such as the subject of a certificate. A line end parts entries too. */
+/** Splits at the separator and at line breaks, for entries that may contain spaces, such as certificate subjects. */
 function entriesWithBlanks(text: string, separator: string): readonly string[] {
   return text
     .split(/[\r\n]/)
@@ -85,7 +85,7 @@ function entriesWithBlanks(text: string, separator: string): readonly string[] {
     .filter((entry) => entry !== '')
 }
 
-/** The origins of a text that `readOrigins` takes, as browsers send them. */
+/** Parses an origin list that was already validated, into the form that browsers send. */
 export function originsIn(text: string): readonly string[] {
   return listEntries(text).map((entry) => readOrigin(entry)!)
 }
@@ -93,7 +93,7 @@ export function originsIn(text: string): readonly string[] {
 function peerOf(entry: string): PeerAddress | null {
   const [, id, address] = /^(\d{1,10})@(.+)$/.exec(entry) ?? []
   const url = address === undefined ? null : readServerAddress(address)
-  // A path is for proxies in front of clients; nodes connect to each other directly.
+  // Reject a URL path: it is only for proxies in front of clients, and nodes connect to each other directly.
   if (url === null || !/:\d+$/.test(url) || Number(id) > INT32_MAX) return null
   return { nodeId: Number(id), url }
 }

@@ -1,6 +1,5 @@
-// This room has the helpers for waiting and for ordering asynchronous work. Only code above the purity line may import it.
+// This directory has helpers for waiting and for ordering asynchronous work. The pure, synchronous layers must not import it.
 
-/** A promise with its resolve and reject functions. */
 export interface Deferred<T> {
   readonly promise: Promise<T>
   readonly resolve: (value: T) => void

@@ -1,13 +1,13 @@
 import type { Clock, Timer } from '../clock.ts'
 
-/** A timer that is this late shows that the process did not run: it was suspended, or its event loop was blocked. */
+/** A timer this late means that the process was suspended or its event loop was blocked. */
 export const FROZEN_FROM_MS = 1_000
 
 const TICK_MS = 1_000
 
 /**
- * Measures the time in which the process was frozen, as a serverless function is between calls. Deadlines add this time, because no
- * broker could have answered in it. The watch keeps a timer from `start` to `stop`.
+ * Measures how long the process was frozen, like a serverless function between invocations. Deadlines are extended by this time,
+ * because no response could have been read during it.
  */
 export class FreezeWatch {
   readonly #clock: Clock
@@ -19,7 +19,7 @@ export class FreezeWatch {
     this.#clock = clock
   }
 
-  /** The total while the watch ran. It is right at once after a freeze, whichever timer or event comes first. */
+  /** Total frozen time while started. Correct right after a freeze, even before the timer has fired. */
   get frozenMs(): number {
     if (this.#timer === null) return this.#frozenMs
     const nowMs = this.#clock.monotonicMs()
@@ -30,7 +30,7 @@ export class FreezeWatch {
     return this.#frozenMs
   }
 
-  /** Does nothing while the watch runs. */
+  /** No-op if already started. */
   start(): this {
     if (this.#timer !== null) return this
     this.#dueMs = this.#clock.monotonicMs() + TICK_MS
@@ -48,7 +48,7 @@ export class FreezeWatch {
   }
 }
 
-/** Runs a call whose deadline moves by the time in which the process is frozen. @param call reads its deadline anew for each use */
+/** Runs `call` with a deadline that is extended by any time the process is frozen. `call` must re-read it on each use. */
 export async function excusingFreezes<T>(
   clock: Clock,
   deadlineMs: number,

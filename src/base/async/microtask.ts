@@ -1,9 +1,8 @@
-// Jest's fake timers also replace queueMicrotask, and then run its callbacks only when the test advances the time. Code that
-// runs inside of users' tests imports this one instead of using the global.
+// Jest's fake timers also replace queueMicrotask. Code that runs inside users' tests imports the real one from here.
 
 /**
- * The function that a fake of @sinonjs/fake-timers (Jest, Vitest, Sinon) has replaced, or else the given one. Such a fake has the
- * property `clock`, which keeps each original under its name with an underscore.
+ * Unwraps a fake of @sinonjs/fake-timers (Jest, Vitest, Sinon), which keeps the original function in `clock._<name>`. Returns any
+ * other function unchanged.
  */
 export function withoutFake<F extends object>(current: F, name: string): F {
   const { clock } = current as { readonly clock?: Readonly<Record<string, unknown>> }

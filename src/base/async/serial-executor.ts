@@ -1,18 +1,14 @@
 import { deferred } from './deferred.ts'
 
-/** `run` rejects with it when too many tasks wait. */
 export class ExecutorFullError extends Error {
   override readonly name = 'ExecutorFullError'
 }
 
-/** `run` rejects with it after `close`. */
 export class ExecutorClosedError extends Error {
   override readonly name = 'ExecutorClosedError'
 }
 
-/**
- * Runs asynchronous tasks one at a time, in order. A task that fails rejects its own promise; the next ones still run.
- */
+/** Runs asynchronous tasks one at a time, in order. A failed task rejects its own promise; later tasks still run. */
 export class SerialExecutor {
   readonly #waitingMax: number
   readonly #waiting: (() => Promise<void>)[] = []
@@ -20,7 +16,7 @@ export class SerialExecutor {
   #closed = false
   #idle = deferred<void>()
 
-  /** @param waitingMax the most tasks that wait, beside the running one; at least 1, default 1,024 */
+  /** @param waitingMax maximum number of queued tasks, excluding the running one; at least 1 */
   constructor(waitingMax = 1024) {
     this.#waitingMax = waitingMax
     this.#idle.resolve()
@@ -42,7 +38,7 @@ export class SerialExecutor {
     return result.promise
   }
 
-  /** Refuses new tasks, and resolves when all earlier ones have ended. */
+  /** Rejects new tasks, and resolves when all queued ones have finished. */
   close(): Promise<void> {
     this.#closed = true
     return this.#idle.promise

@@ -1,6 +1,6 @@
 import type { Clock } from '../clock.ts'
 
-/** Resolves when all of the promises have settled, or when the time is up. Never rejects. */
+/** Resolves when all promises have settled or the timeout expires. Never rejects. */
 export function settledWithin(
   clock: Clock,
   promises: readonly Promise<unknown>[],

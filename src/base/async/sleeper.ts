@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../clock.ts'
 
-/** Delays that all end early when their owner stops. */
+/** Interruptible sleeps: `wake` and `stop` resolve all pending ones early. */
 export class Sleeper {
   readonly #clock: Clock
   readonly #sleeping = new Map<() => void, Timer>()
@@ -14,12 +14,12 @@ export class Sleeper {
     return this.#stopped
   }
 
-  /** The number of waits that have not ended. */
+  /** Number of pending sleeps. */
   get size(): number {
     return this.#sleeping.size
   }
 
-  /** Resolves after the delay, or at once when `stop` was or is called. */
+  /** Resolves after the delay, or immediately once stopped. */
   sleep(delayMs: number): Promise<void> {
     if (this.#stopped) return Promise.resolve()
     return new Promise((resolve) => {
@@ -31,7 +31,7 @@ export class Sleeper {
     })
   }
 
-  /** Ends the present delays; later ones are not affected. */
+  /** Resolves the pending sleeps; later ones are not affected. */
   wake(): void {
     const sleeping = [...this.#sleeping]
     this.#sleeping.clear()

@@ -12,13 +12,12 @@ export class ThresholdWaiters {
   readonly #waiters = new Set<Waiter>()
   #reached: number
 
-  /** @param reached the initial number */
   constructor(clock: Clock, reached = 0) {
     this.#clock = clock
     this.#reached = reached
   }
 
-  /** Resolves when the number reaches the threshold or the timeout passes. Waiters resolve in the order of their calls. */
+  /** Resolves when the value reaches the threshold or the timeout expires. Waiters resolve in call order. */
   when(threshold: number, timeoutMs: number): Promise<void> {
     if (threshold <= this.#reached) return Promise.resolve()
     return new Promise((resolve) => {
@@ -33,7 +32,7 @@ export class ThresholdWaiters {
     for (const waiter of this.#waiters) if (waiter.threshold <= value) this.#settle(waiter)
   }
 
-  /** Ends all waits. */
+  /** Resolves all waiters. */
   close(): void {
     for (const waiter of this.#waiters) this.#settle(waiter)
   }

@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../clock.ts'
 
 /**
- * Sets a timer that fires after the I/O events that wait at that time are handled. Use it to detect silent peers: after a stall
- * of this process, their messages are still unread in the sockets.
+ * Sets a timer that fires only after pending I/O events are handled. Use it for peer timeouts: after an event loop stall, the
+ * peer's messages are still unread in the socket.
  */
 export function setTimerAfterIo(clock: Clock, delayMs: number, callback: () => void): Timer {
   let timer = clock.setTimer(delayMs, () => {

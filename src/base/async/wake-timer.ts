@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../clock.ts'
 
-/** The timer of a loop that handles all due work in each run. */
+/** A single timer that wakes a loop at its earliest deadline. */
 export class WakeTimer {
   readonly #clock: Clock
   readonly #wake: () => void

@@ -20,9 +20,9 @@ export type Masking = 'none' | 'zero-key' | 'random-key'
 export interface WsChannelOptions {
   /** Open, and paused until the channel is started. */
   readonly ws: WebSocket
-  /** The socket of `ws`. */
+  /** The socket that `ws` reads and writes. */
   readonly socket: Socket
-  /** The socket below TLS; without TLS the same one. */
+  /** The TCP socket under TLS; the same as `socket` without TLS. */
   readonly tcp: Socket
   readonly tls?: TlsInfo | null
   readonly masking: Masking
@@ -30,24 +30,23 @@ export interface WsChannelOptions {
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
   readonly clock: Clock
-  /** Set on the accepting side. */
+  /** Limits the memory of incoming requests. Set only on the server side. */
   readonly intake?: Intake
   readonly outputBuffers?: OutputBuffers
-  /** Takes a place for the caller. @returns false when none is free */
+  /** Reserves a connection slot. @returns false if none is free */
   readonly admit?: (caller: 'client' | 'peer') => boolean
-  /** Called when the channel has closed. */
   readonly onGone?: (channel: WsChannel) => void
 }
 
-/** The close code of RFC 6455 for refused kinds of data. */
+/** The RFC 6455 close code for an unsupported data type. */
 const UNSUPPORTED_DATA = 1003
 /** A ping or pong frame has 2 bytes besides its data, and 4 bytes of masking key if a client sends it. */
 const CONTROL_HEAD_BYTES = 2
 const MASK_BYTES = 4
-/** Node reads at most so much from a socket at once. */
+/** The most that Node reads from a socket at once. */
 const READ_MAX_BYTES = 64 * 1024
 
-/** One end of a WebSocket of the ws library, for both sides. */
+/** A `Channel` over a ws WebSocket, on the client or the server side. */
 export class WsChannel implements Channel, Pulse {
   readonly remoteAddress: string
   readonly dialedUrl: string | null
@@ -64,10 +63,10 @@ export class WsChannel implements Channel, Pulse {
   readonly #intake: Intake | undefined
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #heads = new FrameHeads()
-  /** Set on the accepting side for clients. */
+  /** Set only on the server side of client connections. */
   #reader: IntakeReader | null = null
   #handlers: ChannelHandlers | null = null
-  /** False once this end has closed: messages are not delivered any more. */
+  /** False once this end has closed; no more messages are delivered. */
   #isDelivering = true
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #bytesSinceMessage = 0
@@ -102,7 +101,7 @@ export class WsChannel implements Channel, Pulse {
       ping: () => this.ping(),
       onDead: (why) => this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: why }),
     })
-    // A server gets masked frames.
+    // Frames that a server receives are masked.
     const controlHeadBytes = CONTROL_HEAD_BYTES + (masking === 'none' ? MASK_BYTES : 0)
     ws.on('message', (data, isBinary) => this.#received(data as Buffer, isBinary))
     ws.on('ping', (data) => this.#keepalive.controlReceived(controlHeadBytes + data.length))
@@ -114,7 +113,7 @@ export class WsChannel implements Channel, Pulse {
       this.#error ??= error
     })
     ws.on('close', (code, reason) => this.#closed(code, reason))
-    // ws has its listener first, so it has handled all messages that are complete with these bytes.
+    // ws registered its listener first, so it has already emitted every message that this chunk completes.
     if (this.#intake !== undefined) socket.on('data', this.#watchReads)
     socket.on('drain', () => {
       if (this.#isDelivering) this.#handlers?.onDrain?.()
@@ -193,7 +192,7 @@ export class WsChannel implements Channel, Pulse {
     this.#messageMaxBytes = maxBytes
     this.#bytesSinceMessage = 0
     this.#socket.off('data', this.#watchSize)
-    // The limit of ws is fixed when the socket opens, so a lower one is checked here.
+    // ws fixes maxPayload when the socket opens, so a lower limit is enforced here.
     if (maxBytes < MESSAGE_MAX_BYTES) this.#socket.on('data', this.#watchSize)
   }
 
@@ -205,7 +204,7 @@ export class WsChannel implements Channel, Pulse {
     } else {
       this.#writer.write(parts)
     }
-    // Only clients have a reader: the connection of a peer is never closed to save memory.
+    // Account only for client connections: a peer's connection is never closed to save memory.
     if (this.#reader !== null) this.#outputBuffers?.add(this.#socket, parts)
   }
 
@@ -221,10 +220,10 @@ export class WsChannel implements Channel, Pulse {
   abort(reason?: CloseReason): void {
     this.#isDelivering = false
     this.#localReason ??= reason ?? null
-    // libuv refuses a reset while the end of the stream is being sent, and Node then never closes the socket.
+    // libuv rejects a reset while a shutdown is in progress, and Node then never closes the socket.
     const { writableEnded, writableLength, writableFinished } = this.#socket
     const isEnding = writableEnded && writableLength === 0 && !writableFinished
-    // Without a reset TCP goes on delivering messages that the caller may send again over another connection.
+    // Without a reset, TCP would keep delivering messages that the caller may resend on another connection.
     if (!isEnding) this.#tcp.resetAndDestroy()
     this.#ws.terminate()
   }
@@ -247,18 +246,18 @@ export class WsChannel implements Channel, Pulse {
   }
 
   #showLife(): void {
-    // This end does not read at the moment, so silence does not mean that the other end is dead.
+    // Reading is paused, so silence does not mean that the other end is dead.
     this.#keepalive.messageReceived()
     this.#ws.pong()
     if (this.#isDelivering) this.#handlers?.onStillPaused?.()
   }
 
-  // Runs after ws has handled the chunk, so the end of one message can count towards the next. The limit allows one read more.
+  // Runs after ws has handled the chunk, so one message's tail can count towards the next. The limit allows one extra read.
   readonly #watchSize = (chunk: Buffer): void => {
     this.#bytesSinceMessage += chunk.length
     if (this.#isDelivering && this.#bytesSinceMessage > this.#messageMaxBytes + READ_MAX_BYTES) {
       this.#tooLarge(this.#bytesSinceMessage)
-      // The rest stays unread; the close timeout of ws closes the socket.
+      // Stop reading; the close timeout destroys the socket.
       this.#ws.pause()
     }
   }

@@ -1,6 +1,6 @@
-// Writes unmasked WebSocket frames to the socket without the sender of ws: those of servers, and those of clients with a zero key. The
-// parts of a message go out as one frame without being joined first. Medians over loopback with a header of 40 bytes, in MB/s at 64 KiB,
-// 256 KiB, 1 MiB: joined 890, 2,060, 2,740; as two fragments 870, 2,460, 2,450; this way 1,210, 2,790, 3,060, as fast as one buffer.
+// Writes unmasked or zero-masked WebSocket frames directly to the socket, bypassing ws, so that the parts of a message need not
+// be concatenated. Median MB/s over loopback with a 40-byte header at 64 KiB, 256 KiB and 1 MiB: concatenated 890, 2,060, 2,740;
+// two fragments 870, 2,460, 2,450; this writer 1,210, 2,790, 3,060.
 import type { Socket } from 'node:net'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { setImmediate } from '../../platform/node/real-timers.ts'
@@ -12,9 +12,9 @@ const MASKED = 0x80
 const MASK_BYTES = 4
 
 /**
- * How long written frames wait for more, with which they share a system call and a wake-up of the reader.
- * `turn`: until the event loop has served all that is ready. A node answers many events of a turn on the same few sockets.
- * `microtask`: only until the running code returns. A loop over records holds the event loop, and the next fetch must leave before.
+ * How long the socket stays corked to batch frames into one system call.
+ * `turn`: until the next setImmediate. Suits nodes, which send many responses per event loop iteration on a few sockets.
+ * `microtask`: until the running code returns. Suits clients, whose next fetch must leave before a loop over records blocks.
  */
 export type Gathering = 'turn' | 'microtask'
 
@@ -31,7 +31,7 @@ export class WsFrameWriter {
     this.#hasZeroMask = hasZeroMask
   }
 
-  /** Writes one message. The socket must be open, without an unfinished frame. */
+  /** Writes one message. The socket must be open, with no partly written frame. */
   write(parts: readonly Uint8Array[]): void {
     let length = 0
     for (const part of parts) length += part.length
@@ -49,8 +49,8 @@ export class WsFrameWriter {
   }
 
   /**
-   * Holds writes back for the time of gathering, so that they need one system call. Small pipelined messages reach 250,000 to
-   * 700,000 a second this way, and 125,000 with one call each.
+   * Corks the socket so that writes share one system call. Small pipelined messages reach 250,000 to 700,000 per second this way,
+   * and 125,000 with one call each.
    */
   cork(): void {
     if (this.#isCorked) return
@@ -65,7 +65,7 @@ export class WsFrameWriter {
     this.#socket.uncork()
   }
 
-  /** The head of a frame with `length` bytes, followed by copied parts. */
+  /** Builds the frame header for a payload of `length` bytes, followed by the `copied` parts. */
   #frame(length: number, copied: readonly Uint8Array[]): Buffer {
     const lengthBytes = length < 126 ? 0 : length < 65_536 ? 2 : 8
     let position = 2 + lengthBytes + (this.#hasZeroMask ? MASK_BYTES : 0)

@@ -21,14 +21,14 @@ export type WebSocket = imported.WebSocket
 export const WebSocketServer: typeof imported.WebSocketServer = ws.WebSocketServer
 export type WebSocketServer = imported.WebSocketServer
 
-/** Options of ws for both sides (SEC-01). */
+/** ws options for both client and server (SEC-01). */
 export const WS_OPTIONS = {
-  // Clients compress record batches if that pays. Compression here would cost CPU and allow compression bombs.
+  // Clients compress record batches themselves. Compression here would cost CPU and allow compression bombs.
   perMessageDeflate: false,
   maxPayload: MESSAGE_MAX_BYTES,
   maxFragments: FRAGMENTS_MAX,
   maxBufferedChunks: BUFFERED_CHUNKS_MAX,
-  // Text messages are refused, and close reasons are reduced to ASCII.
+  // Text messages are rejected, and close reasons are reduced to ASCII.
   skipUTF8Validation: true,
   closeTimeout: CLOSE_TIMEOUT_MS,
 } as const

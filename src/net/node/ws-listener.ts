@@ -26,7 +26,7 @@ import { dialedUrlOf, pathOf, refusalOf, type UpgradeRefusal } from './upgrade-c
 import { WsChannel } from './ws-channel.ts'
 import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
 
-/** Listens with one HTTP server that serves WebSockets and, beside them, the paths of the HTTP handler. */
+/** Creates listeners that serve WebSockets and plain HTTP routes on one port. */
 export class WsListenerFactory implements ListenerFactory {
   readonly #options: ListenerSettings
 
@@ -49,7 +49,7 @@ class WsListener implements Listener {
   readonly #places: Places
   readonly #intake: Intake
   readonly #outputBuffers: OutputBuffers
-  /** The open channels: ws keeps no list. Limited by the accepted sockets. */
+  /** The open channels, tracked here because ws's clientTracking is off. Bounded by the connection limit. */
   readonly #channels = new Set<WsChannel>()
   readonly #gate: TlsGate | null
   readonly #secured = new WeakMap<Duplex, Accepted>()
@@ -115,7 +115,7 @@ class WsListener implements Listener {
       this.#server.closeAllConnections()
       for (const channel of [...this.#channels]) channel.abort()
     })
-    // Called when the last socket has closed, WebSockets included; their channels close a turn later.
+    // Called when the last socket has closed, including WebSockets; their channels close asynchronously afterwards.
     this.#server.close(() => {
       timer.cancel()
       this.#isServerClosed = true
@@ -127,7 +127,10 @@ class WsListener implements Listener {
     return this.#closed.promise
   }
 
-  /** The HTTP server itself must listen, or it would not keep its time limits. So the gate takes the place of its own handler. */
+  /**
+   * Terminates TLS by replacing the HTTP server's 'connection' handler. The server must itself listen, or its timeouts stop
+   * working.
+   */
   #insertGate(tls: ListenerTls): TlsGate {
     const server = this.#server
     const handlers = server.listeners('connection')
@@ -162,7 +165,7 @@ class WsListener implements Listener {
     })
   }
 
-  /** Answers as Node does by itself, except to clients of other protocols: Kafka's would read "HTTP" as a size of 1.2 GB. */
+  /** Responds like Node's default handler, except to Kafka clients, which would read "HTTP" as a frame size of 1.2 GB. */
   #unreadable(error: NodeJS.ErrnoException & { readonly rawPacket?: Buffer }, socket: Duplex): void {
     const looksLike = error.rawPacket === undefined ? null : guessProtocol(error.rawPacket)
     if (looksLike === 'a Kafka client' || looksLike === 'TLS') {
@@ -189,7 +192,7 @@ class WsListener implements Listener {
       this.#plainRefusal(request.socket) ??
       (this.#closed === null ? refusalOf(request, this.#options) : SHUTTING_DOWN)
     if (refusal !== null) {
-      // Browsers do not tell the page the reason.
+      // Log the reason, because browsers hide it from the page.
       if (refusal.status === 403)
         this.#warnings.warn('origin-refused', { port: this.#port, problem: refusal.problem })
       refuse(socket, refusal)
@@ -230,7 +233,7 @@ class WsListener implements Listener {
   }
 }
 
-/** The interval at which Node checks for requests that exceed their time; its default is 30 s. */
+/** How often Node checks for HTTP requests that have timed out; its default is 30 s. */
 const CHECK_INTERVAL_MS = 1_000
 
 const UNREADABLE_STATUS: Readonly<Record<string, number>> = {
@@ -252,7 +255,7 @@ const NEEDS_TLS: UpgradeRefusal = {
   isAboutTls: true,
 }
 
-/** These answer without TLS too: they are open to all, and the probes of supervisors have no certificates. */
+/** Served without TLS too: they are public, and health probes have no certificates. */
 const PROBE_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
 
 function refusalText({ status, problem, isAboutTls }: UpgradeRefusal): string {
@@ -268,15 +271,15 @@ function refusalText({ status, problem, isAboutTls }: UpgradeRefusal): string {
 }
 
 function refuse(socket: Duplex, refusal: UpgradeRefusal): void {
-  // An upgraded socket has no error handler and no time limits of the HTTP server any more.
+  // After an upgrade, the HTTP server's error handler and timeouts no longer apply to the socket.
   socket.on('error', () => socket.destroy())
   socket.once('finish', () => socket.destroy())
   socket.end(refusalText(refusal))
 }
 
 /**
- * An address at which other machines may reach this one; the loopback address if it has no other. Of several addresses the first one is
- * a guess, IPv4 before IPv6. Link-local addresses do not count: they need a zone, which no URL can hold.
+ * Guesses an address at which other machines can reach this one: the first external one, IPv4 before IPv6, or else loopback.
+ * Link-local addresses are skipped, because a URL cannot carry their zone id.
  */
 function reachableAddress(): string {
   const addresses = Object.values(networkInterfaces())

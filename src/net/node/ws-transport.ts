@@ -1,4 +1,4 @@
-// This room has the sockets of Node: WebSocket for the native protocol (ws-*.ts), Kafka's frames (frame-*.ts), and TLS for both.
+// This directory has the Node sockets: WebSocket for the native protocol (ws-*.ts), Kafka framing (frame-*.ts), and TLS for both.
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { ClientOptions } from 'ws'
@@ -46,7 +46,7 @@ export class WsTransport implements Transport {
       }
       const fail = (problem: string, cause?: unknown): void => {
         settle()
-        // Later errors of this socket do not matter, but an error event without a listener ends the process.
+        // Ignore later errors; an 'error' event without a listener would crash the process.
         ws.on('error', () => {})
         ws.terminate()
         reject(new VltavaError('CONNECTION_FAILED', `${url}: ${problem}`, { cause }))
@@ -64,7 +64,7 @@ export class WsTransport implements Transport {
         else fail(`answered HTTP ${response.statusCode} instead of opening a WebSocket; is it a Vltava node?`)
       }
       const onAbort = (): void => fail('the caller gave up.')
-      // The timeout of ws starts anew with every received byte, so a slow server could prolong it.
+      // ws's handshake timeout restarts with every received byte, so a slow server could extend it indefinitely.
       const timer = this.#clock.setTimer(timeoutMs, () =>
         fail(`no WebSocket was opened within ${timeoutMs} ms.`),
       )
@@ -74,7 +74,7 @@ export class WsTransport implements Transport {
         settle()
         // Nothing is read before the channel is started.
         ws.pause()
-        // Bytes that came with the HTTP response may end within a frame; then ws joins the reads itself.
+        // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
         if (sockets.socket.readableLength === 0) reads?.beginFrames()
         const remoteAddress = `${address.host}:${address.port}`
         const gathering = options.isPeer ? 'turn' : 'microtask'
@@ -97,8 +97,8 @@ function zeroMask(mask: Buffer): void {
 }
 
 /**
- * Masking prevents web pages from sending bytes that a proxy takes for requests. On loopback and under TLS no proxy reads the bytes, so
- * a key of zeros is safe there, and saves the XOR on both sides.
+ * Masking stops web pages from sending bytes that a proxy mistakes for requests. On loopback and under TLS no proxy reads the
+ * bytes, so a zero key is safe and saves the XOR on both sides.
  */
 function needsNoMask(address: ServerUrl): boolean {
   return address.isSecure || isLoopbackHost(address.host)

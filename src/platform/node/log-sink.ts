@@ -1,24 +1,24 @@
-// Writes log lines to a file descriptor that may be full, slow or gone; the node goes on in any case. Lines are written at once
-// and in order, so the last ones before a crash are there. Lines that cannot be written wait, up to a limit. Later ones are
-// dropped until no line waits, and one line then tells how many were lost.
+// Writes log lines to a file descriptor that may be full, slow or closed, without ever blocking or crashing the node. Writes are
+// synchronous and ordered, so the last lines before a crash are kept. Unwritten lines are buffered up to a limit; further lines
+// are dropped until the buffer drains, and then one line reports how many were lost.
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
 /** A few thousand lines, enough to show how a problem began. */
 const WAITING_MAX_BYTES = 1024 * 1024
-/** For a slow reader: a pipe of 64 KiB is soon empty. */
+/** Retry delay for a slow reader, which drains a 64 KiB pipe quickly. */
 const SLOW_RETRY_MS = 50
-/** For a full disk or a closed terminal. */
+/** Retry delay for a full disk or a closed terminal. */
 const BROKEN_RETRY_MS = 1_000
-/** How long the end of the process may wait for a slow reader. */
+/** How long process exit may wait for a slow reader. */
 const EXIT_FLUSH_MS = 500
 const EXIT_POLL_MS = 5
 
 interface LogSinkOptions {
   readonly fd: number
-  /** The line, with its line feed, that tells how many lines were lost before it. */
+  /** Formats the line, with its line feed, that reports how many lines were dropped. */
   readonly lostLines: (count: number) => string
-  /** As `writeSync` of node:fs: bytes written, or throws. */
+  /** Like `fs.writeSync`: returns the bytes written, or throws. */
   readonly write?: (fd: number, bytes: Uint8Array) => number
 }
 
@@ -39,7 +39,7 @@ export class LogSink {
 
   write(line: string): void {
     const bytes = Buffer.from(line)
-    // A single waiting line may have any length.
+    // An empty buffer accepts a line of any length.
     const isFull = this.#waiting.length > 0 && this.#waitingBytes + bytes.length > WAITING_MAX_BYTES
     if (isFull || this.#lost > 0) {
       this.#lost++
@@ -60,7 +60,7 @@ export class LogSink {
       process.off('exit', this.#onExit)
       return
     }
-    // At most one listener for each sink: one process may have many.
+    // Register at most one exit listener per sink: a process may have many sinks.
     if (!process.listeners('exit').includes(this.#onExit)) process.on('exit', this.#onExit)
     const delayMs = isSlow(error) ? SLOW_RETRY_MS : BROKEN_RETRY_MS
     this.#retry = setTimeout(() => {
@@ -69,7 +69,7 @@ export class LogSink {
     }, delayMs).unref()
   }
 
-  /** @returns the error that stopped the writing; null when all lines are written. */
+  /** @returns the write error; null if all lines were written. */
   #writeWaiting(): unknown {
     try {
       while (this.#waiting.length > 0 || this.#lost > 0) {
@@ -80,7 +80,7 @@ export class LogSink {
         const line = this.#waiting[0]!
         const written = this.#write(this.#options.fd, line)
         this.#waitingBytes -= written
-        // The rest of a partly written line comes next, or it would merge with another line.
+        // Keep the rest of a partly written line first, or it would merge with another line.
         if (written < line.length) this.#waiting[0] = line.subarray(written)
         else this.#waiting.shift()
       }
@@ -97,27 +97,26 @@ export class LogSink {
   }
 }
 
-/** Whether the reader exists but is slow. */
 function isSlow(error: unknown): boolean {
   const code = (error as NodeJS.ErrnoException | null)?.code
   return code === 'EAGAIN' || code === 'EBUSY'
 }
 
 /**
- * stderr as a descriptor whose writes do not wait for a reader: a pipe that is not read, or a terminal that was stopped with
- * Ctrl-S, would stop the event loop. Files do not wait.
+ * Returns a non-blocking descriptor for stderr. Otherwise an unread pipe, or a terminal paused with Ctrl-S, would block the event
+ * loop.
  */
 export function openStderr(): number {
   // Node sets pipes and sockets to non-blocking when the stream is first used, but terminals to blocking.
   const { fd } = process.stderr
   if (!isatty(fd)) return fd
   try {
-    // A second open, so that other processes at the terminal keep their mode: on Linux it makes a new open file description.
+    // Reopen the terminal, so that O_NONBLOCK does not affect other processes that share it (on Linux).
     const own = openSync('/dev/stderr', constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY)
     if (isatty(own)) return own
     closeSync(own)
   } catch {
-    // Without /dev, or for a terminal of another user.
+    // There is no /dev, or the terminal belongs to another user.
   }
   return fd
 }

@@ -1,5 +1,4 @@
-// Puts back the globals of Node that the sandbox of a test runner lacks. Modules use them as soon as they load, so this one is
-// imported first. It changes nothing that exists.
+// Restores Node globals that a test runner's sandbox lacks. Import it first: other modules use them at load time.
 import { TextDecoder, TextEncoder } from 'node:util'
 
 function defineMissing(holder: object, values: Readonly<Record<string, unknown>>): void {

@@ -1,4 +1,4 @@
-// The codecs of Node: zlib for gzip, and native code to write zstd.
+// Codecs for Node: zlib for gzip, and native zstd where it is available.
 import zlib from 'node:zlib'
 import { type Codec, CodecError, type CodecName, type Compress } from '../../base/codec.ts'
 import { createPortableCodec } from '../../compression/portable-codecs.ts'
@@ -16,10 +16,13 @@ export function createNodeCodec(name: CodecName): Codec {
 export function createNodeClientCodec(name: CodecName): Codec {
   const codec = createNodeCodec(name)
   if (name !== 'zstd') return codec
-  return { ...codec, expand: (bytes, maxBytes) => tryNativeZstd(bytes, maxBytes) ?? codec.expand(bytes, maxBytes) }
+  return {
+    ...codec,
+    expand: (bytes, maxBytes) => tryNativeZstd(bytes, maxBytes) ?? codec.expand(bytes, maxBytes),
+  }
 }
 
-/** A project may install the package beside Vltava. It is no dependency, because it has an install script. */
+/** Users may install zstd-napi themselves. It is not a dependency, because it has an install script. */
 function loadZstdPackage(): Compress | null {
   try {
     return (requireOptional('zstd-napi') as { readonly compress: Compress }).compress
@@ -37,7 +40,7 @@ function expandGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
       readonly buffer: Uint8Array
       readonly engine: zlib.Gunzip
     }
-    // Node ignores a rest that begins with a zero, which the consumers in browsers could not read.
+    // Node ignores trailing bytes that start with a zero, but consumers in browsers would fail on them.
     if (engine.bytesWritten < bytes.length) throw new CodecError('broken', 'bytes follow the last member')
     return buffer
   } catch (thrown) {

@@ -7,10 +7,10 @@ import { requireOptional } from './optional-package.ts'
 
 type Crc32c = (bytes: Uint8Array, previous?: number) => number
 
-/** Below this many bytes the call into native code costs more than the table: 200 B take 165 ns and 173 ns. */
+/** Below this size a native call costs more than the table-driven CRC (at 200 bytes: 165 ns and 173 ns). */
 const NATIVE_MIN_BYTES = 200
 
-/** CRC-32C of the optional dependency, or by table where it is not installed or has no binary for this platform. */
+/** Falls back to the table-driven CRC if the optional dependency is missing or has no binary for this platform. */
 function loadCrc32c(): Crc32c {
   try {
     return (requireOptional('@node-rs/crc32') as { readonly crc32c: Crc32c }).crc32c
@@ -19,11 +19,7 @@ function loadCrc32c(): Crc32c {
   }
 }
 
-/**
- * The cpu port of Node.
- * @param native the native CRC-32C, or null to do without; by default that of @node-rs/crc32 if it can be loaded. It loads with
- *   the first bytes that are worth it, which most commands never have.
- */
+/** @param native a native CRC-32C, or null for none. Defaults to @node-rs/crc32, which is loaded on the first large input. */
 export function createNodeCpu(native?: Crc32c | null): Cpu {
   let fast = native
   const crc32cOf = (bytes: Uint8Array, previous: number): number => {
@@ -37,8 +33,8 @@ export function createNodeCpu(native?: Crc32c | null): Cpu {
         ? crc32cByTable
         : (bytes, previous = 0) =>
             bytes.length < NATIVE_MIN_BYTES ? crc32cByTable(bytes, previous) : crc32cOf(bytes, previous),
-    // For 3 to 100 characters a Buffer encodes in 100 to 150 ns, a TextEncoder in 600 to 700; the other way round a
-    // TextDecoder takes 70 to 90 ns, a Buffer 190.
+    // For 3 to 100 characters, Buffer encodes in 100 to 150 ns and TextEncoder in 600 to 700 ns. TextDecoder decodes in 70 to 90
+    // ns and Buffer in 190 ns.
     encodeUtf8: (text) => Buffer.from(text, 'utf8'),
     decodeUtf8: (bytes) => decoder.decode(bytes),
     codec: codecsOnDemand(createNodeCodec),

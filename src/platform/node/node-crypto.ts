@@ -2,7 +2,7 @@ import { createHash, createHmac, randomFillSync, timingSafeEqual } from 'node:cr
 import type { Mac } from '../../base/cpu.ts'
 import { type Random, randomFrom } from '../../base/random.ts'
 
-/** 32-bit integers fetched at once: a call of the system's generator costs about 0.5 us for any length. */
+/** Random integers are fetched in bulk, because each call to the system generator costs about 0.5 us. */
 const POOL_LENGTH = 1024
 
 /** Cryptographically strong randomness. */
@@ -19,19 +19,18 @@ export function createNodeRandom(): Random {
   return { ...randomFrom(u32), fill: (target) => void randomFillSync(target) }
 }
 
-/** HMAC-SHA256 of OpenSSL. */
 export function createNodeMac(): Mac {
   return {
     hmacSha256: (key, data) => createHmac('sha256', key).update(data).digest(),
-    // timingSafeEqual throws on different lengths. A length is no secret: both sides are digests.
+    // timingSafeEqual throws on different lengths. The length is not secret: both sides are digests.
     equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
   }
 }
 
-/** A running SHA-256. */
+/** An incremental SHA-256. */
 export interface Digest {
   update(text: string): void
-  /** The digest of everything so far, as hexadecimal text; more may follow. */
+  /** The hex digest of the input so far; `update` may be called again. */
   current(): string
 }
 

@@ -4,7 +4,7 @@ import { HASH_BYTES, type Hashing } from '../../base/hashing.ts'
 
 const OPENSSL_NAMES = { 'SHA-256': 'sha256', 'SHA-512': 'sha512' } as const
 
-/** Hashing of OpenSSL. Only the stretching is worth a trip to the thread pool. */
+/** Only PBKDF2 is slow enough to run on the thread pool. */
 export function createNodeHashing(): Hashing {
   return {
     digest: (hash, data) => Promise.resolve(createHash(OPENSSL_NAMES[hash]).update(data).digest()),
@@ -14,7 +14,7 @@ export function createNodeHashing(): Hashing {
   }
 }
 
-/** For virtual time, which does not wait for threads. */
+/** For the simulation: virtual time does not wait for the thread pool. */
 export function createThreadlessHashing(): Hashing {
   return {
     ...createNodeHashing(),

@@ -1,20 +1,19 @@
-// V8 counts buffers towards the growth of its heap, and lets a small heap grow by 8 MB between two full collections. A broker has a
-// small heap and moves buffers, so V8 would collect all the time. This file gives the heap a fixed headroom instead.
+// V8 counts buffers towards heap growth, and lets a small heap grow by only 8 MB between full GCs. A broker has a small heap and
+// allocates many buffers, so V8 would collect constantly. This file gives the heap a fixed headroom instead.
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import type { Timer } from '../../base/clock.ts'
 
-/** More gains nothing: V8 also begins a full collection after 64 MiB of new buffers. */
+/** More headroom gains nothing: V8 also starts a full GC after 64 MiB of new buffers. */
 const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
-/** Garbage takes at most one sixteenth of the memory. */
+/** The headroom is at most 1/16 of the memory limit. */
 const HEADROOM_SHARE_OF_MEMORY = 16
-/** The flag is a share of the heap, so it must follow the size of the heap. */
+/** The V8 flag is a percentage of the heap size, so it is recomputed at this interval. */
 const FOLLOW_INTERVAL_MS = 1_000
-/** With this value V8 decides by itself. */
+/** Restores V8's own heuristic. */
 const UNSET = 0
 
-/** The JavaScript engine of a process. */
 export interface Engine {
-  /** The flags with which the process began. */
+  /** The command-line flags that the process was started with. */
   readonly flags: readonly string[]
   heapBytes(): number
   setFlag(flag: string): void
@@ -23,21 +22,21 @@ export interface Engine {
 const V8: Engine = {
   flags: process.execArgv,
   heapBytes: () => getHeapStatistics().used_heap_size,
-  // Bun has another engine, and throws.
+  // Bun does not use V8, and would throw.
   setFlag: process.versions['bun'] === undefined ? setFlagsFromString : () => {},
 }
 
 /**
- * Keeps the headroom until it is cancelled. V8 reads the flag anew after each full collection, so it may change while V8 runs. A heap
- * that is larger than the headroom is left to V8, and so is a process that began with the flag.
+ * Maintains the headroom until cancelled; V8 re-reads the flag after each full GC. Has no effect if the heap is larger than the
+ * headroom, or if the process was started with the flag.
  */
 export function keepHeapHeadroom(memoryMaxBytes: number, engine: Engine = V8): Timer {
   if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / HEADROOM_SHARE_OF_MEMORY)
   const set = (percent: number): void => engine.setFlag(`--heap-growing-percent=${percent}`)
-  // Sets an unchanged value too: another node of this process may have stopped.
+  // Set the flag even if unchanged: another node in this process may have reset it when it stopped.
   const follow = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
-  // Not at once: after a change of flags Node compiles its own modules without their cache, which would slow the start.
+  // Delay the first update: a flag change invalidates Node's code cache, which would slow startup.
   const interval = setInterval(follow, FOLLOW_INTERVAL_MS).unref()
   return {
     cancel() {

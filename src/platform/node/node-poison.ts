@@ -1,11 +1,11 @@
-// Blocks the real clock, timers, randomness and I/O while simulated code runs. Code that uses them fails at once, with the name
-// of the function, instead of making the run unrepeatable (SIM-2).
+// Traps the real clock, timers, randomness and I/O while simulated code runs. A call throws immediately, naming the function,
+// instead of making the run nondeterministic (SIM-2).
 import { syncBuiltinESMExports } from 'node:module'
 
 type Holder = Record<string, unknown>
 type AnyFunction = (...args: unknown[]) => unknown
 
-/** Functions that throw when called, by the built-in module that hands them out; null stands for the global object. */
+/** Functions to trap, by built-in module; null means the global object. */
 const FUNCTIONS: readonly (readonly [module: string | null, names: readonly string[]])[] = [
   [null, ['setTimeout', 'setInterval', 'setImmediate', 'fetch']],
   ['node:timers', ['setTimeout', 'setInterval', 'setImmediate']],
@@ -22,7 +22,7 @@ const FUNCTIONS: readonly (readonly [module: string | null, names: readonly stri
   ['node:process', ['hrtime', 'uptime']],
 ]
 
-/** Methods of global objects. */
+/** Methods of global objects to trap. */
 const METHODS: readonly (readonly [holder: string, names: readonly string[]])[] = [
   ['Math', ['random']],
   ['performance', ['now']],
@@ -30,7 +30,7 @@ const METHODS: readonly (readonly [holder: string, names: readonly string[]])[] 
   ['AbortSignal', ['timeout']],
 ]
 
-/** Classes that throw when constructed; `Date` only when it would read the clock. */
+/** Constructors to trap; `Date` only when it would read the clock. */
 const CLASSES = [
   'Date',
   'WeakRef',
@@ -40,23 +40,23 @@ const CLASSES = [
   'BroadcastChannel',
 ] as const
 
-/** Of every gate; shared by all copies of this module. */
+/** Marks a trap function; shared by all copies of this module. */
 const MARK = Symbol.for('vltava.poison')
 
 const INSTEAD = 'Take time, timers, randomness and I/O from the simulation.'
 
-/** A simulation has used something real; the stack shows where. */
+/** Simulated code called a nondeterministic API; the stack trace shows where. */
 export class PoisonError extends Error {
   override readonly name = 'PoisonError'
 }
 
-/** Gates before everything real. They are open until `begin`, and gone after `remove`. */
+/** Installs traps on nondeterministic APIs. They pass calls through until `begin`, and are uninstalled by `remove`. */
 export class NodePoison {
   readonly #undo: (() => void)[] = []
   readonly #onUse: (error: PoisonError) => void
   #isOn = false
 
-  /** @param onUse called for each use, because the simulated code may catch the error. */
+  /** @param onUse called for each trapped call, because the simulated code may catch the error. */
   constructor(onUse: (error: PoisonError) => void) {
     this.#onUse = onUse
     for (const [module, names] of FUNCTIONS) {
@@ -71,12 +71,12 @@ export class NodePoison {
     syncBuiltinESMExports()
   }
 
-  /** Whether the gates of one are in place; those of two could not be taken away in any order. */
+  /** Whether an instance is installed. Two could not be uninstalled in arbitrary order. */
   static get isInstalled(): boolean {
     return Object.hasOwn(globalThis.setTimeout, MARK)
   }
 
-  /** Makes everything real throw a PoisonError. */
+  /** Makes every trapped API throw a PoisonError. */
   begin(): void {
     this.#isOn = true
   }
@@ -85,7 +85,7 @@ export class NodePoison {
     this.#isOn = false
   }
 
-  /** Puts everything back as it was. */
+  /** Restores the original functions. */
   remove(): void {
     for (const undo of this.#undo.splice(0).reverse()) undo()
     syncBuiltinESMExports()
@@ -103,7 +103,7 @@ export class NodePoison {
     if (typeof real === 'function') this.#replace(holder, name, this.#gateOf(real as AnyFunction, shown))
   }
 
-  /** Keeps the properties of the function, behind gates too: process.hrtime.bigint, the promisified form of exec. */
+  /** Also wraps the function's own function properties, such as process.hrtime.bigint and the promisified exec. */
   #gateOf(real: AnyFunction, shown: string): AnyFunction {
     const refuse = (): void => this.#refuse(shown)
     const gate = function (this: unknown, ...args: unknown[]): unknown {
@@ -113,7 +113,7 @@ export class NodePoison {
     const own: Record<PropertyKey, PropertyDescriptor> = Object.getOwnPropertyDescriptors(real)
     for (const key of Reflect.ownKeys(own)) {
       const { value } = own[key]! as { readonly value?: unknown }
-      // `promisify` makes the promisified form a property of itself.
+      // A promisified function refers to itself through `promisify.custom`.
       if (value === real) own[key] = { ...own[key], value: gate }
       else if (typeof value === 'function')
         own[key] = { ...own[key], value: this.#gateOf(value as AnyFunction, `${String(key)} of ${shown}`) }

@@ -1,19 +1,19 @@
-// This room implements the ports of base/ with Node: process (here), clock, randomness, checksums, hashes and codecs.
+// This directory implements the interfaces of base/ for Node: process (this file), clock, randomness, checksums, hashes, codecs.
 import { readFileSync, writeSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { inspect } from 'node:util'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
 
 interface NodeProcessOptions {
-  /** Ends the process; `process.exit` by default. */
+  /** Defaults to `process.exit`. */
   readonly exit?: (code: number) => void
-  /** Writes the last words synchronously; to stderr by default. */
+  /** Writes the fatal error message synchronously; to stderr by default. */
   readonly writeError?: (text: string) => void
   /** Where the proc file system is mounted. Default /proc. */
   readonly procDirectory?: string
 }
 
-/** Stands in an identity where the system does not tell. */
+/** Placeholder for an identity field that the OS does not provide. */
 const UNKNOWN = ''
 
 /** Indexes in the fields after the command name. The first one, the state, is field 3 of proc_pid_stat(5). */
@@ -21,10 +21,9 @@ const STATE_FIELD = 0
 const START_TIME_FIELD = 22 - 3
 
 /**
- * This process, and whether others run. On Linux the boot id of the kernel and the start time of a process tell it from a later
- * one with the same pid. Without a proc file system (macOS, Windows) a process counts as running while its pid is in use, so a
- * stale lock can look held after another process got the pid. Processes in other pid namespaces, such as those of other
- * containers, are invisible.
+ * On Linux, the kernel's boot id and the process start time detect pid reuse. Without /proc (macOS, Windows) a process counts as
+ * running while its pid is in use, so a stale lock can look held. Processes in other pid namespaces, such as other containers,
+ * are invisible.
  */
 export function createNodeProcess(options: NodeProcessOptions = {}): Process {
   const { exit = (code) => process.exit(code), writeError = writeToStderr, procDirectory = '/proc' } = options
@@ -56,18 +55,15 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
   }
 }
 
-/**
- * The identity of any process, such as one just started, for a later `isRunning`.
- * @param pid of a running process. With a /proc the identity of an ended one counts as not running.
- */
+/** Reads the identity of a running process, for a later `isRunning` check. */
 export function readProcessIdentity(pid: number, procDirectory = '/proc'): ProcessIdentity {
   const bootId = readText(`${procDirectory}/sys/kernel/random/boot_id`)?.trim() ?? UNKNOWN
   return { bootId, pid, startTime: startTimeOf(pid, procDirectory) ?? UNKNOWN }
 }
 
 /**
- * The limit of open files for this process; Node raises the soft limit to the hard one when it starts. Without a proc file system
- * the diagnostic report of Node has it, except on Windows, where sockets do not count.
+ * Reads the open file limit; Node raises the soft limit to the hard one at startup. Without /proc it comes from Node's diagnostic
+ * report. Windows has no such limit for sockets.
  */
 function readDescriptorsMax(procDirectory: string): number {
   const [, soft] =
@@ -88,9 +84,8 @@ function startTimeOf(pid: number, procDirectory: string): string | null {
 }
 
 /**
- * The start time in the text of /proc/<pid>/stat; null for a process that ended and only waits to be reaped, as many do
- * in containers whose first process never reaps. The command name may hold spaces and parentheses, so the fields are
- * counted from the last ')'.
+ * Parses the start time from /proc/<pid>/stat; null for a zombie, which is common in containers without an init process. The
+ * command name may contain spaces and parentheses, so fields are counted from the last ')'.
  */
 function runningSince(stat: string): string | null {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
@@ -100,7 +95,7 @@ function runningSince(stat: string): string | null {
 
 function isPidInUse(pid: number): boolean {
   try {
-    // Signal 0 only checks.
+    // Signal 0 only checks that the process exists.
     process.kill(pid, 0)
     return true
   } catch (error) {
@@ -121,6 +116,6 @@ function writeToStderr(text: string): void {
   try {
     writeSync(2, text)
   } catch {
-    // A closed or full stderr must not keep the process from ending.
+    // A closed or full stderr must not prevent the exit.
   }
 }

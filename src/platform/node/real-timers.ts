@@ -1,16 +1,16 @@
-// Node's own timers, whatever a test runner does to the global ones. Brokers and clients talk over real sockets and files, so they
-// would hang at their first timer under fake timers. jsdom has no setImmediate at all.
+// Node's real timers, even when a test runner fakes the global ones. Brokers and clients use real sockets and files, so they
+// would hang under fake timers. jsdom has no setImmediate at all.
 import timers from 'node:timers'
 import { promisify } from 'node:util'
 import { withoutFake } from '../../base/async/microtask.ts'
 
 type TimerName = 'setTimeout' | 'clearTimeout' | 'setImmediate' | 'clearImmediate'
 
-/** Runners fake node:timers too, so its functions are copied when this module loads. */
+/** Test runners also fake node:timers, so its functions are captured when this module loads. */
 function realTimer<Name extends TimerName>(name: Name): (typeof timers)[Name] {
   const setter = name.endsWith('Timeout') ? 'setTimeout' : 'setImmediate'
   if (promisify.custom in withoutFake(timers[setter], setter)) return withoutFake(timers[name], name)
-  // The mocks of node:test do not give the original away. Looking it up for each call works again once they are reset.
+  // node:test mocks do not expose the original, so look the function up on each call; this works once they are reset.
   return ((...args: unknown[]): unknown =>
     Reflect.apply(timers[name], undefined, args)) as (typeof timers)[Name]
 }
@@ -21,7 +21,7 @@ export const setImmediate = realTimer('setImmediate')
 export const clearImmediate = realTimer('clearImmediate')
 export const nextTick = withoutFake(Reflect.get(process, 'nextTick'), 'nextTick')
 
-/** False while fake timers are on that were on before this module loaded, and that hide the real ones. */
+/** False while fake timers that were enabled before this module loaded hide the real ones. */
 export function hasRealTimers(): boolean {
   const timeout: unknown = setTimeout(() => {}, 0)
   const immediate: unknown = setImmediate(() => {})

@@ -1,4 +1,4 @@
-// The codecs of browsers and Bun. The DecompressionStream of browsers is asynchronous and refuses a second gzip member.
+// Codecs for browsers and Bun. DecompressionStream is not used: it is asynchronous and rejects multi-member gzip.
 import { Gunzip, gzipSync } from 'fflate/browser'
 import { concatBytes } from '../../base/bytes.ts'
 import { type Codec, CodecError, type CodecName, type Compress, isCodecError } from '../../base/codec.ts'
@@ -6,11 +6,11 @@ import { createPortableCodec } from '../../compression/portable-codecs.ts'
 
 declare const Bun: { readonly zstdCompressSync?: Compress } | undefined
 
-/** fflate has no limit of its own. Deflate expands 1,032 times at most, so a piece passes the limit by 4 MiB at most. */
+/** fflate has no output limit, so input is fed in chunks. At deflate's maximum ratio of 1,032, one overshoots by about 4 MiB. */
 const GZIP_PIECE_BYTES = 4096
 
 export function createWebCodec(name: CodecName): Codec {
-  // Without mtime fflate writes the time of day into the header.
+  // Without mtime, fflate writes the current time into the header.
   if (name === 'gzip') return { compress: (bytes) => gzipSync(bytes, { mtime: 0 }), expand: expandGzip }
   const portable = createPortableCodec(name)
   if (name !== 'zstd' || typeof Bun === 'undefined') return portable

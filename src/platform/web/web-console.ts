@@ -1,7 +1,7 @@
-// A global of browsers and of Node alike.
+// This global exists in both browsers and Node.
 declare const console: { warn(line: string): void }
 
-/** In Node this writes to stderr, and ignores a stderr that is closed. */
+/** In Node this writes to stderr, and does not throw if stderr is closed. */
 export function warnOnConsole(line: string): void {
   console.warn(line)
 }

@@ -7,11 +7,11 @@ interface Subtle {
   deriveBits(algorithm: object, key: object, bits: number): Promise<ArrayBuffer>
 }
 
-// Globals of the browser, declared here because the package uses the types of Node.
+// Browser globals, declared here because the package compiles with Node's types.
 declare const crypto: { readonly subtle?: Subtle }
 declare const TextEncoder: new () => { encode(text: string): Uint8Array }
 
-/** @returns null on a page that came over plain http from another host than localhost: it has no `crypto.subtle`. */
+/** @returns null outside a secure context (plain HTTP other than localhost), where `crypto.subtle` is missing. */
 export function createWebHashing(): Hashing | null {
   const { subtle } = crypto
   if (subtle === undefined) return null

@@ -1,11 +1,11 @@
 import { type Random, randomFrom } from '../../base/random.ts'
 
-// Globals of the browser, declared here because the package uses the types of Node.
+// Browser global, declared here because the package compiles with Node's types.
 declare const crypto: { getRandomValues(target: Uint8Array | Uint32Array): void }
 
-/** 32-bit integers fetched at once. */
+/** Random integers are fetched in bulk. */
 const POOL_LENGTH = 1024
-/** `getRandomValues` refuses more at once (Web Cryptography API, section 10.1.1). */
+/** The most that one `getRandomValues` call accepts (Web Cryptography API, section 10.1.1). */
 const FILL_MAX_BYTES = 65_536
 
 /** Cryptographically strong randomness. */

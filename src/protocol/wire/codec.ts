@@ -1,5 +1,5 @@
-// Encodes values with a schema as msgpack, and decodes them; the only user of msgpackr. Received bytes pass the structure scan,
-// then msgpackr, then the schema. Each of them refuses bad bytes with a VltavaError.
+// Encodes and decodes values as msgpack; the only user of msgpackr. Received bytes pass the structure scan, then msgpackr, then
+// the schema. Invalid input at any stage throws a VltavaError.
 import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -7,8 +7,8 @@ import { type Schema, SchemaError, type Wire } from '../../schema/schema.ts'
 import type { Api } from '../api.ts'
 import { scanStructure } from './structure-scan.ts'
 
-// `useRecords: false`: each message can be decoded without the ones before it. Integers from 2^32 on are written as float64, which
-// is exact up to 2^53. A received int64 becomes a number if that is exact, else a bigint, which every schema refuses.
+// `useRecords: false` makes each message decodable on its own. Integers from 2^32 on are written as float64, which is exact up to
+// 2^53. A received int64 becomes a number if that is exact, else a bigint, which every schema rejects.
 const PACKR_OPTIONS = {
   useRecords: false,
   encodeUndefinedAsNil: true,
@@ -20,8 +20,8 @@ const PACKR_OPTIONS = {
 const packr = new Packr(PACKR_OPTIONS)
 
 /**
- * The msgpack bytes of a value, after `reservedBytes` (0 to 255) with any content for the caller to fill. The caller owns the bytes;
- * their ArrayBuffer holds other messages as well.
+ * Encodes a value after `reservedBytes` (0 to 255) uninitialized bytes for the caller to fill. The caller owns the result, but
+ * its ArrayBuffer is shared with other messages.
  */
 export function pack(value: Wire, reservedBytes = 0): Uint8Array {
   return packr.pack(value, RESERVE_START_SPACE | reservedBytes)
@@ -36,23 +36,16 @@ function unpackScanned(bytes: Uint8Array): unknown {
   }
 }
 
-/** Encodes a body for a frame header. */
 export function encodeBody<T>(schema: Schema<T>, value: T): Wire {
   return schema.encode(value)
 }
 
-/**
- * Decodes the body of a request.
- * @throws VltavaError INVALID_REQUEST with the path of the wrong field
- */
+/** @throws VltavaError INVALID_REQUEST with the path of the invalid field */
 export function decodeRequestBody<Request, Response>(api: Api<Request, Response>, body: Uint8Array): Request {
   return checked({ schema: api.request, code: 'INVALID_REQUEST', name: api.name, wire: unpackScanned(body) })
 }
 
-/**
- * Decodes the body of a response.
- * @throws VltavaError PROTOCOL_VIOLATION with the path of the wrong field
- */
+/** @throws VltavaError PROTOCOL_VIOLATION with the path of the invalid field */
 export function decodeResponseBody<Request, Response>(
   api: Api<Request, Response>,
   body: Uint8Array,
@@ -65,7 +58,7 @@ export function decodeResponseBody<Request, Response>(
   })
 }
 
-/** The text of an error response; empty if the body is no text. */
+/** Decodes the message of an error response; empty if the body is not a string. */
 export function decodeDetail(body: Uint8Array): string {
   const detail = unpackScanned(body)
   return typeof detail === 'string' ? detail : ''
@@ -73,14 +66,13 @@ export function decodeDetail(body: Uint8Array): string {
 
 /** Encodes a value without a frame, for files and the metadata log. */
 export function encodeWire<T>(schema: Schema<T>, value: T): Uint8Array {
-  // A copy, so that a stored record does not keep the whole buffer of msgpackr alive. (`slice` of a Buffer makes a view.)
+  // Copy, so that a stored record does not retain msgpackr's whole buffer. (`Buffer.slice` would only make a view.)
   return new Uint8Array(pack(schema.encode(value)))
 }
 
 /**
- * Decodes the bytes of `encodeWire`. Decoded byte strings are views on them.
- * @throws VltavaError PROTOCOL_VIOLATION, with the position or path, when the bytes are not one allowed msgpack value or break
- *   the schema
+ * Decodes the output of `encodeWire`. Decoded byte arrays are views on the input.
+ * @throws VltavaError PROTOCOL_VIOLATION unless the bytes are exactly one msgpack value that matches the schema
  */
 export function decodeWire<T>(schema: Schema<T>, bytes: Uint8Array): T {
   scanStructure(bytes)

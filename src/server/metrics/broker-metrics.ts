@@ -1,4 +1,4 @@
-// Metrics of a broker. Names and meanings are those of Kafka's MBeans, as the Prometheus exporter of the JVM writes them.
+// Broker metrics. Names and meanings follow Kafka's MBeans, as the Prometheus JMX exporter writes them.
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
@@ -56,7 +56,7 @@ function ofTopicsAs(name: string, help: string, value: (counters: TopicCounters)
   }
 }
 
-/** The most records by which a follower here is behind the high watermark that its leader sent last. */
+/** The largest lag, in records, of any local follower behind its leader's last reported high watermark. */
 function maxLag(broker: BrokerNode): number {
   let lag = 0
   for (const { hosted } of hostedPartitions({ broker, controller: null })) {

@@ -1,5 +1,5 @@
-// Metrics of the whole cluster under the names of kafka_exporter, whose dashboards sum them over all targets. So one broker
-// reports them: the unfenced one with the lowest id. The active controller would be missed where only brokers are scraped.
+// Cluster-wide metrics with kafka_exporter's names. Dashboards sum them over all targets, so only the unfenced broker with the
+// lowest id reports them. The active controller does not, because some setups scrape only brokers.
 import { type ClusterImage, isServing } from '../../metadata/cluster-image.ts'
 import { countOf } from './hosted-partitions.ts'
 import type { MetricRow, Sample } from './metric-row.ts'
@@ -11,7 +11,7 @@ function ofCluster(
   return {
     ...row,
     type: 'gauge',
-    // A broker that is cut off does not learn that it was fenced, and that another reports in its place.
+    // An isolated broker does not learn that it was fenced and that another broker now reports these.
     needsCurrentMetadata: true,
     samples({ broker }) {
       if (broker === null) return []

@@ -1,4 +1,4 @@
-// Metrics of a controller. Only the active one reports those of the image, as the others may be behind.
+// Controller metrics. Only the active controller reports those from the metadata image, because standbys may lag.
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import { type ClusterImage, votersOf } from '../../metadata/cluster-image.ts'
 import { partitionsOf } from '../../metadata/partition-change.ts'

@@ -4,7 +4,7 @@ import type { GroupDescription, GroupPartition } from '../../client/admin/group-
 import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import type { MetricRow, Sample } from './metric-row.ts'
 
-/** The values of one group, with their further labels. null: unknown, so there is no sample. */
+/** The label names of a group metric, and its values for one group. A null value is unknown and yields no sample. */
 interface Scope {
   readonly labels: readonly string[]
   readonly values: (group: GroupDescription) => readonly (readonly [Sample['labels'], number | null])[]
@@ -42,7 +42,7 @@ function whole(value: (group: GroupDescription) => number | null): Scope {
   return { labels: [], values: (group) => [[{}, value(group)]] }
 }
 
-/** One value of all partitions that the group reads. */
+/** Aggregates a value over all partitions that the group currently consumes. */
 function total(combine: (values: readonly (number | null)[]) => number | null, value: PartitionValue): Scope {
   return whole((group) =>
     combine(

@@ -1,4 +1,4 @@
-// Measures the groups that this broker coordinates, for a scrape and for the console.
+// Measures the lag of the groups that this broker coordinates, for /metrics and the console.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { descriptionOf, type GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
@@ -12,7 +12,7 @@ export interface GroupSurvey {
   readonly isTruncated: boolean
 }
 
-/** @param views by default all groups, with all their topics. */
+/** @param views defaults to all groups, with all their topics. */
 export async function surveyGroups(
   broker: BrokerNode | null,
   views?: Iterable<GroupView>,
@@ -40,7 +40,7 @@ export async function surveyGroups(
   return { groups, isTruncated }
 }
 
-/** Takes whole groups up to the limit. Groups with members come first, so that abandoned ones do not crowd them out. */
+/** Selects whole groups up to the partition limit. Groups with members come first, so that empty ones do not crowd them out. */
 export function chooseGroups(
   views: Iterable<GroupView>,
   partitionsCount: (topicId: TopicId) => number,

@@ -1,4 +1,4 @@
-// The partitions of a broker, as its metrics need them.
+// Iterates over a broker's partitions for its metrics.
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { Partition } from '../../broker/partition/partition.ts'
 import { type PartitionImage, type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
@@ -16,7 +16,7 @@ export interface LedPartition extends HostedPartition {
   readonly role: LeaderRole
 }
 
-/** Every partition with a replica here whose topic is known. */
+/** Every partition with a replica on this broker whose topic is in the metadata. */
 export function* hostedPartitions({ broker }: MeteredNode): Iterable<HostedPartition> {
   if (broker === null) return
   for (const hosted of broker.registry.hosted) {
@@ -34,11 +34,11 @@ export function* ledPartitions(node: MeteredNode): Iterable<LedPartition> {
 }
 
 export function isUnderReplicated({ image }: Pick<HostedPartition, 'image'>): boolean {
-  // Replicas that are being added are behind as they should be.
+  // Replicas that a reassignment is adding are expected to be outside the ISR.
   return image.isr.length < votersOf(image).length - addingReplicas(image).length
 }
 
-/** Members of the in-sync set beyond what `min.insync.replicas` asks for; negative where there are too few. */
+/** ISR size minus `min.insync.replicas`; negative when under min ISR. */
 export function spareReplicas({ topic, image }: HostedPartition): number {
   return image.isr.length - minIsrOf(topic, image)
 }

@@ -1,4 +1,4 @@
-// The use and the limit of each memory budget (src/model/memory-budgets.ts), and what happens when one is used up.
+// Metrics for the usage, limit and exhaustion of each memory budget (src/model/memory-budgets.ts).
 import {
   hostedReplicasMax,
   ITEM_BYTES,
@@ -9,7 +9,7 @@ import { ofBroker } from './broker-metrics.ts'
 import { countOf } from './hosted-partitions.ts'
 import type { MeteredNode, MetricRow } from './metric-row.ts'
 
-/** undefined: the node lacks the role or the listener that has this budget. */
+/** Returns undefined if the node lacks the role or listener that uses this budget. */
 type MemoryReader = (node: MeteredNode) => MemoryUse | undefined
 
 const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {

@@ -4,7 +4,7 @@ import type { Guard } from '../../guard/guard.ts'
 import type { Capacity } from '../../net/node/listening.ts'
 import type { GroupSurvey } from './group-survey.ts'
 
-/** The roles from which the metrics of a node are read. */
+/** The parts of a node that its metrics are read from. */
 export interface MeteredNode {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null
@@ -19,14 +19,13 @@ export interface Sample {
   readonly labels?: Labels
 }
 
-/** One metric: its name, its meaning, and how to read it at a request. */
+/** The definition of one metric, and how to collect it on a scrape. */
 export interface MetricRow {
   readonly name: string
   readonly help: string
-  /** A counter only grows while the process lives. */
   readonly type: 'gauge' | 'counter'
   readonly labels: readonly string[]
-  /** The value repeats the metadata. A broker whose metadata is stale has no sample, because a 0 would look like health. */
+  /** The metric is derived from cluster metadata, and is omitted while that is stale, because a 0 would look healthy. */
   readonly needsCurrentMetadata?: boolean
   readonly samples: (
     node: MeteredNode,

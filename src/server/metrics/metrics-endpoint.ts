@@ -1,8 +1,5 @@
-// This room holds the metrics of a node, which GET /metrics returns.
-//
-// The text format, escaping and the metrics of the process come from prom-client. It is loaded with the first request, as it
-// would add 56 ms to every start. `require` loads it: Node remembers for ever that an `import` failed, even if only a descriptor
-// was missing.
+// Serves GET /metrics. prom-client is loaded on the first scrape, because it would add 56 ms to startup. It is loaded with
+// `require`, because Node caches a failed `import` forever, even after a transient EMFILE.
 
 import { createRequire } from 'node:module'
 import type { Counter, Gauge, Registry } from 'prom-client'
@@ -38,17 +35,17 @@ export class MetricsEndpoint {
   #survey: Promise<GroupSurvey> | null = null
   #scrape: Promise<string> | null = null
 
-  /** @param node read anew with each request; its roles may come and go. */
+  /** @param node re-read on each scrape, because its roles are set later. */
   constructor(node: MeteredNode, load = loadPrometheus) {
     this.#node = node
     this.#load = load
   }
 
-  /** The present values in the Prometheus text format. */
+  /** The current values in the Prometheus text format. */
   async answer(): Promise<HttpResponse> {
     this.#registry ??= this.#makeRegistry()
     const registry = this.#registry
-    // Scrapes that overlap share one text, so their memory does not add up.
+    // Concurrent scrapes share one rendering, to bound memory.
     this.#scrape ??= render(registry).finally(() => {
       this.#scrape = null
       this.#survey = null
@@ -61,7 +58,7 @@ export class MetricsEndpoint {
     const registry = new prometheus.Registry()
     prometheus.collectDefaultMetrics({ register: registry })
     const node = this.#node
-    // All metrics of a scrape share one survey.
+    // Group lag is measured once per scrape, for all metrics.
     const survey = (): Promise<GroupSurvey> => {
       this.#survey ??= surveyGroups(node.broker)
       return this.#survey
@@ -76,7 +73,7 @@ export class MetricsEndpoint {
           const isUnknown = needsCurrentMetadata === true && node.broker?.isMetadataStale === true
           const found = isUnknown ? [] : await samples(node, survey)
           this.reset()
-          // Without labels a reset leaves a sample of 0 behind, also where this node has nothing to tell.
+          // For a metric without labels, reset() leaves a sample of 0, even if this node has no value to report.
           if (labels.length === 0) this.remove()
           for (const sample of found) this.inc(sample.labels ?? {}, sample.value)
         },
@@ -88,7 +85,7 @@ export class MetricsEndpoint {
   }
 }
 
-/** The series of partitions and groups take several times the memory of their text, so only those of one metric exist at a time. */
+/** Renders and resets one metric at a time, because series objects take several times the memory of their text. */
 async function render(registry: Registry): Promise<string> {
   const ownNames = new Set(METRIC_ROWS.map(({ name }) => name))
   const texts: string[] = []

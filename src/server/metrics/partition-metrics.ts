@@ -1,5 +1,4 @@
-// Metrics of each partition, reported by its leader, so that each appears once in a cluster. The names are those of the exporter
-// that most Kafka dashboards use.
+// Per-partition metrics with kafka_exporter's names. The leader reports them, so that each appears once per cluster.
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import { replicaLags, replicaPlaces } from '../../broker/partition/replica-lag.ts'
 import { votersOf } from '../../metadata/cluster-image.ts'
@@ -33,7 +32,7 @@ function ofMetadata(name: string, help: string, value: (partition: LedPartition)
   return { ...led(name, help, value), needsCurrentMetadata: true }
 }
 
-/** @param lags all replicas, the leader first. Replicas with the `value` null are left out: they have not fetched yet. */
+/** @param lags all replicas, leader first. Replicas whose `value` is null have not fetched yet, and are omitted. */
 function ofReplicas<Lag extends { readonly brokerId: NodeId }>(
   row: Pick<MetricRow, 'name' | 'help'>,
   lags: (role: LeaderRole) => readonly Lag[] | Promise<readonly Lag[]>,

@@ -1,4 +1,4 @@
-// Answers the surveys of the console, from the same sources as the metrics.
+// Handles the console's statistics requests (the survey APIs), from the same sources as the metrics.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Process } from '../../base/process.ts'
@@ -44,7 +44,7 @@ export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: Surveyed
     return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(healthOf) } }
   })
   router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logsOf(node.broker, body.topic) } }))
-  // Requests that overlap share one measurement.
+  // Concurrent requests share one measurement.
   let lags: Promise<Lags> | null = null
   router.handle(surveyLags, async ({ body }) => {
     const { mayDescribe }: GuardedSurvey = body
@@ -72,7 +72,7 @@ function figuresOf({
     traffic.bytesIn += counted.bytesIn
     traffic.bytesOut += counted.bytesOut
   }
-  // Elastic file systems claim 8 EiB, which no integer of the protocol holds.
+  // Elastic file systems report 8 EiB, which exceeds the protocol's integer range.
   const told = (bytes: number | undefined): number | null => (Number.isSafeInteger(bytes) ? bytes! : null)
   return {
     software,
@@ -122,7 +122,7 @@ async function logsOf(broker: BrokerNode, wanted: string | null): Promise<readon
   for (const { topic, image, role } of ledPartitions({ broker, controller: null })) {
     if (wanted !== null && topic.name !== wanted) continue
     const { logStartOffset, retained } = role.log
-    // Retention may remove a segment meanwhile. The next survey has the log again.
+    // Retention may delete a segment concurrently; skip the log until the next request.
     const bytes = await retained.bytesFrom(logStartOffset).catch(() => null)
     if (bytes === null) continue
     const partition = wanted === null ? null : image.partition

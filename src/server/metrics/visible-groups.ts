@@ -1,6 +1,6 @@
 import type { GroupView } from '../../groups/group-view.ts'
 
-/** The groups that a client may describe, without the topics that it may not: the view that `group describe` gives it. */
+/** Filters groups, and the topics within them, to those that the client has Describe permission for. */
 export function* visibleGroups(
   views: Iterable<GroupView>,
   mayDescribe: (resource: 'topic' | 'group', name: string) => boolean,

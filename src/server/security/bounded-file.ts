@@ -1,5 +1,5 @@
-// Reads a file that a user names, up to a limit. The size on disk says nothing about a pipe, as in `--config <(...)`, or about a
-// device such as /dev/zero, so the bytes are counted as they come.
+// Reads a user-supplied file up to a size limit. Bytes are counted while reading, because stat gives no size for a pipe
+// (`--config <(...)`) or a device such as /dev/zero.
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 
 const CHUNK_BYTES = 64 * 1024
@@ -7,7 +7,7 @@ const CHUNK_BYTES = 64 * 1024
 /** @throws Error whose message can follow "cannot be read: ". */
 export async function readBoundedFile(path: string | URL, maxBytes: number): Promise<Buffer> {
   const chunks: Buffer[] = []
-  // `end` is inclusive, so one byte too many is read.
+  // `end` is inclusive, so this reads one extra byte, which reveals an oversized file.
   for await (const chunk of createReadStream(path, { end: maxBytes })) chunks.push(chunk as Buffer)
   return withinLimit(Buffer.concat(chunks), maxBytes)
 }

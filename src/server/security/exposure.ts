@@ -1,4 +1,4 @@
-// Judges a node that other machines can reach (SEC-06). On loopback nothing here applies.
+// Security checks and warnings for a node that listens on a non-loopback address (SEC-06).
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { KnownMetadata } from '../../guard/common/known-metadata.ts'
@@ -31,8 +31,8 @@ export class Exposure {
   }
 
   /**
-   * Logs the warnings, and ends a starting node without TLS whose metadata has users or rules. A node that serves already only
-   * warns: the first user must not stop a whole cluster.
+   * Logs the warnings, and exits if a node without TLS finds users or ACLs in the metadata at startup. A running node only warns,
+   * so that creating the first user does not stop the whole cluster.
    */
   watch(
     metadata: KnownMetadata,
@@ -40,7 +40,7 @@ export class Exposure {
   ): void {
     for (const reason of this.warnings) log.warn('node-exposed', { reason })
     if (!this.#isPlainUnasked) return
-    // The first image of a broker holds all metadata up to its own registration.
+    // A broker's first metadata image contains everything up to its own registration.
     let isStarting = true
     metadata.onImage(({ users, acls }) => {
       const hadSome = this.#hasUsersOrRules

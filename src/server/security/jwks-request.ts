@@ -1,4 +1,4 @@
-// Reads the key set of an identity provider from its URL. No redirect is followed (SEC-27).
+// Fetches an identity provider's key set (JWKS). Redirects are not followed (SEC-27).
 import { decodeText } from '../../base/text-encoding.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import { httpGet } from '../../net/node/http-get.ts'
@@ -15,7 +15,7 @@ export interface JwksRequest {
   readonly nowMs: number
 }
 
-/** @throws an error that is meant for the log: it can name paths and hosts */
+/** @throws an error that may name paths and hosts: log it, but do not send it to clients */
 export async function requestJwks(request: JwksRequest): Promise<unknown> {
   const { url } = request
   const bytes =
@@ -29,8 +29,8 @@ export async function requestJwks(request: JwksRequest): Promise<unknown> {
 }
 
 /**
- * The provider may have a certificate of Node's CAs or of ssl.ca.location. A list of CAs replaces those of Node, and Node 20 cannot
- * list the ones that NODE_EXTRA_CA_CERTS or the system adds, so the two are tried in turn.
+ * Tries Node's default CAs, then ssl.ca.location. They cannot be combined: a CA list replaces the defaults, and Node 20 cannot
+ * list the CAs from NODE_EXTRA_CA_CERTS or the system.
  */
 async function download({ caFile, nowMs, ...rest }: JwksRequest): Promise<Uint8Array> {
   const request = { ...rest, maxBytes: JWKS_MAX_BYTES }
@@ -44,7 +44,7 @@ async function download({ caFile, nowMs, ...rest }: JwksRequest): Promise<Uint8A
         cause,
       })
   }
-  // The file is read for each request, so a new CA counts without a restart.
+  // Re-read the file for each request, so that a new CA takes effect without a restart.
   const trust = await loadCaFile(caFile, nowMs)
   return await httpGet({ ...request, trust }).catch((cause: unknown) => {
     throw new Error('The request failed with the CAs of Node and with those of ssl.ca.location.', { cause })

@@ -1,5 +1,5 @@
-// Checks the JWTs of an identity provider. The keys come only from the setting: `jku`, `x5u` and `jwk` in a token count for nothing
-// (SEC-27).
+// Verifies JWTs from an identity provider. Keys come only from the configured JWKS URL; a token's `jku`, `x5u` and `jwk` headers
+// are ignored (SEC-27).
 
 import { loginRefused } from '../../access/sasl-messages.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -8,7 +8,7 @@ import type { CheckJwt } from '../../guard/login/tokens.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Jose, type KeysSource, ProviderKeys } from './provider-keys.ts'
 
-/** No `none`, and no HMAC, whose key a forger could take from the public one. */
+/** Excludes `none`, and HMAC, with which an attacker could use the public key as the secret. */
 const ALGORITHMS: readonly string[] = [
   'RS256',
   'RS384',
@@ -22,7 +22,7 @@ const ALGORITHMS: readonly string[] = [
   'EdDSA',
   'Ed25519',
 ]
-/** For `nbf`; Kafka's sasl.oauthbearer.clock.skew.seconds. The caller holds a token to its exact `exp`. */
+/** Tolerance for `nbf`, like Kafka's sasl.oauthbearer.clock.skew.seconds. The caller enforces `exp` exactly. */
 const CLOCK_SKEW_S = 30
 
 export interface Provider extends KeysSource {
@@ -31,7 +31,7 @@ export interface Provider extends KeysSource {
   readonly userClaim: string
 }
 
-/** jose loads with the first token. */
+/** jose is loaded lazily, on the first token. */
 export function jwtCheckOf(
   provider: Provider,
   ports: { readonly clock: Clock; readonly log: Log },

@@ -25,11 +25,11 @@ const itemsOf = (text: string | null): string[] =>
     .map((item) => item.trim())
     .filter((item) => item !== '')
 
-/** @throws VltavaError INVALID_CONFIG for settings that do not fit together, and for a file without keys */
+/** @throws VltavaError INVALID_CONFIG for inconsistent settings, or a JWKS file without keys */
 export function loginConfigOf({ texts, named }: StartSettings): LoginConfig {
   const mode = texts.login as LoginMode
   const idle = [...named].find((name) => name.startsWith('sasl.'))
-  // An operator who comes from Kafka would believe that the node is locked.
+  // An operator used to Kafka would wrongly assume that sasl.* settings turn authentication on.
   if (idle !== undefined && !named.has('login'))
     throw invalid(idle, 'has no effect without logins; set login to required or optional')
   const mechanisms = [...new Set(itemsOf(texts['sasl.enabled.mechanisms']).map((name) => name.toUpperCase()))]
@@ -48,7 +48,7 @@ export function loginConfigOf({ texts, named }: StartSettings): LoginConfig {
   return { mode, mechanisms, provider }
 }
 
-/** Only a file is read now: a node must start while the identity provider is down. */
+/** Only a file: URL is read now, because a node must be able to start while the identity provider is down. */
 function checkedKeysUrl(text: string): URL {
   try {
     const url = new URL(text)

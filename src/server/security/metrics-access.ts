@@ -1,4 +1,4 @@
-// Decides who reads /metrics. Its labels name all topics and groups (SEC-25, SEC-37).
+// Access control for /metrics, whose labels reveal all topic and group names (SEC-25, SEC-37).
 import { bearerOf, loginRefused } from '../../access/sasl-messages.ts'
 import { assert } from '../../base/assert.ts'
 import { remoteIpOf } from '../../guard/common/remote-ip.ts'
@@ -30,7 +30,7 @@ export function guardedMetrics(
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
       if (error.retriable) return text(503, error.message)
-      // Basic makes a browser ask for the password, which must not travel without TLS.
+      // Offer Basic only over TLS, because it makes a browser prompt for the password and send it.
       const challenge = request.tls ? 'Basic realm="vltava", charset="UTF-8"' : 'Bearer realm="vltava"'
       return { ...text(401, error.message), headers: { 'WWW-Authenticate': challenge } }
     }
@@ -64,7 +64,7 @@ async function loginOf(
   }
 }
 
-/** The header Authorization (RFC 6750, RFC 7617) as a message of SASL; null for any other. */
+/** Converts a Basic or Bearer Authorization header (RFC 7617, RFC 6750) to a SASL message; null for other schemes. */
 function saslOf(authorization: string): { readonly mechanism: string; readonly message: string } | null {
   const [, scheme, value = ''] = /^(Basic|Bearer) +(\S+)$/i.exec(authorization) ?? []
   if (scheme === undefined) return null

@@ -1,5 +1,5 @@
-// This room has the parts of security that need Node: certificates, JWTs, and the checks of an exposed port.
-// The certificate of a running node. It compares the content of its files: watchers miss the swapped links of Kubernetes and certbot.
+// Loads and hot-reloads a node's TLS files. It polls their content, because file watchers miss the symlink swaps of Kubernetes
+// and certbot.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -11,7 +11,7 @@ import { TLS_FILE_SETTINGS, type TlsConfig } from './tls-config.ts'
 import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
 
 export const RELOAD_INTERVAL_MS = 1_000
-/** The node warns in this last part of the life of its certificate. Tools that renew do so in the last third. */
+/** Warn during this final fraction of the certificate's lifetime. Renewal tools act in the last third. */
 const ENDING_PART = 0.1
 
 export interface NodeTlsOptions {
@@ -22,7 +22,7 @@ export interface NodeTlsOptions {
 }
 
 interface Loaded {
-  /** The text of the files. */
+  /** The raw content of the PEM files. */
   readonly source: TlsCredentials
   readonly credentials: TlsCredentials
   readonly forDialling: TlsCredentials
@@ -51,19 +51,19 @@ export class NodeTls {
     return new NodeTls(options, await readTlsFiles(filesOf(options)))
   }
 
-  /** Anybody may read them, so they name no file. */
+  /** These are public through /readyz, so they contain no file paths. */
   get warnings(): readonly string[] {
     const stale = 'The node cannot use its changed TLS files; see tls-reload-failed in its log.'
     return [this.#reloadProblem === null ? null : stale, this.#ending()].filter((text) => text !== null)
   }
 
-  /** The transport with which this node dials others. */
+  /** Adds TLS to the transport for outgoing connections to other nodes. */
   secure(transport: Transport): Transport {
     const trusting = withCredentials(transport, () => this.#loaded.forDialling)
     return this.#options.config.dialsPlain ? trusting : onlyTls(trusting)
   }
 
-  /** Reloads until `stop`. */
+  /** Polls the files until `stop`. */
   start(): void {
     this.#timer = this.#options.clock.setTimer(RELOAD_INTERVAL_MS, () => {
       const again = (): void => {
@@ -79,7 +79,7 @@ export class NodeTls {
     this.#timer = null
   }
 
-  /** Takes changed files for new connections, or keeps the old ones and logs why. Open connections stay. */
+  /** Applies changed files to new connections, or keeps the old ones and logs the error. Open connections are not affected. */
   async reload(): Promise<void> {
     const { log } = this.#options
     try {
@@ -96,7 +96,7 @@ export class NodeTls {
   }
 
   #consider(read: TlsCredentials): void {
-    // Two reads must agree: a half-written chain or list of authorities can be valid by itself.
+    // Wait until two consecutive reads agree: a half-written certificate chain or CA bundle can be valid by itself.
     const isSettled = isSame(read, this.#lastRead)
     this.#lastRead = read
     if (!isSettled) return
@@ -134,7 +134,7 @@ function load(source: TlsCredentials, options: NodeTlsOptions): Loaded {
       'ssl.certificate.location: lacks the extended key usage clientAuth, which the other nodes need with ssl.client.auth=required; issue it with serverAuth and clientAuth.',
     )
   }
-  // Others would refuse a certificate that is only for servers. The cluster secret proves the node anyway.
+  // Do not present a server-only certificate as a client: peers would reject it. The cluster secret authenticates the node.
   return {
     source,
     credentials,

@@ -3,10 +3,12 @@ import { OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeMac } from '../../platform/node/node-crypto.ts'
 
-/** Long enough for clocks that differ a little. */
+/** Long enough to tolerate some clock skew. */
 const LIFETIME_S = 300
 
-/** The login of a holder of the cluster secret. Nodes take it in every mode, also before they have their metadata. */
+/**
+ * Signs a super user token with the cluster secret. Nodes accept it in every authentication mode, even before they have metadata.
+ */
 export function operatorToken(secret: Uint8Array, nowMs: number): Promise<string> {
   const seal = new TokenSeal({ cpu: createNodeCpu(), mac: createNodeMac() }, secret)
   return Promise.resolve(seal.sign({ sub: OPERATOR_PRINCIPAL, exp: Math.floor(nowMs / 1_000) + LIFETIME_S }))

@@ -1,5 +1,5 @@
-// The public keys of an identity provider. A failed request keeps the last good keys, as in Kafka, so that an outage of the provider
-// stops no login. The first successful request replaces them all, so a withdrawn key stops working.
+// Caches an identity provider's public keys. As in Kafka, a failed refresh keeps the last good keys, so that a provider outage
+// does not block logins. A successful refresh replaces all keys, so a revoked key stops working.
 import type { JWTVerifyGetKey } from 'jose'
 import { loginRefused } from '../../access/sasl-messages.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
@@ -22,11 +22,11 @@ interface Ports {
   readonly log: Log
 }
 
-/** A request fits into the time of a login. */
+/** Shorter than the login timeout. */
 const REQUEST_TIMEOUT_MS = 3_000
-/** Logins with an unknown `kid`, and logins during an outage, cause at most one request in this time. */
+/** Logins with an unknown `kid`, or during an outage, trigger at most one JWKS request per cooldown. */
 const COOLDOWN_MS = 1_000
-/** A withdrawn key works at most this long while the provider responds. */
+/** A revoked key works for at most this long while the provider is reachable. */
 export const KEYS_MAX_AGE_MS = 300_000
 /** For this long after a failure, a login with a known key waits only OUTAGE_WAIT_MS for the next request, which may hang too. */
 const OUTAGE_MS = 60_000
@@ -40,7 +40,7 @@ export class ProviderKeys {
   readonly #ports: Ports
   readonly #url: URL
   readonly #warnings: LimitedLog
-  /** Requests and validates the key set, and knows its age. */
+  /** Fetches and validates the key set, and tracks its age. */
   readonly #remote: ReturnType<Jose['createRemoteJWKSet']>
   #lastGood: JWTVerifyGetKey | null = null
   #request: { readonly done: Promise<void>; readonly briefly: Promise<void> } | null = null
@@ -72,7 +72,7 @@ export class ProviderKeys {
       key = await this.#lookUp(lookup)
     }
     if (key !== null) return key
-    // The key may be a new one that the node could not load, so the client should try again.
+    // The key may be a new one that the node could not fetch, so return a retriable error.
     if (this.#failedAtMs !== null) throw unavailable()
     throw loginRefused('The token is signed with a key that the identity provider does not list.')
   }
@@ -91,7 +91,7 @@ export class ProviderKeys {
     }
   }
 
-  /** Logins that overlap share one request. Never rejects. */
+  /** Concurrent logins share one JWKS request. Never rejects. */
   #refresh(until: 'done' | 'briefly'): Promise<void> {
     if (this.#request === null) {
       const done = this.#load().finally(() => {
@@ -114,13 +114,13 @@ export class ProviderKeys {
     }
   }
 
-  /** Uses the wall clock, like jose for the age of the keys. A clock that is set back ends the period. */
+  /** Uses the wall clock, as jose does for key age. Returns false if the clock was set back. */
   #failedWithin(periodMs: number): boolean {
     const elapsedMs = this.#failedAtMs === null ? -1 : this.#ports.clock.wallMs() - this.#failedAtMs
     return elapsedMs >= 0 && elapsedMs < periodMs
   }
 
-  /** The cause names paths and hosts, so only the log gets it (SEC-37). */
+  /** The cause may name paths and hosts, so it is logged but not sent to the client (SEC-37). */
   #warn(error: unknown, usesLastGoodKeys: boolean): void {
     this.#warnings.warn('jwks-unavailable', { url: this.#url.href, usesLastGoodKeys, error })
   }

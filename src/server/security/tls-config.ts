@@ -22,7 +22,7 @@ export function tlsConfigOf({ texts }: StartSettings): TlsConfig | null {
   const clientAuth = texts['ssl.client.auth'] as TlsConfig['clientAuth']
   const dialled = texts['security.inter.broker.protocol']
   if (cert === null) {
-    // A node without TLS of its own still needs the CA of its identity provider.
+    // A node without TLS may still need ssl.ca.location for its identity provider.
     const isCaUnused = ca !== null && !texts['sasl.oauthbearer.jwks.endpoint.url']?.startsWith('https:')
     if (key === null && !isCaUnused && clientAuth === 'none' && dialled !== 'ssl') return null
     throw invalid(

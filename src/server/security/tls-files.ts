@@ -5,7 +5,7 @@ import { type CredentialsCheck, parseCredentials } from '../../net/node/tls-cred
 import type { PemPart, TlsCredentials } from '../../net/tls.ts'
 import { TLS_FILE_SETTINGS } from './tls-config.ts'
 
-/** The PEM files of a node or a command. */
+/** The PEM file paths of a node or a CLI command. */
 export interface TlsFiles extends Omit<CredentialsCheck, 'nowMs'> {
   readonly paths: Readonly<Record<PemPart, string | null>>
 }
@@ -21,7 +21,7 @@ export function parseTlsFiles(files: TlsFiles, content: TlsCredentials, nowMs: n
   return parseCredentials(content, { names, code: files.code, nowMs })
 }
 
-/** Reads ssl.ca.location alone. @throws VltavaError INVALID_CONFIG */
+/** Reads only the CA file (ssl.ca.location). @throws VltavaError INVALID_CONFIG */
 export async function loadCaFile(path: string, nowMs: number): Promise<TlsCredentials> {
   const paths = { ca: path, cert: null, key: null }
   const files: TlsFiles = { paths, names: TLS_FILE_SETTINGS, code: 'INVALID_CONFIG' }
@@ -35,13 +35,13 @@ function nameOf({ names, paths }: TlsFiles, part: PemPart): string {
 async function read(files: TlsFiles, part: PemPart): Promise<string | undefined> {
   const path = files.paths[part]
   if (path === null) return undefined
-  // Messages name the path, and must not show a key.
+  // Reject inline PEM early: later error messages quote the path, and must not leak a key.
   if (path.includes('-----BEGIN'))
     throw new VltavaError(files.code, `${files.names[part]}: takes the path of a file, not its content.`)
   let problem = `is no file of at most ${PEM_FILE_MAX_BYTES} bytes; name a PEM file`
   try {
     const found = await stat(path)
-    // The parser also finds the blocks in UTF-16, and in a file that was joined from both encodings.
+    // UTF-8 is enough: the PEM parser also finds blocks in UTF-16, and in files that mix both encodings.
     if (found.isFile() && found.size <= PEM_FILE_MAX_BYTES) return await readFile(path, 'utf8')
   } catch (error) {
     problem = `cannot be read (${(error as NodeJS.ErrnoException).code}); check the path and the rights of this user`

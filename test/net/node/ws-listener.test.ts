@@ -8,8 +8,8 @@ import {
   MESSAGE_UNAUTHENTICATED_MAX_BYTES,
 } from '../../../src/model/limits.ts'
 import type { ListenerSettings } from '../../../src/net/node/listening.ts'
+import { WS_OPTIONS } from '../../../src/net/node/ws-library.ts'
 import { WsListenerFactory } from '../../../src/net/node/ws-listener.ts'
-import { WS_OPTIONS } from '../../../src/net/node/ws-options.ts'
 import { WsTransport } from '../../../src/net/node/ws-transport.ts'
 import {
   type OpenedConnection,
