@@ -25,7 +25,17 @@ interface Manifest {
   readonly devDependencies: Readonly<Record<string, string>>
 }
 
-const DEPENDENCIES = ['commander', 'fflate', 'jose', 'msgpackr', 'pino', 'prom-client', 're2js', 'ws', 'yaml'] as const
+const DEPENDENCIES = [
+  'commander',
+  'fflate',
+  'jose',
+  'msgpackr',
+  'pino',
+  'prom-client',
+  're2js',
+  'ws',
+  'yaml',
+] as const
 const OPTIONAL_DEPENDENCIES = ['@node-rs/crc32'] as const
 /** Used where a project installs them beside Vltava. */
 const BESIDE = ['zstd-napi'] as const
@@ -155,12 +165,12 @@ describe('package: dependencies', () => {
   }
 
   it('SEC-55: the list: exactly the agreed packages, each with a place in src', () => {
-    expect(Object.keys(manifest.dependencies).sort()).toEqual([...DEPENDENCIES, ...CONSOLE_DEPENDENCIES].sort())
+    expect(Object.keys(manifest.dependencies).sort()).toEqual(
+      [...DEPENDENCIES, ...CONSOLE_DEPENDENCIES].sort(),
+    )
     expect(Object.keys(manifest.optionalDependencies).sort()).toEqual(OPTIONAL_DEPENDENCIES)
     const withPlace = [...PACKAGE_TABLE.keys()].filter((name) => name !== 'node:')
-    expect(withPlace.sort()).toEqual(
-      [...DEPENDENCIES, ...OPTIONAL_DEPENDENCIES, ...BESIDE].sort(),
-    )
+    expect(withPlace.sort()).toEqual([...DEPENDENCIES, ...OPTIONAL_DEPENDENCIES, ...BESIDE].sort())
   })
 
   it('an import of src: its package is declared', () => {

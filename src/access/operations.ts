@@ -39,7 +39,7 @@ export function allowedBy(operation: AclOperation): number {
 /**
  * Operations that a prefix or wildcard may grant. Reading `__consumer_offsets` is excluded: it has all users' groups (SEC-22).
  */
-export function openToPatterns(resource: AclResource, name: string): number {
+export function grantableByPattern(resource: AclResource, name: string): number {
   return resource === 'topic' && name === OFFSETS_TOPIC ? ~BITS.read : BITS.all
 }
 
@@ -49,9 +49,10 @@ export function allowedByScopes(scopes: readonly Scope[], resource: AclResource,
   for (const scope of scopes) {
     if (scope.resource !== resource) continue
     // Groups have no `write` operation: committing offsets needs `read`.
-    const opened = allowedBy(resource === 'group' ? 'read' : scope.access)
-    if (name === scope.name) bits |= opened
-    else if (scope.isPrefix && name.startsWith(scope.name)) bits |= opened & openToPatterns(resource, name)
+    const granted = allowedBy(resource === 'group' ? 'read' : scope.access)
+    if (name === scope.name) bits |= granted
+    else if (scope.isPrefix && name.startsWith(scope.name))
+      bits |= granted & grantableByPattern(resource, name)
   }
   return bits
 }

@@ -21,7 +21,7 @@ export function shareOf(
   client: QuotaEntity,
   userNames: readonly (string | null)[] = [client.user],
 ): QuotaShare | null {
-  for (const entity of entitiesOf(client, userNames)) {
+  for (const entity of candidateEntities(client, userNames)) {
     const stored = quotaKey(entity)
     const value = quotas.get(stored)?.values[name]
     if (value === undefined) continue
@@ -32,7 +32,10 @@ export function shareOf(
   return null
 }
 
-function entitiesOf(client: QuotaEntity, userNames: readonly (string | null)[]): readonly QuotaEntity[] {
+function candidateEntities(
+  client: QuotaEntity,
+  userNames: readonly (string | null)[],
+): readonly QuotaEntity[] {
   if (client.ip !== null) return [client, { ...client, ip: QUOTA_DEFAULT }]
   return [userNames, [QUOTA_DEFAULT], [null]].flatMap((users) =>
     [client.clientId, QUOTA_DEFAULT, null].flatMap((clientId) =>

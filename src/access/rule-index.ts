@@ -2,9 +2,9 @@
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../model/acls.ts'
 import { CACHED_SUBJECTS_MAX } from '../model/limits.ts'
 import { PrincipalIndex } from '../model/principal-matching.ts'
-import { allowedBy, BITS, type Operation, openToPatterns } from './operations.ts'
+import { allowedBy, BITS, grantableByPattern, type Operation } from './operations.ts'
 
-export interface Asker {
+export interface Requester {
   readonly principal: string
   /** The client's IP address, normalized by `canonicalIp`. */
   readonly host: string
@@ -26,12 +26,12 @@ interface Prefix {
 }
 
 /** No ACL name contains a newline, so a prefix plus this stands for any name that no more specific ACL matches. */
-const UNNAMED = '\n'
+const UNMATCHED_SUFFIX = '\n'
 
 /** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */
 export class RuleIndex {
-  readonly #rules = new Map<string, Acl[]>()
-  readonly #sorted = new Map<string, Partial<Record<AclResource, NameRules>>>()
+  readonly #acls = new Map<string, Acl[]>()
+  readonly #byResource = new Map<string, Partial<Record<AclResource, ResourceAcls>>>()
   /** Built on the first request from a client with a certificate. */
   #principals: PrincipalIndex | null = null
   /** Caches the ACL principals that match each certificate subject, to avoid parsing it on every request. */
@@ -39,36 +39,43 @@ export class RuleIndex {
 
   constructor(acls: Iterable<Acl>) {
     for (const acl of acls) {
-      const own = this.#rules.get(acl.principal)
-      if (own === undefined) this.#rules.set(acl.principal, [acl])
+      const own = this.#acls.get(acl.principal)
+      if (own === undefined) this.#acls.set(acl.principal, [acl])
       else own.push(acl)
     }
   }
 
-  allows({ principal, host }: Asker, operation: Operation, resource: AclResource, name: string): boolean {
+  allows({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
     const verdict = { allowed: 0, denied: 0 }
-    if (!principal.includes('=')) this.#of(principal, resource)?.judge(name, host, verdict)
-    else for (const one of this.#spellingsOf(principal)) this.#of(one, resource)?.judge(name, host, verdict)
-    this.#of(ANY_PRINCIPAL, resource)?.judge(name, host, verdict)
+    if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, host, verdict)
+    else
+      for (const one of this.#spellingsOf(principal))
+        this.#aclsFor(one, resource)?.evaluate(name, host, verdict)
+    this.#aclsFor(ANY_PRINCIPAL, resource)?.evaluate(name, host, verdict)
     return (verdict.allowed & ~verdict.denied & BITS[operation]) !== 0
   }
 
   /** Whether the operation is allowed on at least one resource name, existing or not. */
-  allowsSome(asker: Asker, operation: Operation, resource: AclResource): boolean {
-    const opens = (acl: Acl): boolean =>
+  allowsSome(requester: Requester, operation: Operation, resource: AclResource): boolean {
+    const grants = (acl: Acl): boolean =>
       acl.resource === resource &&
       acl.permission === 'allow' &&
       (allowedBy(acl.operation) & BITS[operation]) !== 0 &&
-      this.allows(asker, operation, resource, acl.pattern === 'prefixed' ? acl.name + UNNAMED : acl.name)
-    const principals = [...this.#spellingsOf(asker.principal), ANY_PRINCIPAL]
-    return principals.some((principal) => this.#rules.get(principal)?.some(opens))
+      this.allows(
+        requester,
+        operation,
+        resource,
+        acl.pattern === 'prefixed' ? acl.name + UNMATCHED_SUFFIX : acl.name,
+      )
+    const principals = [...this.#spellingsOf(requester.principal), ANY_PRINCIPAL]
+    return principals.some((principal) => this.#acls.get(principal)?.some(grants))
   }
 
   /** Whether an ACL denies the operation, as opposed to none allowing it. */
-  denies({ principal, host }: Asker, operation: Operation, resource: AclResource, name: string): boolean {
+  denies({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
     const verdict = { allowed: 0, denied: 0 }
     for (const one of [...this.#spellingsOf(principal), ANY_PRINCIPAL])
-      this.#of(one, resource)?.judge(name, host, verdict)
+      this.#aclsFor(one, resource)?.evaluate(name, host, verdict)
     return (verdict.denied & BITS[operation]) !== 0
   }
 
@@ -76,7 +83,7 @@ export class RuleIndex {
     if (!principal.includes('=')) return [principal]
     let spellings = this.#spellings.get(principal)
     if (spellings === undefined) {
-      this.#principals ??= new PrincipalIndex(this.#rules.keys())
+      this.#principals ??= new PrincipalIndex(this.#acls.keys())
       spellings = this.#principals.namesOfClient(principal)
       if (this.#spellings.size >= CACHED_SUBJECTS_MAX) this.#spellings.clear()
       this.#spellings.set(principal, spellings)
@@ -84,20 +91,20 @@ export class RuleIndex {
     return spellings
   }
 
-  #of(principal: string, resource: AclResource): NameRules | null {
-    const sorted = this.#sorted.get(principal)
+  #aclsFor(principal: string, resource: AclResource): ResourceAcls | null {
+    const sorted = this.#byResource.get(principal)
     const known = sorted?.[resource]
     if (known !== undefined) return known
-    const own = this.#rules.get(principal)
+    const own = this.#acls.get(principal)
     if (own === undefined) return null
-    const made = new NameRules(resource, own)
-    this.#sorted.set(principal, { ...sorted, [resource]: made })
-    return made
+    const created = new ResourceAcls(resource, own)
+    this.#byResource.set(principal, { ...sorted, [resource]: created })
+    return created
   }
 }
 
 /** The ACLs of one principal for one resource type. */
-class NameRules {
+class ResourceAcls {
   readonly #resource: AclResource
   readonly #literals = new Map<string, ByHost>()
   /** Sorted lexicographically. */
@@ -120,8 +127,8 @@ class NameRules {
   }
 
   /** Merges the ACLs that match the resource name and host into `verdict`. */
-  judge(name: string, host: string, verdict: Verdict): void {
-    const open = openToPatterns(this.#resource, name)
+  evaluate(name: string, host: string, verdict: Verdict): void {
+    const open = grantableByPattern(this.#resource, name)
     add(verdict, this.#literals.get(name), host, BITS.all)
     add(verdict, this.#literals.get(ACL_WILDCARD), host, open)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)

@@ -23,7 +23,7 @@ export function loginRefused(detail: string): VltavaError {
   return new VltavaError('SASL_AUTHENTICATION_FAILED', detail)
 }
 
-function partsOf(form: RegExp, message: string, name: string): RegExpExecArray {
+function matchMessage(form: RegExp, message: string, name: string): RegExpExecArray {
   const parts = form.exec(message)
   if (parts === null) throw loginRefused(`This is no ${name}. Check the mechanism of the client.`)
   return parts
@@ -55,7 +55,11 @@ export function clientFirstOf(user: string, nonce: string): ClientFirst {
 }
 
 export function readClientFirst(message: string): ClientFirst {
-  const [, header, actsAs = '', bare, user, nonce] = partsOf(CLIENT_FIRST, message, 'first message of SCRAM')
+  const [, header, actsAs = '', bare, user, nonce] = matchMessage(
+    CLIENT_FIRST,
+    message,
+    'first message of SCRAM',
+  )
   checkActsAs(actsAs, user!)
   return { header: header!, bare: bare!, user: unescaped(user!), nonce: nonce! }
 }
@@ -71,7 +75,7 @@ export function readServerFirst(
   message: string,
   clientNonce: string,
 ): Stretching & { readonly nonce: string } {
-  const [, nonce = '', salt, count] = partsOf(SERVER_FIRST, message, 'challenge of SCRAM')
+  const [, nonce = '', salt, count] = matchMessage(SERVER_FIRST, message, 'challenge of SCRAM')
   if (!nonce.startsWith(clientNonce) || nonce === clientNonce)
     throw loginRefused('The challenge of the broker belongs to another login.')
   const iterations = Number(count)
@@ -92,7 +96,7 @@ export interface ClientFinal {
 }
 
 export function readClientFinal(message: string): ClientFinal {
-  const [, withoutProof, header, nonce, proof] = partsOf(CLIENT_FINAL, message, 'final message of SCRAM')
+  const [, withoutProof, header, nonce, proof] = matchMessage(CLIENT_FINAL, message, 'final message of SCRAM')
   return {
     withoutProof: withoutProof!,
     header: fromBase64(header!),
@@ -107,7 +111,7 @@ export function masked(bytes: Uint8Array, signature: Uint8Array): Uint8Array {
 }
 
 export function readPlain(message: string): { readonly user: string; readonly password: string } {
-  const [, actsAs, user, password] = partsOf(
+  const [, actsAs, user, password] = matchMessage(
     /^([^\0]*)\0([^\0]+)\0([^\0]+)$/,
     message,
     'user and password of PLAIN',
@@ -122,8 +126,8 @@ export function bearerOf(token: string): string {
 
 export function readBearer(message: string): { readonly token: string; readonly actsAs: string } {
   const [header, ...pairs] = message.split('\x01')
-  const [, actsAs = ''] = partsOf(BEARER_HEADER, header!, 'message of OAUTHBEARER')
+  const [, actsAs = ''] = matchMessage(BEARER_HEADER, header!, 'message of OAUTHBEARER')
   const auth = pairs.find((pair) => pair.startsWith('auth=')) ?? ''
-  const [, token] = partsOf(/^auth=Bearer +([^ ][^\0]*)$/i, auth, 'message of OAUTHBEARER')
+  const [, token] = matchMessage(/^auth=Bearer +([^ ][^\0]*)$/i, auth, 'message of OAUTHBEARER')
   return { token: token!, actsAs: unescaped(actsAs) }
 }

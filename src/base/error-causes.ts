@@ -4,10 +4,10 @@ const CAUSES_MAX = 8
 
 /** The error message, followed by any causes that it does not already quote. */
 export function messageWithCauses(thrown: unknown): string {
-  let text = isErrorLike(thrown) ? thrown.message : plainText(thrown)
+  let text = isErrorLike(thrown) ? thrown.message : safeString(thrown)
   for (const cause of causesOf(thrown)) {
-    const message = isErrorLike(cause) ? cause.message : plainText(cause)
-    if (!text.includes(message)) text += ` (caused by ${summary(cause)})`
+    const message = isErrorLike(cause) ? cause.message : safeString(cause)
+    if (!text.includes(message)) text += ` (caused by ${describeCause(cause)})`
   }
   return text
 }
@@ -16,7 +16,7 @@ export function messageWithCauses(thrown: unknown): string {
 export function stackWithCauses(error: Error): string {
   const causes = causesOf(error).map((cause) => {
     const frames = isErrorLike(cause) ? stackFrames(cause) : []
-    return [`\nCaused by: ${summary(cause)}`, ...frames].join('\n    ')
+    return [`\nCaused by: ${describeCause(cause)}`, ...frames].join('\n    ')
   })
   return (error.stack ?? error.message) + causes.join('')
 }
@@ -44,8 +44,8 @@ export function causesOf(thrown: unknown): readonly unknown[] {
   return [...found].slice(1)
 }
 
-function summary(cause: unknown): string {
-  if (!isErrorLike(cause)) return plainText(cause)
+function describeCause(cause: unknown): string {
+  if (!isErrorLike(cause)) return safeString(cause)
   const { name = 'Error', message, code } = cause as Partial<Error> & { readonly code?: unknown }
   return `${name}: ${message}${typeof code === 'string' && !message!.includes(code) ? ` [${code}]` : ''}`
 }
@@ -56,6 +56,6 @@ function isErrorLike(value: unknown): value is Error {
 }
 
 /** Omits an object's properties: those of an HTTP response can contain credentials. */
-function plainText(value: unknown): string {
+function safeString(value: unknown): string {
   return typeof value === 'object' && value !== null ? Object.prototype.toString.call(value) : String(value)
 }

@@ -11,10 +11,10 @@ const BARE_WORD = /^[\w.:/@+-]+$/
 /** The event and its fields on one line: `vltava: handler-failed topic=orders offset=7 error="Error: declined"`. */
 export function eventLine(event: string, fields: LogFields): string {
   // Some events carry both an error and its string form; print it only once.
-  const repeated: readonly unknown[] = Object.values(fields).filter(isError).map(summary)
+  const repeated: readonly unknown[] = Object.values(fields).filter(isError).map(truncatedString)
   const pairs = Object.entries(fields)
     .filter(([, value]) => value !== undefined && !repeated.includes(value))
-    .map(([name, value]) => ` ${name}=${valueText(value)}`)
+    .map(([name, value]) => ` ${name}=${formatValue(value)}`)
   return printableLine(`vltava: ${event}${pairs.join('')}`)
 }
 
@@ -25,7 +25,7 @@ export function stackLines(fields: LogFields): string[] {
     .flatMap(causeChain)
     .filter(isError)
     .flatMap((error, i) => [
-      ...(i === 0 ? [] : [`  caused by ${summary(error)}`]),
+      ...(i === 0 ? [] : [`  caused by ${truncatedString(error)}`]),
       ...stackFrames(error).map((frame) => `    ${frame}`),
     ])
     .map(printableLine)
@@ -34,7 +34,7 @@ export function stackLines(fields: LogFields): string[] {
 /** Serializes an error for a JSON log. Omits other properties: those of an HTTP client's error can contain credentials. */
 export function errorFields(error: Error): LogFields {
   const plain = causeChain(error).reduceRight<unknown>((cause, link) => {
-    if (!isError(link)) return summary(link)
+    if (!isError(link)) return truncatedString(link)
     const { name, message, stack, code } = link as Error & { readonly code?: unknown }
     return {
       name,
@@ -51,13 +51,13 @@ function causeChain(error: Error): unknown[] {
   return [error, ...causesOf(error)]
 }
 
-function valueText(value: unknown): string {
-  if (isError(value)) return JSON.stringify(causeChain(value).map(summary).join('; caused by '))
-  const text = summary(value)
+function formatValue(value: unknown): string {
+  if (isError(value)) return JSON.stringify(causeChain(value).map(truncatedString).join('; caused by '))
+  const text = truncatedString(value)
   return typeof value !== 'string' || BARE_WORD.test(text) ? text : JSON.stringify(text)
 }
 
-function summary(value: unknown): string {
+function truncatedString(value: unknown): string {
   let text: string
   try {
     if (isError(value)) text = `${value.name}: ${value.message}`

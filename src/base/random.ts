@@ -17,9 +17,9 @@ export function randomFrom(u32: () => number): Random {
         throw new RangeError(`below(limit): limit must be an integer from 1 to 2^32, got ${limit}`)
       }
       const unbiasedEnd = 2 ** 32 - (2 ** 32 % limit)
-      let drawn = u32()
-      while (drawn >= unbiasedEnd) drawn = u32()
-      return drawn % limit
+      let value = u32()
+      while (value >= unbiasedEnd) value = u32()
+      return value % limit
     },
     fill(target) {
       for (let i = 0; i < target.length; i += 4) {

@@ -16,7 +16,7 @@ class SharedMap<Value> implements ReadonlyMap<string, Value> {
   }
 
   get(key: string): Value | undefined {
-    return this.shards[shardOf(key)]?.get(key)
+    return this.shards[shardIndex(key)]?.get(key)
   }
 
   has(key: string): boolean {
@@ -54,7 +54,7 @@ export function changedMap<Value extends object>(
   const shards = shared?.shards.slice() ?? Array.from<undefined>({ length: SHARDS })
   const copies = new Map<number, Map<string, Value>>()
   for (const [key, value] of shared === null ? [...base, ...changes] : changes) {
-    const index = shardOf(key)
+    const index = shardIndex(key)
     const copy = copies.get(index) ?? new Map(shards[index])
     copies.set(index, copy)
     if (value === null) copy.delete(key)
@@ -69,7 +69,7 @@ export function changedMap<Value extends object>(
 }
 
 /** FNV-1a, folded because its upper bits are better distributed. */
-function shardOf(key: string): number {
+function shardIndex(key: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)
   return ((hash ^ (hash >>> 16)) >>> 0) % SHARDS

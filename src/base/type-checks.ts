@@ -1,19 +1,23 @@
 // Type checks that work across realms. Under Jest, Vitest's vmThreads and jsdom, `instanceof` is false for a Buffer or an error
 // created by Node's own modules.
 
-function tagOf(value: unknown): string {
+function toStringTag(value: unknown): string {
   return Object.prototype.toString.call(value)
 }
 
 export function isError(value: unknown): value is Error {
   return (
-    value instanceof Error || tagOf(value) === '[object Error]' || tagOf(value) === '[object DOMException]'
+    value instanceof Error ||
+    toStringTag(value) === '[object Error]' ||
+    toStringTag(value) === '[object DOMException]'
   )
 }
 
 /** True for a Buffer too. */
 export function isUint8Array(value: unknown): value is Uint8Array {
-  return value instanceof Uint8Array || (ArrayBuffer.isView(value) && tagOf(value) === '[object Uint8Array]')
+  return (
+    value instanceof Uint8Array || (ArrayBuffer.isView(value) && toStringTag(value) === '[object Uint8Array]')
+  )
 }
 
 /** Returns a view that is a Uint8Array of this realm, for libraries that check with `instanceof`. */
@@ -23,5 +27,5 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
 }
 
 export function isArrayBuffer(value: unknown): value is ArrayBuffer {
-  return value instanceof ArrayBuffer || tagOf(value) === '[object ArrayBuffer]'
+  return value instanceof ArrayBuffer || toStringTag(value) === '[object ArrayBuffer]'
 }

@@ -10,18 +10,22 @@ const DAYS_TO_1970 = 719_468
 /** Formats non-negative epoch milliseconds as `2026-01-31T23:59:00.000Z`. */
 export function utcText(ms: number): string {
   const days = Math.floor(ms / DAY_MS) + DAYS_TO_1970
-  const ofEra = days % ERA_DAYS
+  const dayOfEra = days % ERA_DAYS
   const yearOfEra = Math.floor(
-    (ofEra - Math.floor(ofEra / 1_460) + Math.floor(ofEra / 36_524) - Math.floor(ofEra / 146_096)) / 365,
+    (dayOfEra -
+      Math.floor(dayOfEra / 1_460) +
+      Math.floor(dayOfEra / 36_524) -
+      Math.floor(dayOfEra / 146_096)) /
+      365,
   )
-  const ofYear = ofEra - (365 * yearOfEra + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100))
-  const month = Math.floor((5 * ofYear + 2) / 153)
-  const day = ofYear - Math.floor((153 * month + 2) / 5) + 1
+  const dayOfYear = dayOfEra - (365 * yearOfEra + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100))
+  const month = Math.floor((5 * dayOfYear + 2) / 153)
+  const day = dayOfYear - Math.floor((153 * month + 2) / 5) + 1
   const year = 400 * Math.floor(days / ERA_DAYS) + yearOfEra + (month >= 10 ? 1 : 0)
-  const ofDay = ms % DAY_MS
-  const [hours, minutes] = [Math.floor(ofDay / 3_600_000), Math.floor(ofDay / 60_000) % 60]
+  const msOfDay = ms % DAY_MS
+  const [hours, minutes] = [Math.floor(msOfDay / 3_600_000), Math.floor(msOfDay / 60_000) % 60]
   const date = `${padded(year, 4)}-${padded(((month + 2) % 12) + 1, 2)}-${padded(day, 2)}`
-  const seconds = `${padded(Math.floor(ofDay / 1_000) % 60, 2)}.${padded(Math.floor(ofDay % 1_000), 3)}`
+  const seconds = `${padded(Math.floor(msOfDay / 1_000) % 60, 2)}.${padded(Math.floor(msOfDay % 1_000), 3)}`
   return `${date}T${padded(hours, 2)}:${padded(minutes, 2)}:${seconds}Z`
 }
 

@@ -2,7 +2,7 @@
 import { viewOf } from '../base/bytes.ts'
 import { CodecError } from '../base/codec.ts'
 
-export function broken(problem: string): CodecError {
+export function malformed(problem: string): CodecError {
   return new CodecError('broken', problem)
 }
 
@@ -20,14 +20,14 @@ export class Input {
     this.end = bytes.length
   }
 
-  get leftBytes(): number {
+  get remaining(): number {
     return this.end - this.position
   }
 
   /** @returns the position of the first skipped byte. */
   skip(count: number): number {
     const start = this.position
-    if (count > this.end - start) throw broken('the data ends too early')
+    if (count > this.end - start) throw malformed('the data ends too early')
     this.position = start + count
     return start
   }
@@ -66,6 +66,6 @@ export function forEachFrame(input: Input, magic: number, readFrame: () => void)
     const found = input.uint(4)
     if (found === magic) readFrame()
     else if (found >>> 4 === SKIPPABLE_MAGIC) input.skip(input.uint(4))
-    else throw broken('a frame has a wrong magic number')
-  } while (input.leftBytes > 0)
+    else throw malformed('a frame has a wrong magic number')
+  } while (input.remaining > 0)
 }

@@ -1,6 +1,6 @@
 // LZ4 frames (doc/lz4_Frame_format.md and doc/lz4_Block_format.md of lz4/lz4). Reads any frame without a dictionary. Writes
 // independent blocks of 64 KiB, because Kafka's Java client rejects dependent ones.
-import { broken, forEachFrame, type Input } from './input.ts'
+import { forEachFrame, type Input, malformed } from './input.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
 import type { Output } from './output.ts'
 import { xxhash32 } from './xxhash32.ts'
@@ -19,20 +19,20 @@ const BLOCKS_OF_64_KIB = 0x40
 /** Set in the block size of an uncompressed block. */
 const STORED = 2 ** 31
 /** A token nibble of this value means that more length bytes follow. */
-const COUNT_GOES_ON = 15
+const LENGTH_CONTINUES = 15
 
-export function expandLz4(input: Input, output: Output): void {
-  forEachFrame(input, MAGIC, () => expandFrame(input, output))
+export function decompressLz4(input: Input, output: Output): void {
+  forEachFrame(input, MAGIC, () => decompressFrame(input, output))
 }
 
-function expandFrame(input: Input, output: Output): void {
+function decompressFrame(input: Input, output: Output): void {
   const headerStart = input.position
   const flags = input.byte()
   const sizeCode = input.byte()
   if ((flags & FIXED_FLAGS_MASK) !== VERSION_1 || (sizeCode & ~0x30) !== BLOCKS_OF_64_KIB) {
-    throw broken('a frame has an unknown version or needs a dictionary')
+    throw malformed('a frame has an unknown version or needs a dictionary')
   }
-  const statedBytes = flags & CONTENT_SIZE ? input.uint(8) : 0
+  const declaredBytes = flags & CONTENT_SIZE ? input.uint(8) : 0
   requireChecksum(headerChecksum(input.view, headerStart, input.position), input.byte())
   const blockMaxBytes = 256 * 4 ** (sizeCode >> 4)
   const start = output.length
@@ -42,28 +42,28 @@ function expandFrame(input: Input, output: Output): void {
       requireChecksum(xxhash32(block.view, block.position, block.end), input.uint(4))
     const blockStart = output.length
     output.windowStart = flags & INDEPENDENT_BLOCKS ? blockStart : start
-    if (size >= STORED) output.literals(block, block.leftBytes)
-    else expandBlock(block, output)
-    if (output.length - blockStart > blockMaxBytes) throw broken('a block is larger than its frame allows')
+    if (size >= STORED) output.literals(block, block.remaining)
+    else decompressBlock(block, output)
+    if (output.length - blockStart > blockMaxBytes) throw malformed('a block is larger than its frame allows')
   }
   if (flags & CONTENT_CHECKSUM) requireChecksum(xxhash32(output.view, start, output.length), input.uint(4))
   // liblz4 treats a content size of 0 as unknown.
-  if (statedBytes !== 0 && statedBytes !== output.length - start) {
-    throw broken(`a frame states ${statedBytes} bytes and holds ${output.length - start}`)
+  if (declaredBytes !== 0 && declaredBytes !== output.length - start) {
+    throw malformed(`a frame states ${declaredBytes} bytes and holds ${output.length - start}`)
   }
 }
 
-function expandBlock(block: Input, output: Output): void {
+function decompressBlock(block: Input, output: Output): void {
   for (;;) {
     const token = block.byte()
     output.literals(block, readCount(block, token >> 4))
-    if (block.leftBytes === 0) return
+    if (block.remaining === 0) return
     output.match(block.uint16(), readCount(block, token & 15) + MATCH_MIN_BYTES)
   }
 }
 
 function readCount(block: Input, inToken: number): number {
-  if (inToken < COUNT_GOES_ON) return inToken
+  if (inToken < LENGTH_CONTINUES) return inToken
   for (let count = inToken; ; count += 255) {
     const byte = block.byte()
     if (byte < 255) return count + byte
@@ -75,7 +75,7 @@ function headerChecksum(view: DataView, start: number, end: number): number {
 }
 
 function requireChecksum(computed: number, stated: number): void {
-  if (computed !== stated) throw broken('a checksum is wrong')
+  if (computed !== stated) throw malformed('a checksum is wrong')
 }
 
 export function compressLz4(input: Input, output: Output, finder: MatchFinder): void {
@@ -83,9 +83,9 @@ export function compressLz4(input: Input, output: Output, finder: MatchFinder): 
   output.byte(VERSION_1 | INDEPENDENT_BLOCKS)
   output.byte(BLOCKS_OF_64_KIB)
   output.byte(headerChecksum(output.view, output.length - 2, output.length))
-  while (input.leftBytes > 0) {
+  while (input.remaining > 0) {
     const block = finder.takeBlock(input)
-    const { position, leftBytes } = block
+    const { position, remaining: leftBytes } = block
     const sizeAt = output.reserve(4)
     compressBlock(block, output, finder)
     const size = output.length - sizeAt - 4
@@ -103,18 +103,18 @@ export function compressLz4(input: Input, output: Output, finder: MatchFinder): 
 function compressBlock(block: Input, output: Output, finder: MatchFinder): void {
   for (;;) {
     const hasMatch = finder.next(block)
-    const literalBytes = hasMatch ? finder.literalBytes : block.leftBytes
+    const literalBytes = hasMatch ? finder.literalBytes : block.remaining
     const matchCount = hasMatch ? finder.matchBytes - MATCH_MIN_BYTES : 0
-    output.byte((Math.min(literalBytes, COUNT_GOES_ON) << 4) | Math.min(matchCount, COUNT_GOES_ON))
-    writeRestOfCount(output, literalBytes)
+    output.byte((Math.min(literalBytes, LENGTH_CONTINUES) << 4) | Math.min(matchCount, LENGTH_CONTINUES))
+    writeExtraLength(output, literalBytes)
     output.literals(block, literalBytes)
     if (!hasMatch) return
     output.uint(finder.distance, 2)
-    writeRestOfCount(output, matchCount)
+    writeExtraLength(output, matchCount)
     block.skip(finder.matchBytes)
   }
 }
 
-function writeRestOfCount(output: Output, count: number): void {
-  for (let left = count - COUNT_GOES_ON; left >= 0; left -= 255) output.byte(Math.min(left, 255))
+function writeExtraLength(output: Output, count: number): void {
+  for (let left = count - LENGTH_CONTINUES; left >= 0; left -= 255) output.byte(Math.min(left, 255))
 }

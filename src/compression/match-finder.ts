@@ -22,7 +22,7 @@ export class MatchFinder {
   takeBlock(input: Input): Input {
     this.#positions.fill(0)
     this.#blockStart = input.position
-    return input.part(Math.min(BLOCK_BYTES, input.leftBytes))
+    return input.part(Math.min(BLOCK_BYTES, input.remaining))
   }
 
   /** Searches from the block's position without advancing it. @returns whether a match was found. */

@@ -1,14 +1,14 @@
 // A codec's output buffer. Every write goes through `reserve`, which enforces the limit on the decompressed size (SEC-14).
 import { viewOf } from '../base/bytes.ts'
 import { CodecError } from '../base/codec.ts'
-import { broken, type Input } from './input.ts'
+import { type Input, malformed } from './input.ts'
 
 /** Copies move whole words, so they may overrun their end by this many bytes. */
 const SLACK_BYTES = 8
 /** From this length on, a typed array method copies faster than a loop. */
 const LONG_BYTES = 128
 /** A buffer larger than this is released after use. */
-const KEPT_MAX_BYTES = 2 * 1024 * 1024
+const RETAINED_MAX_BYTES = 2 * 1024 * 1024
 
 /** The buffer is reused between calls, so each call allocates only its result. */
 export class Output {
@@ -19,7 +19,7 @@ export class Output {
   windowStart = 0
   #maxBytes = 0
   /** The smaller of the size limit and the buffer's capacity. */
-  #roomBytes = 0
+  #capacity = 0
 
   /** @returns a copy of the bytes that `write` has appended. */
   collect(maxBytes: number, write: () => void): Uint8Array {
@@ -31,14 +31,14 @@ export class Output {
       write()
       return this.bytes.slice(0, this.length)
     } finally {
-      if (this.bytes.length > KEPT_MAX_BYTES) this.#use(new Uint8Array(SLACK_BYTES))
+      if (this.bytes.length > RETAINED_MAX_BYTES) this.#use(new Uint8Array(SLACK_BYTES))
     }
   }
 
   /** Appends `count` uninitialized bytes, and may reallocate `bytes` and `view`. @returns their position. */
   reserve(count: number): number {
     const start = this.length
-    if (start + count > this.#roomBytes) this.#grow(start + count)
+    if (start + count > this.#capacity) this.#grow(start + count)
     this.length = start + count
     return start
   }
@@ -74,7 +74,7 @@ export class Output {
   /** Copies a match from `distance` bytes back. If `count` exceeds the distance, the pattern repeats. */
   match(distance: number, count: number): void {
     if (distance < 1 || distance > this.length - this.windowStart)
-      throw broken('a match points outside of the data')
+      throw malformed('a match points outside of the data')
     const to = this.reserve(count)
     const from = to - distance
     const { bytes, view } = this
@@ -100,6 +100,6 @@ export class Output {
   #use(bytes: Uint8Array): void {
     this.bytes = bytes
     this.view = viewOf(bytes)
-    this.#roomBytes = Math.min(this.#maxBytes, bytes.length - SLACK_BYTES)
+    this.#capacity = Math.min(this.#maxBytes, bytes.length - SLACK_BYTES)
   }
 }

@@ -2,18 +2,18 @@
 // docs/dependencies.md explains why they are not npm packages.
 import type { Codec, CodecName } from '../base/codec.ts'
 import { Input } from './input.ts'
-import { compressLz4, expandLz4 } from './lz4.ts'
+import { compressLz4, decompressLz4 } from './lz4.ts'
 import { MatchFinder } from './match-finder.ts'
 import { Output } from './output.ts'
-import { compressSnappy, expandSnappy } from './snappy.ts'
-import { expandZstd } from './zstd.ts'
+import { compressSnappy, decompressSnappy } from './snappy.ts'
+import { decompressZstd } from './zstd.ts'
 
 /** Far larger than any batch, but still a small integer (Smi) in V8. */
 const COMPRESSED_MAX_BYTES = 2 ** 30 - 1
 
 export function createPortableCodec(name: Exclude<CodecName, 'gzip'>): Codec {
   const output = new Output()
-  const read = { snappy: expandSnappy, lz4: expandLz4, zstd: expandZstd }[name]
+  const read = { snappy: decompressSnappy, lz4: decompressLz4, zstd: decompressZstd }[name]
   const expand: Codec['expand'] = (bytes, maxBytes) =>
     output.collect(maxBytes, () => read(new Input(bytes), output))
   if (name === 'zstd') return { expand, compress: null }

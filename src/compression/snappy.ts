@@ -1,7 +1,7 @@
 // Snappy (format_description.txt of google/snappy). Kafka's Java client wraps raw blocks in the framing of xerial/snappy-java;
 // librdkafka sends one raw block. Clients read both, so this file writes the shorter raw form.
 import { equalBytes } from '../base/bytes.ts'
-import { broken, type Input } from './input.ts'
+import { type Input, malformed } from './input.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
 import type { Output } from './output.ts'
 
@@ -18,11 +18,11 @@ const MATCH_16_BITS = 2
 const TAG_LITERALS_MAX = 60
 const MATCH_MAX_BYTES = 64
 
-export function expandSnappy(input: Input, output: Output): void {
-  if (!isAtXerialHeader(input)) expandBlock(input, output)
-  while (input.leftBytes > 0) {
+export function decompressSnappy(input: Input, output: Output): void {
+  if (!isAtXerialHeader(input)) decompressBlock(input, output)
+  while (input.remaining > 0) {
     if (isAtXerialHeader(input)) input.skip(XERIAL_HEADER_BYTES)
-    else expandBlock(input.part(input.view.getUint32(input.skip(4))), output)
+    else decompressBlock(input.part(input.view.getUint32(input.skip(4))), output)
   }
 }
 
@@ -30,10 +30,10 @@ function isAtXerialHeader({ bytes, position }: Input): boolean {
   return equalBytes(bytes.subarray(position, position + XERIAL_MAGIC.length), XERIAL_MAGIC)
 }
 
-function expandBlock(block: Input, output: Output): void {
-  const statedBytes = readLength(block)
+function decompressBlock(block: Input, output: Output): void {
+  const declaredBytes = readLength(block)
   output.windowStart = output.length
-  while (block.leftBytes > 0) {
+  while (block.remaining > 0) {
     const tag = block.byte()
     const kind = tag & 3
     const count = (tag >> 2) + 1
@@ -46,7 +46,8 @@ function expandBlock(block: Input, output: Output): void {
     }
   }
   const foundBytes = output.length - output.windowStart
-  if (foundBytes !== statedBytes) throw broken(`a block states ${statedBytes} bytes and holds ${foundBytes}`)
+  if (foundBytes !== declaredBytes)
+    throw malformed(`a block states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
 function readLength(block: Input): number {
@@ -55,21 +56,21 @@ function readLength(block: Input): number {
     length += (byte & 0x7f) * 2 ** shift
     if (byte < 0x80) return length
   }
-  throw broken('the length of a block is malformed')
+  throw malformed('the length of a block is malformed')
 }
 
 export function compressSnappy(input: Input, output: Output, finder: MatchFinder): void {
-  let length = input.leftBytes
+  let length = input.remaining
   for (; length >= 0x80; length >>>= 7) output.byte(length | 0x80)
   output.byte(length)
-  while (input.leftBytes > 0) {
+  while (input.remaining > 0) {
     const block = finder.takeBlock(input)
     while (finder.next(block)) {
       writeLiterals(block, output, finder.literalBytes)
       writeMatch(output, finder)
       block.skip(finder.matchBytes)
     }
-    writeLiterals(block, output, block.leftBytes)
+    writeLiterals(block, output, block.remaining)
   }
 }
 

@@ -1,5 +1,5 @@
 // The compressed blocks of a Zstandard frame (RFC 8878 section 3.1.1.3): literals, then sequences that mix them with matches.
-import { broken, Input } from './input.ts'
+import { Input, malformed } from './input.ts'
 import type { Output } from './output.ts'
 import {
   BackwardBits,
@@ -15,7 +15,7 @@ export const BLOCK_MAX_BYTES = 128 * 1024
 
 /** Encoding modes of literals and of tables. The fourth mode reuses the table of an earlier block. */
 const RAW_OR_PREDEFINED = 0
-const ONE_SYMBOL = 1
+const RLE_MODE = 1
 const NEW_TABLE = 2
 
 interface Alphabet extends FseLimits {
@@ -118,14 +118,14 @@ export class ZstdBlocks {
     this.#output = output
   }
 
-  expand(block: Input): void {
+  decompress(block: Input): void {
     const literals = this.#readLiterals(block)
     const count = readSequencesCount(block)
     if (count > 0) {
       this.#readTables(block)
       this.#runSequences(new BackwardBits(block), literals, count)
-    } else if (block.leftBytes > 0) throw broken('bytes follow the literals of a block')
-    this.#output.literals(literals, literals.leftBytes)
+    } else if (block.remaining > 0) throw malformed('bytes follow the literals of a block')
+    this.#output.literals(literals, literals.remaining)
   }
 
   #readLiterals(block: Input): Input {
@@ -143,7 +143,7 @@ export class ZstdBlocks {
     const literals = newLiterals(sizes % range)
     const coded = block.part((sizes / range) | 0)
     if (mode === NEW_TABLE) this.#huffman = readHuffmanTable(coded)
-    if (this.#huffman === null) throw broken('a block repeats a table that is not there')
+    if (this.#huffman === null) throw malformed('a block repeats a table that is not there')
     const streamSizes = format === 0 ? [] : [coded.uint16(), coded.uint16(), coded.uint16()]
     const streams = [...streamSizes.map((size) => coded.part(size)), coded]
     const share = Math.ceil(literals.length / streams.length)
@@ -155,18 +155,18 @@ export class ZstdBlocks {
 
   #readTables(block: Input): void {
     const modes = block.byte()
-    if ((modes & 3) !== 0) throw broken('a block has reserved bits set')
+    if ((modes & 3) !== 0) throw malformed('a block has reserved bits set')
     this.#tables = ALPHABETS.map((alphabet, i) => {
       const mode = (modes >> (6 - 2 * i)) & 3
       if (mode === RAW_OR_PREDEFINED) return alphabet.predefined
       if (mode === NEW_TABLE) return readFseTable(block, alphabet)
-      if (mode === ONE_SYMBOL) {
+      if (mode === RLE_MODE) {
         const symbol = block.byte()
-        if (symbol > alphabet.symbolMax) throw broken('a table has an unknown symbol')
+        if (symbol > alphabet.symbolMax) throw malformed('a table has an unknown symbol')
         return { log: 0, entries: Int32Array.of(symbol) }
       }
       const earlier = this.#tables[i]
-      if (earlier === undefined) throw broken('a block repeats a table that is not there')
+      if (earlier === undefined) throw malformed('a block repeats a table that is not there')
       return earlier
     })
   }
@@ -177,27 +177,27 @@ export class ZstdBlocks {
     let literal = literalTable.entries[bits.read(literalTable.log)]!
     let offset = offsetTable.entries[bits.read(offsetTable.log)]!
     let match = matchTable.entries[bits.read(matchTable.log)]!
-    for (let left = count; bits.leftBits >= 0; ) {
+    for (let left = count; bits.remainingBits >= 0; ) {
       const offsetBits = offset & 0xff
       // The distance would be 64 MiB or more, larger than any batch.
-      if (offsetBits > READ_BITS_MAX) throw broken('a match points outside of the data')
+      if (offsetBits > READ_BITS_MAX) throw malformed('a match points outside of the data')
       const offsetValue = (1 << offsetBits) + bits.read(offsetBits)
       const matchCode = MATCH_CODES[match & 0xff]!
       const matchBytes = (matchCode >> 8) + bits.read(matchCode & 0xff)
       const literalCode = LITERAL_CODES[literal & 0xff]!
       const literalBytes = (literalCode >> 8) + bits.read(literalCode & 0xff)
       if (literalBytes > 0) output.literals(literals, literalBytes)
-      output.match(this.#distanceOf(offsetValue, literalBytes), matchBytes)
+      output.match(this.#resolveOffset(offsetValue, literalBytes), matchBytes)
       if (--left === 0) break
       literal = bits.nextEntry(literalTable, literal)
       match = bits.nextEntry(matchTable, match)
       offset = bits.nextEntry(offsetTable, offset)
     }
-    if (bits.leftBits !== 0) throw broken('the sequences do not fit their bit stream')
+    if (bits.remainingBits !== 0) throw malformed('the sequences do not fit their bit stream')
   }
 
   /** Offset values 1 to 3 select a repeat offset, shifted by one in a sequence without literals (section 3.1.1.5). */
-  #distanceOf(offsetValue: number, literalBytes: number): number {
+  #resolveOffset(offsetValue: number, literalBytes: number): number {
     const distances = this.#distances
     const rank = literalBytes === 0 ? offsetValue : offsetValue - 1
     let distance = offsetValue - 3
@@ -210,7 +210,7 @@ export class ZstdBlocks {
 }
 
 function newLiterals(count: number): Uint8Array {
-  if (count > BLOCK_MAX_BYTES) throw broken('a block has too many literals')
+  if (count > BLOCK_MAX_BYTES) throw malformed('a block has too many literals')
   return new Uint8Array(count)
 }
 

@@ -1,5 +1,5 @@
 // The two entropy codes of Zstandard (RFC 8878 section 4): finite state entropy (FSE) and Huffman.
-import { broken, type Input } from './input.ts'
+import { type Input, malformed } from './input.ts'
 
 /**
  * The input needs this many spare bytes on both sides. Bits are read as whole words, and a reader notices the end of its stream
@@ -39,14 +39,14 @@ export class BackwardBits {
   #bit = 0
 
   constructor({ bytes, view, position, end }: Input) {
-    if (position === end || bytes[end - 1] === 0) throw broken('a bit stream has no end mark')
+    if (position === end || bytes[end - 1] === 0) throw malformed('a bit stream has no end mark')
     this.#view = view
     this.#firstBit = 8 * position
     this.#bit = 8 * (end - 1) + highestBit(bytes[end - 1]!)
   }
 
   /** Negative after a read beyond the stream. */
-  get leftBits(): number {
+  get remainingBits(): number {
     return this.#bit - this.#firstBit
   }
 
@@ -68,25 +68,25 @@ export class BackwardBits {
       target[i] = entry
       bit -= entry >> 8
     }
-    if (bit !== this.#firstBit) throw broken('the literals do not fit their bit stream')
+    if (bit !== this.#firstBit) throw malformed('the literals do not fit their bit stream')
   }
 }
 
-/** @param shares the normalized count of each symbol, summing to 2^log; -1 means "less than 1" and takes one state. */
-export function buildFseTable(shares: readonly number[], log: number): CodeTable {
+/** @param counts the normalized count of each symbol, summing to 2^log; -1 means "less than 1" and takes one state. */
+export function buildFseTable(counts: readonly number[], log: number): CodeTable {
   const size = 1 << log
   const entries = new Int32Array(size)
   let rareFrom = size
-  for (const [symbol, share] of shares.entries()) if (share === -1) entries[--rareFrom] = symbol
+  for (const [symbol, share] of counts.entries()) if (share === -1) entries[--rareFrom] = symbol
   const step = (size >> 1) + (size >> 3) + 3
-  for (let symbol = 0, state = 0; symbol < shares.length; symbol++) {
-    for (let i = 0; i < shares[symbol]!; i++) {
+  for (let symbol = 0, state = 0; symbol < counts.length; symbol++) {
+    for (let i = 0; i < counts[symbol]!; i++) {
       entries[state] = symbol
       do state = (state + step) & (size - 1)
       while (state >= rareFrom)
     }
   }
-  const ranks = shares.map(Math.abs)
+  const ranks = counts.map(Math.abs)
   for (let state = 0; state < size; state++) {
     const symbol = entries[state]!
     const rank = ranks[symbol]!++
@@ -101,28 +101,28 @@ export function readFseTable(input: Input, { logMax, symbolMax }: FseLimits): Co
   let bit = 8 * input.position
   const read = (count: number): number => {
     bit += count
-    if (bit > 8 * input.end) throw broken('a table ends too early')
+    if (bit > 8 * input.end) throw malformed('a table ends too early')
     return bitsAt(input.view, bit - count, count)
   }
   const log = 5 + read(4)
-  if (log > logMax) throw broken('a table has too many states')
-  const shares: number[] = []
+  if (log > logMax) throw malformed('a table has too many states')
+  const counts: number[] = []
   for (let left = 1 << log; left > 0; ) {
     // The values 0 to left + 1 are possible; the smallest ones take one bit less.
     const bits = highestBit(left + 1)
     const shortValues = (2 << bits) - (left + 2)
     let value = read(bits)
     if (value >= shortValues && read(1) === 1) value += (1 << bits) - shortValues
-    shares.push(value - 1)
+    counts.push(value - 1)
     left -= Math.abs(value - 1)
-    for (let zeros = value === 1 ? 3 : 0; zeros === 3 && shares.length <= symbolMax + 1; ) {
+    for (let zeros = value === 1 ? 3 : 0; zeros === 3 && counts.length <= symbolMax + 1; ) {
       zeros = read(2)
-      for (let i = 0; i < zeros; i++) shares.push(0)
+      for (let i = 0; i < zeros; i++) counts.push(0)
     }
-    if (shares.length > symbolMax + 1) throw broken('a table has too many symbols')
+    if (counts.length > symbolMax + 1) throw malformed('a table has too many symbols')
   }
   input.position = (bit + 7) >> 3
-  return buildFseTable(shares, log)
+  return buildFseTable(counts, log)
 }
 
 /** Section 4.2.1. A symbol of weight w takes 2^(w-1) entries, and the last symbol fills the table up. */
@@ -133,7 +133,7 @@ export function readHuffmanTable(input: Input): CodeTable {
   const log = highestBit(taken) + 1
   const rest = (1 << log) - taken
   if (taken === 0 || log > HUFFMAN_BITS_MAX || (rest & (rest - 1)) !== 0)
-    throw broken('the weights give no Huffman code')
+    throw malformed('the weights give no Huffman code')
   weights.push(highestBit(rest) + 1)
   const entries = new Int32Array(1 << log)
   for (let weight = 1, at = 0; weight <= log; weight++) {
@@ -158,8 +158,8 @@ function readCodedWeights(input: Input): number[] {
   const weights: number[] = []
   for (let turn = 0; weights.length < WEIGHTS_MAX; turn ^= 1) {
     weights.push(states[turn]! & 0xff)
-    if (bits.leftBits < 0) return weights
+    if (bits.remainingBits < 0) return weights
     states[turn] = bits.nextEntry(table, states[turn]!)
   }
-  throw broken('a Huffman code has too many weights')
+  throw malformed('a Huffman code has too many weights')
 }

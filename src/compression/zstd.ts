@@ -1,6 +1,6 @@
 // Decompresses Zstandard frames without a dictionary (RFC 8878 section 3.1). The output buffer is the window, so the window size
 // and content size that a frame declares allocate nothing.
-import { broken, forEachFrame, Input } from './input.ts'
+import { forEachFrame, Input, malformed } from './input.ts'
 import type { Output } from './output.ts'
 import { BLOCK_MAX_BYTES, ZstdBlocks } from './zstd-block.ts'
 import { PADDING_BYTES } from './zstd-entropy.ts'
@@ -12,7 +12,7 @@ const RESERVED = 0x08
 const CHECKSUM = 0x04
 
 const RAW_BLOCK = 0
-const ONE_BYTE_BLOCK = 1
+const RLE_BLOCK = 1
 const COMPRESSED_BLOCK = 2
 
 /**
@@ -22,7 +22,7 @@ const COMPRESSED_BLOCK = 2
 const FREE_BLOCKS = 16
 const BYTES_PER_BLOCK_MIN = 512
 
-export function expandZstd(unpadded: Input, output: Output): void {
+export function decompressZstd(unpadded: Input, output: Output): void {
   const padded = new Input(new Uint8Array(unpadded.bytes.length + 2 * PADDING_BYTES))
   padded.bytes.set(unpadded.bytes, PADDING_BYTES)
   padded.skip(PADDING_BYTES)
@@ -30,15 +30,15 @@ export function expandZstd(unpadded: Input, output: Output): void {
   let blocksCount = 0
   const countBlock = (): void => {
     if (++blocksCount > FREE_BLOCKS + output.length / BYTES_PER_BLOCK_MIN) {
-      throw broken(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
+      throw malformed(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
     }
   }
-  forEachFrame(input, MAGIC, () => expandFrame(input, output, countBlock))
+  forEachFrame(input, MAGIC, () => decompressFrame(input, output, countBlock))
 }
 
-function expandFrame(input: Input, output: Output, countBlock: () => void): void {
+function decompressFrame(input: Input, output: Output, countBlock: () => void): void {
   const flags = input.byte()
-  const statedBytes = readHeader(input, flags)
+  const declaredBytes = readHeader(input, flags)
   const blocks = new ZstdBlocks(output)
   output.windowStart = output.length
   for (let isLast = false; !isLast; ) {
@@ -48,27 +48,27 @@ function expandFrame(input: Input, output: Output, countBlock: () => void): void
     const start = output.length
     isLast = (header & 1) === 1
     if (type === RAW_BLOCK) output.literals(input, size)
-    else if (type === ONE_BYTE_BLOCK) output.fill(input.byte(), size)
+    else if (type === RLE_BLOCK) output.fill(input.byte(), size)
     else if (type === COMPRESSED_BLOCK) {
       countBlock()
-      blocks.expand(input.part(size))
-    } else throw broken('a block has a reserved type')
+      blocks.decompress(input.part(size))
+    } else throw malformed('a block has a reserved type')
     if (Math.max(size, output.length - start) > BLOCK_MAX_BYTES)
-      throw broken('a block is larger than 128 KiB')
+      throw malformed('a block is larger than 128 KiB')
   }
   // Skip the checksum: XXH64 is slow without 64-bit integers, and the batch CRC covers the frame.
   if (flags & CHECKSUM) input.skip(4)
   const foundBytes = output.length - output.windowStart
-  if (statedBytes !== null && statedBytes !== foundBytes)
-    throw broken(`a frame states ${statedBytes} bytes and holds ${foundBytes}`)
+  if (declaredBytes !== null && declaredBytes !== foundBytes)
+    throw malformed(`a frame states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
 /** @returns the content size; null if the frame does not declare it. */
 function readHeader(input: Input, flags: number): number | null {
-  if (flags & RESERVED) throw broken('a frame has a reserved bit set')
+  if (flags & RESERVED) throw malformed('a frame has a reserved bit set')
   const hasWindowSize = (flags & SINGLE_SEGMENT) === 0
   if (hasWindowSize) input.skip(1)
-  if (input.uint((1 << (flags & 3)) >> 1) !== 0) throw broken('a frame needs a dictionary')
+  if (input.uint((1 << (flags & 3)) >> 1) !== 0) throw malformed('a frame needs a dictionary')
   const sizeBytes = 1 << (flags >> 6)
   if (sizeBytes === 1 && hasWindowSize) return null
   return input.uint(sizeBytes) + (sizeBytes === 2 ? 256 : 0)

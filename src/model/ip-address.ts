@@ -5,8 +5,8 @@ const GROUP = /^[\da-f]{1,4}$/i
 
 /** Returns the RFC 5952 form without a zone id, or IPv4 for an IPv4-mapped address; null if the input is not an IP address. */
 export function canonicalIp(address: string): string | null {
-  if (!address.includes(':')) return octetsOf(address) === null ? null : address
-  const groups = groupsOf(address.split('%', 1)[0]!)
+  if (!address.includes(':')) return parseIpv4(address) === null ? null : address
+  const groups = parseIpv6(address.split('%', 1)[0]!)
   if (groups === null) return null
   const whole = groups.map((group) => group.toString(16)).join(':')
   if (whole.startsWith('0:0:0:0:0:ffff:'))
@@ -21,14 +21,14 @@ export function canonicalIp(address: string): string | null {
   return `${whole.slice(0, longest.index)}::${whole.slice(longest.index + longest[0].length)}`
 }
 
-function octetsOf(address: string): readonly number[] | null {
+function parseIpv4(address: string): readonly number[] | null {
   const octets = address.split('.')
   return octets.length === 4 && octets.every((octet) => OCTET.test(octet)) ? octets.map(Number) : null
 }
 
-function groupsOf(address: string): readonly number[] | null {
+function parseIpv6(address: string): readonly number[] | null {
   const lastAt = address.lastIndexOf(':') + 1
-  const octets = octetsOf(address.slice(lastAt))
+  const octets = parseIpv4(address.slice(lastAt))
   const pair = (at: number): string => (octets![at]! * 256 + octets![at + 1]!).toString(16)
   const hex = octets === null ? address : `${address.slice(0, lastAt)}${pair(0)}:${pair(2)}`
   const halves = hex.split('::').map((half) => (half === '' ? [] : half.split(':')))

@@ -81,6 +81,7 @@ export const KAFKA_TOPICS_IN_THE_MAKING_MAX = 100
 export const TOPIC_NAME_MAX_CHARACTERS = 249
 /** The same limit as for topic names. */
 export const RACK_MAX_CHARACTERS = 249
+/** Partitions per topic. */
 export const PARTITIONS_PER_TOPIC_MAX = 10_000
 /**
  * Fencing a broker changes all its replicas in one metadata batch, which must fit in a Raft entry of 2 MiB. Each change takes
@@ -203,6 +204,7 @@ export const KAFKA_ACLS_AT_ONCE_MAX = 500
 export const KAFKA_PARTITIONS_PER_PAGE_MAX = 2_000
 /** Producers per DescribeProducers response, 37 bytes each. Further partitions get an error. */
 export const KAFKA_DESCRIBED_PRODUCERS_MAX = 200_000
+/** Topics per request. */
 export const TOPICS_PER_REQUEST_MAX = 1_000
 
 /** Topics, and groups, per permissions request. Each needs eight ACL checks, so a request takes a few milliseconds. */

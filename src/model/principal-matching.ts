@@ -13,7 +13,7 @@ function subjectKeys(configured: string): readonly string[] {
   const name = userNameOf(configured)
   const readings = name.includes('uid') ? (['ldap', 'openssl'] as const) : (['ldap'] as const)
   const parsed = readings.map((uid) => parseDistinguishedName(name, uid)).filter((one) => one !== null)
-  return [...new Set(parsed.map((one) => prefixOf(configured) + distinguishedNameKey(one)))]
+  return [...new Set(parsed.map((one) => principalPrefix(configured) + distinguishedNameKey(one)))]
 }
 
 /** Returns a predicate for configured names that are equivalent to `wanted`, for list and delete filters. */
@@ -75,10 +75,10 @@ function certificateKey(client: string): string | null {
   const name = userNameOf(client)
   const parsed = name.includes('=') ? parseDistinguishedName(name, 'openssl') : null
   return parsed !== null && formatDistinguishedName(parsed) === name
-    ? prefixOf(client) + distinguishedNameKey(parsed)
+    ? principalPrefix(client) + distinguishedNameKey(parsed)
     : null
 }
 
-function prefixOf(name: string): string {
+function principalPrefix(name: string): string {
   return name.startsWith('User:') ? 'User:' : ''
 }

@@ -2,7 +2,7 @@ import { hostInUrl, isLoopbackHost, isWildcardUrl, parseServerUrl } from '../net
 import { secureUrlOf } from '../net/tls-transport.ts'
 import type { Listener } from '../net/transport.ts'
 import type { NodeConfig } from './config.ts'
-import { tlsConfigOf } from './security/tls-config.ts'
+import { readTlsConfig } from './security/tls-config.ts'
 
 export interface AdvertisedUrl {
   readonly url: string
@@ -14,16 +14,19 @@ export interface AdvertisedUrl {
  * Returns `advertised.url`, or else the listen address. A node that listens on a wildcard address (0.0.0.0, ::) uses its own
  * entry in the voter list.
  */
-export function advertisedUrlOf(
+export function resolveAdvertisedUrl(
   config: NodeConfig,
   listener: Pick<Listener, 'port' | 'reachableHost'>,
 ): AdvertisedUrl {
-  const found = addressOf(config, listener)
+  const found = resolveAddress(config, listener)
   // Advertise ws:// while plaintext is allowed. TLS clients keep using TLS regardless of the scheme.
-  return tlsConfigOf(config)?.allowsPlain === false ? { ...found, url: secureUrlOf(found.url) } : found
+  return readTlsConfig(config)?.allowsPlain === false ? { ...found, url: secureUrlOf(found.url) } : found
 }
 
-function addressOf(config: NodeConfig, listener: Pick<Listener, 'port' | 'reachableHost'>): AdvertisedUrl {
+function resolveAddress(
+  config: NodeConfig,
+  listener: Pick<Listener, 'port' | 'reachableHost'>,
+): AdvertisedUrl {
   const given = config.texts['advertised.url']
   const listening = given ?? `ws://${hostInUrl(config.texts['listener.host'] ?? '')}:${listener.port}`
   if (!isWildcardUrl(listening)) return { url: listening, isGuess: false }

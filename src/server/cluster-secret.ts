@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Log } from '../base/log.ts'
-import { encodingOf } from '../base/text-encoding.ts'
+import { detectEncoding } from '../base/text-encoding.ts'
 import { VltavaError } from '../model/errors.ts'
 import { CLUSTER_SECRET_MIN_BYTES, SECRET_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { NodeConfig } from './config.ts'
@@ -18,18 +18,18 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
   const path = texts['cluster.secret.file']
   const text = texts['cluster.secret']
   if (path === null && text === null) return null
-  const given = path === null ? Buffer.from(text ?? '') : readSecretFile(path, secretSource)
-  const place = path === null ? secretSource : `${secretSource}: ${path}`
-  const secret = checkedSecret(given, place)
-  const doubt = doubtOf(given)
-  if (doubt === null) return secret
+  const raw = path === null ? Buffer.from(text ?? '') : readSecretFile(path, secretSource)
+  const origin = path === null ? secretSource : `${secretSource}: ${path}`
+  const secret = checkedSecret(raw, origin)
+  const ambiguity = findAmbiguity(raw)
+  if (ambiguity === null) return secret
   const advice = 'Give all nodes the same file with one line of plain text, such as 32 random bytes in base64'
   const directory = texts['log.dir']
   const isNew = directory !== null && !existsSync(join(directory, 'meta.json'))
-  if (isNew && path !== null) throw invalidSecret(place, `${doubt}. ${advice}`)
+  if (isNew && path !== null) throw invalidSecret(origin, `${ambiguity}. ${advice}`)
   log.warn('cluster-secret-doubtful', {
-    source: place,
-    reason: `It ${doubt}. ${advice}, when all nodes can stop.`,
+    source: origin,
+    reason: `It ${ambiguity}. ${advice}, when all nodes can stop.`,
   })
   return secret
 }
@@ -39,11 +39,11 @@ export function readSecretOf(path: string, source: string): Uint8Array {
   return checkedSecret(readSecretFile(path, source), `${source}: ${path}`)
 }
 
-function checkedSecret(given: Buffer, place: string): Uint8Array {
-  const secret = secretIn(given)
+function checkedSecret(raw: Buffer, origin: string): Uint8Array {
+  const secret = normalizeSecret(raw)
   if (secret.length >= CLUSTER_SECRET_MIN_BYTES) return secret
   throw invalidSecret(
-    place,
+    origin,
     `has ${secret.length} bytes; at least ${CLUSTER_SECRET_MIN_BYTES} random bytes are needed`,
   )
 }
@@ -56,22 +56,22 @@ function readSecretFile(path: string, source: string): Buffer {
   }
 }
 
-function invalidSecret(place: string, problem: string, cause?: unknown): VltavaError {
-  return new VltavaError('INVALID_CONFIG', `${place}: ${problem}`, { cause })
+function invalidSecret(origin: string, problem: string, cause?: unknown): VltavaError {
+  return new VltavaError('INVALID_CONFIG', `${origin}: ${problem}`, { cause })
 }
 
 /** Never change this normalization, or nodes of different versions would fail to authenticate each other. */
-function secretIn(given: Buffer): Uint8Array {
-  return new TextEncoder().encode(given.toString('utf8').trim())
+function normalizeSecret(raw: Buffer): Uint8Array {
+  return new TextEncoder().encode(raw.toString('utf8').trim())
 }
 
 /** Explains why identical-looking files could yield different secrets, or different files the same one; null if they cannot. */
-function doubtOf(given: Buffer): string | null {
-  if (encodingOf(given) !== 'utf-8')
+function findAmbiguity(raw: Buffer): string | null {
+  if (detectEncoding(raw) !== 'utf-8')
     return 'is saved as UTF-16, so that it differs from the same text in UTF-8'
-  if (!isUtf8(given))
+  if (!isUtf8(raw))
     return 'has bytes that are no text in UTF-8, so that files which differ can count as the same secret'
-  const text = given.toString('utf8').trim()
+  const text = raw.toString('utf8').trim()
   if (text.includes('\r'))
     return 'has carriage returns inside, so that it differs from the same lines without them'
   if (/^(["']).*\1$/s.test(text)) return 'stands in quotes, which are part of the secret'

@@ -57,8 +57,8 @@ function countEntries(text: string): number {
   return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
 }
 
-function invalidFile(place: string, problem: string, cause?: unknown): VltavaError {
-  return new VltavaError('INVALID_CONFIG', `${place}: ${problem}`, { cause })
+function invalidFile(location: string, problem: string, cause?: unknown): VltavaError {
+  return new VltavaError('INVALID_CONFIG', `${location}: ${problem}`, { cause })
 }
 
 interface Parsed {
@@ -85,7 +85,7 @@ class SettingsReader {
     const error = document.errors[0] ?? document.warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
     if (error !== undefined) {
       const { line, col } = this.#parsed.lines.linePos(error.pos[0])
-      const problem = this.#problemOf(error.code, { line, col })
+      const problem = this.#describeError(error.code, { line, col })
       // Do not attach the parser's error as the cause: it would be logged, and may quote the secret.
       throw invalidFile(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
     }
@@ -96,7 +96,7 @@ class SettingsReader {
     return { path, values: Object.fromEntries(this.#values), lines: Object.fromEntries(this.#lines) }
   }
 
-  #problemOf(code: ErrorCode, { line, col }: { readonly line: number; readonly col: number }): string {
+  #describeError(code: ErrorCode, { line, col }: { readonly line: number; readonly col: number }): string {
     const text = this.#parsed.text.split('\n')[line - 1] ?? ''
     if (text.includes(NO_BREAK_SPACE)) return 'the line has a no-break space, which is no blank to YAML'
     const isAtStart = text.slice(0, col - 1).trim() === ''
@@ -108,7 +108,7 @@ class SettingsReader {
     if (!yaml.isMap(map)) return
     for (const { key, value: given } of map.items) {
       const at = (key as ParsedNode).range[0]
-      const name = prefix + this.#nameOf(key)
+      const name = prefix + this.#keyName(key)
       // Aliases to maps are not followed, because they could form a cycle.
       if (yaml.isMap(given) && !this.#isValueInBraces(name, given)) {
         this.#readMap(given, `${name}.`)
@@ -116,47 +116,50 @@ class SettingsReader {
       }
       const before = this.#lines.get(name)
       if (before !== undefined) {
-        throw invalidFile(this.#place(at), `${name} is set in line ${before} already; set it once`)
+        throw invalidFile(this.#location(at), `${name} is set in line ${before} already; set it once`)
       }
       const value = yaml.isAlias(given) ? given.resolve(document) : given
       this.#lines.set(name, this.#lineAt(at))
-      this.#values.set(name, this.#valueOf(name, { value, at }))
+      this.#values.set(name, this.#readValue(name, { value, at }))
     }
   }
 
-  #nameOf(key: unknown): string {
-    return this.#parsed.yaml.isScalar(key) ? textOf(key) : String(key)
+  #keyName(key: unknown): string {
+    return this.#parsed.yaml.isScalar(key) ? scalarText(key) : String(key)
   }
 
   /** Detects an unquoted value that parses as a map. It may be a secret, whose words would be reported as unknown keys. */
   #isValueInBraces(name: string, { items }: YAMLMap): boolean {
-    return isNodeSetting(name) && !items.every(({ key }) => isNodeSetting(`${name}.${this.#nameOf(key)}`))
+    return isNodeSetting(name) && !items.every(({ key }) => isNodeSetting(`${name}.${this.#keyName(key)}`))
   }
 
-  #valueOf(name: string, { value, at }: { readonly value: unknown; readonly at: number }): Value {
+  #readValue(name: string, { value, at }: { readonly value: unknown; readonly at: number }): Value {
     const { yaml } = this.#parsed
     const row: NodeSetting | undefined = isNodeSetting(name) ? NODE_SETTINGS[name] : undefined
     if (yaml.isScalar(value) && value.value === null && value.anchor !== undefined)
-      throw invalidFile(this.#place(at), `${name} begins with &, so it needs quotes`)
+      throw invalidFile(this.#location(at), `${name} begins with &, so it needs quotes`)
     let text: Value = ''
-    if (yaml.isScalar(value)) text = row?.type === 'integer' ? numberOf(value) : textOf(value)
+    if (yaml.isScalar(value)) text = row?.type === 'integer' ? scalarNumber(value) : scalarText(value)
     else if (
       row?.type === 'text' &&
       row.isList === true &&
       yaml.isSeq(value) &&
       value.items.every(yaml.isScalar)
     ) {
-      text = value.items.map((item) => textOf(item as Scalar)).join(row.form === 'principals' ? ';' : ',')
+      text = value.items.map((item) => scalarText(item as Scalar)).join(row.form === 'principals' ? ';' : ',')
     } else if (value !== null) {
-      throw invalidFile(this.#place(at), `${name} must be one value; only lists may have several`)
+      throw invalidFile(this.#location(at), `${name} must be one value; only lists may have several`)
     }
     if (typeof text === 'string' && hasInvalidBytes(text)) {
-      throw invalidFile(this.#place(at), `${name} has characters that are no UTF-8; save the file as UTF-8`)
+      throw invalidFile(
+        this.#location(at),
+        `${name} has characters that are no UTF-8; save the file as UTF-8`,
+      )
     }
     return text
   }
 
-  #place(offset: number): string {
+  #location(offset: number): string {
     return `${this.#parsed.path}, line ${this.#lineAt(offset)}`
   }
 
@@ -166,13 +169,13 @@ class SettingsReader {
 }
 
 /** The scalar's source text, so that 0101 and yes stay strings. An unquoted null becomes the empty string. */
-function textOf(scalar: Scalar): string {
+function scalarText(scalar: Scalar): string {
   return scalar.value === null ? '' : (scalar.source ?? '')
 }
 
 /** Accepts any YAML number, such as 1e3 or 0x10; otherwise returns the source text for the error message. */
-function numberOf(scalar: Scalar): Value {
-  return typeof scalar.value === 'number' ? scalar.value : textOf(scalar)
+function scalarNumber(scalar: Scalar): Value {
+  return typeof scalar.value === 'number' ? scalar.value : scalarText(scalar)
 }
 
 /** Decoders substitute this character for invalid bytes. */

@@ -20,7 +20,7 @@ export interface ConfigSources {
 }
 
 /** A setting's raw value and its origin, for error messages. */
-export interface GivenValue {
+export interface SourcedValue {
   readonly value: string | number | boolean
   readonly source: string
 }
@@ -41,7 +41,7 @@ export function checkSources(sources: ConfigSources): void {
 }
 
 /** The file and line of a key, for error messages. */
-export function placeIn(file: NonNullable<ConfigSources['file']>, name: string): string {
+export function fileLocation(file: NonNullable<ConfigSources['file']>, name: string): string {
   const line = file.lines?.[name]
   return line === undefined ? file.path : `${file.path}, line ${line}`
 }
@@ -51,8 +51,8 @@ export function placeIn(file: NonNullable<ConfigSources['file']>, name: string):
  * addresses.
  * @throws VltavaError INVALID_CONFIG for an empty voter list, which would make the node form a cluster of its own.
  */
-export function givenValueOf(name: NodeSettingName, sources: ConfigSources): GivenValue | null {
-  for (const given of valuesOf(name, sources)) {
+export function resolveValue(name: NodeSettingName, sources: ConfigSources): SourcedValue | null {
+  for (const given of suppliedValues(name, sources)) {
     if (!isEmpty(given)) return given
     if (name === 'controller.quorum.voters') throw emptyValue(given)
   }
@@ -69,21 +69,21 @@ export function isSecretName(name: NodeSettingName): name is SecretName {
  * Finds the cluster secret in the source with the highest precedence; within a source, `cluster.secret.file` wins.
  * @throws VltavaError INVALID_CONFIG if only empty values are set, since the node would generate a random secret.
  */
-export function givenSecretOf(sources: ConfigSources): (GivenValue & { readonly name: SecretName }) | null {
+export function resolveSecret(sources: ConfigSources): (SourcedValue & { readonly name: SecretName }) | null {
   const names = ['cluster.secret.file', 'cluster.secret'] as const
   const given = names
-    .flatMap((name) => valuesOf(name, sources).map((value) => ({ ...value, name })))
+    .flatMap((name) => suppliedValues(name, sources).map((value) => ({ ...value, name })))
     .toSorted((a, b) => a.rank - b.rank)
   const chosen = given.find((value) => !isEmpty(value))
   if (chosen === undefined && given[0] !== undefined) throw emptyValue(given[0])
   return chosen ?? null
 }
 
-function isEmpty({ value }: GivenValue): boolean {
+function isEmpty({ value }: SourcedValue): boolean {
   return String(value).trim() === ''
 }
 
-function emptyValue({ source }: GivenValue): VltavaError {
+function emptyValue({ source }: SourcedValue): VltavaError {
   return invalidSetting(
     source,
     'is empty; give it a value, or remove it where this node is a cluster of its own',
@@ -91,12 +91,19 @@ function emptyValue({ source }: GivenValue): VltavaError {
 }
 
 /** All values supplied for a setting, highest precedence first. */
-function valuesOf(name: NodeSettingName, sources: ConfigSources): (GivenValue & { readonly rank: number })[] {
+function suppliedValues(
+  name: NodeSettingName,
+  sources: ConfigSources,
+): (SourcedValue & { readonly rank: number })[] {
   const { flags, environment, file } = sources
   const variable = environmentNameOf(name)
   return [
     { value: flags[name], source: name, rank: 0 },
     { value: environment[variable], source: `environment ${variable}`, rank: 1 },
-    { value: file?.values[name], source: file === null ? '' : `${placeIn(file, name)}, ${name}`, rank: 2 },
+    {
+      value: file?.values[name],
+      source: file === null ? '' : `${fileLocation(file, name)}, ${name}`,
+      rank: 2,
+    },
   ].flatMap(({ value, ...from }) => (value === undefined || value === null ? [] : [{ value, ...from }]))
 }

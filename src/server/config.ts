@@ -16,16 +16,16 @@ import { hostInUrl } from '../net/server-address.ts'
 import {
   type ConfigSources,
   checkSources,
-  type GivenValue,
-  givenSecretOf,
-  givenValueOf,
+  fileLocation,
   invalidSetting,
   isSecretName,
-  placeIn,
+  resolveSecret,
+  resolveValue,
+  type SourcedValue,
 } from './config-sources.ts'
 import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
 import { type UnknownName, unknownFlags, unknownSetting, unknownVariables } from './setting-names.ts'
-import { type PeerAddress, readSetting, votersIn } from './setting-readers.ts'
+import { type PeerAddress, parseVoters, readSetting } from './setting-readers.ts'
 
 /** The validated configuration of one node. */
 export interface NodeConfig extends StartSettings {
@@ -39,7 +39,7 @@ export interface NodeConfig extends StartSettings {
   readonly peers: readonly PeerAddress[] | null
 }
 
-function checkInteger(row: IntegerSetting, { value, source }: GivenValue): number {
+function checkInteger(row: IntegerSetting, { value, source }: SourcedValue): number {
   const text = String(value).trim()
   const parsed = typeof value === 'number' ? value : /^-?\d+$/.test(text) ? Number(text) : Number.NaN
   if (Number.isSafeInteger(parsed) && parsed >= row.min && parsed <= row.max) return parsed
@@ -49,7 +49,7 @@ function checkInteger(row: IntegerSetting, { value, source }: GivenValue): numbe
   )
 }
 
-function checkText(row: TextSetting, { value, source }: GivenValue): string {
+function checkText(row: TextSetting, { value, source }: SourcedValue): string {
   // Docker env files with Windows line endings leave a carriage return in the value.
   const given = String(value).replace(/[\r\n]+$/, '')
   const read = readSetting(row.form, given)
@@ -71,7 +71,7 @@ function checkFileNames(file: ConfigSources['file']): void {
     const isEmptySection = value === '' && NODE_SETTING_NAMES.some((known) => known.startsWith(`${name}.`))
     if (isNodeSetting(name) || isEmptySection) continue
     const known = Object.keys(NODE_SETTINGS).join(', ')
-    throw invalidSetting(placeIn(file, name), `${unknownSetting(name)}; the settings are ${known}`)
+    throw invalidSetting(fileLocation(file, name), `${unknownSetting(name)}; the settings are ${known}`)
   }
 }
 
@@ -85,10 +85,10 @@ export function readConfig(sources: ConfigSources): NodeConfig {
   const integers: Record<string, number> = {}
   const texts: Record<string, string | null> = {}
   const named = new Set<NodeSettingName>()
-  const secret = givenSecretOf(sources)
+  const secret = resolveSecret(sources)
   for (const [name, row] of Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][]) {
     const isOtherSecret = isSecretName(name) && name !== secret?.name
-    const given = isOtherSecret ? null : givenValueOf(name, sources)
+    const given = isOtherSecret ? null : resolveValue(name, sources)
     if (given !== null) named.add(name)
     if (row.type === 'integer') integers[name] = given === null ? row.fallback : checkInteger(row, given)
     else texts[name] = given === null ? row.fallback : checkText(row, given)
@@ -111,7 +111,7 @@ function checkRelations(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): No
     ...read,
     roles: { broker: roles.includes('broker'), controller: roles.includes('controller') },
     rules: ruleSettingsOf(texts),
-    peers: texts['controller.quorum.voters'] === null ? null : votersIn(texts['controller.quorum.voters']),
+    peers: texts['controller.quorum.voters'] === null ? null : parseVoters(texts['controller.quorum.voters']),
   }
   const host = texts['listener.host'] ?? ''
   if (hostInUrl(host) === null && texts['advertised.url'] === null) {

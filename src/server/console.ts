@@ -42,7 +42,7 @@ export function withConsole(
   brokers: () => Iterable<{ readonly url: string }>,
 ): ListenOptions {
   let files: Promise<ReadonlyMap<string, PageFile>> | null = null
-  const answer = async (request: HttpRequest): Promise<HttpAnswer | null> => {
+  const serve = async (request: HttpRequest): Promise<HttpAnswer | null> => {
     files ??= readPage().catch((error: unknown) => {
       // A bundled server has no console files, and behaves as with console.enable=false.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Map<string, PageFile>()
@@ -51,36 +51,36 @@ export function withConsole(
     })
     // The request path is only used as a map key, and never reaches the file system (SEC-25).
     const file = (await files).get(request.path)
-    return file === undefined ? null : answerOf(request, file)
+    return file === undefined ? null : fileResponse(request, file)
   }
   return {
     ...options,
     consoleOrigins: () => [...brokers()].flatMap(({ url }) => consoleOriginsOf(url)),
     httpHandler: (request) =>
       request.path === '/' || request.path.startsWith('/assets/')
-        ? answer(request)
+        ? serve(request)
         : (options.httpHandler?.(request) ?? null),
   }
 }
 
 /** Reads all files at once, so that they stay consistent if the package is upgraded while the broker runs. */
 async function readPage(): Promise<ReadonlyMap<string, PageFile>> {
-  const folder = packageFile('dist/console')
-  const assets = (await readdir(join(folder, 'assets'))).map((name) => `/assets/${name}`)
+  const directory = packageFile('dist/console')
+  const assets = (await readdir(join(directory, 'assets'))).map((name) => `/assets/${name}`)
   const files = new Map<string, PageFile>()
   for (const path of ['/', ...assets.filter((asset) => !asset.endsWith('.br'))]) {
     const name = path === '/' ? 'index.html' : path
-    const plain = await readFile(join(folder, name))
+    const plain = await readFile(join(directory, name))
     const contentType = CONTENT_TYPES[extname(name)] ?? 'application/octet-stream'
     const compressed = new Map<string, Uint8Array>()
-    if (assets.includes(`${path}.br`)) compressed.set('br', await readFile(join(folder, `${name}.br`)))
+    if (assets.includes(`${path}.br`)) compressed.set('br', await readFile(join(directory, `${name}.br`)))
     compressed.set('gzip', await promisify(gzip)(plain))
     files.set(path, { contentType, plain, compressed })
   }
   return files
 }
 
-function answerOf({ path, encodings = [] }: HttpRequest, file: PageFile): HttpAnswer {
+function fileResponse({ path, encodings = [] }: HttpRequest, file: PageFile): HttpAnswer {
   const [encoding, body] = [...file.compressed].find(([name]) => encodings.includes(name)) ?? [
     null,
     file.plain,

@@ -40,7 +40,7 @@ export function healthHandler(options: HealthOptions): HttpHandler {
     }
     if (path !== '/readyz') return null
     const warnings = options.warnings?.() ?? []
-    return readyAnswer(
+    return readyResponse(
       { ...(isStale && { stale: STALE_METADATA_WARNING }), ...options.readiness() },
       {
         readOnly,
@@ -51,7 +51,7 @@ export function healthHandler(options: HealthOptions): HttpHandler {
   }
 }
 
-function readyAnswer(
+function readyResponse(
   readiness: Readiness & { readonly stale?: string },
   more: NodeIdentity & { readonly readOnly: string | null; readonly warnings?: readonly string[] },
 ): HttpResponse {
@@ -83,7 +83,7 @@ export interface Readiness {
 }
 
 /** A combined node is ready when its broker is, because unfencing requires a controller quorum. */
-export function readinessOf(node: {
+export function computeReadiness(node: {
   readonly isStopping: boolean
   readonly broker: BrokerReadiness | null
   readonly controller: { readonly leaderKnown: boolean } | null

@@ -8,13 +8,13 @@ import { readableLine } from './readable-log.ts'
 const STDERR = 2
 
 /** Fields that pino itself writes into each line. */
-const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'event'])
+const PINO_FIELDS: ReadonlySet<string> = new Set(['level', 'time', 'event'])
 
 /**
  * Converts fields for pino. Errors become stack traces with causes, as pino would print {}. A name that is already in the line
  * gets the prefix "other", because JSON parsers keep only the last duplicate key.
  */
-function plain(fields: LogFields | undefined, taken: ReadonlySet<string>): Record<string, unknown> {
+function toPinoFields(fields: LogFields | undefined, taken: ReadonlySet<string>): Record<string, unknown> {
   const copy: Record<string, unknown> = {}
   for (const [name, value] of Object.entries(fields ?? {})) {
     const free = taken.has(name) ? `other${name.charAt(0).toUpperCase()}${name.slice(1)}` : name
@@ -25,12 +25,12 @@ function plain(fields: LogFields | undefined, taken: ReadonlySet<string>): Recor
 
 function adapt(logger: Logger, taken: ReadonlySet<string>): Log {
   return {
-    debug: (event, fields) => logger.debug(plain(fields, taken), event),
-    info: (event, fields) => logger.info(plain(fields, taken), event),
-    warn: (event, fields) => logger.warn(plain(fields, taken), event),
-    error: (event, fields) => logger.error(plain(fields, taken), event),
+    debug: (event, fields) => logger.debug(toPinoFields(fields, taken), event),
+    info: (event, fields) => logger.info(toPinoFields(fields, taken), event),
+    warn: (event, fields) => logger.warn(toPinoFields(fields, taken), event),
+    error: (event, fields) => logger.error(toPinoFields(fields, taken), event),
     child: (fields) => {
-      const bound = plain(fields, taken)
+      const bound = toPinoFields(fields, taken)
       return adapt(logger.child(bound), new Set([...taken, ...Object.keys(bound)]))
     },
   }
@@ -58,5 +58,5 @@ export function createLogger(level: string): Log {
     },
     isatty(STDERR) ? { write: (line: string) => sink.write(readableLine(line)) } : sink,
   )
-  return adapt(logger, OWN_NAMES)
+  return adapt(logger, PINO_FIELDS)
 }

@@ -32,7 +32,7 @@ export function holdsCredentials(value: Uint8Array | null): boolean {
 }
 
 /** Down-converts a response for an older client, which cannot decode newer metadata records. */
-export function asCallerReads(
+export function downConvert(
   { apiVersion }: Pick<Call<typeof readMetadataLog>, 'apiVersion'>,
   { body }: { readonly body: ResponseOf<typeof readMetadataLog> },
 ): { readonly body: ResponseOf<typeof readMetadataLog> } {

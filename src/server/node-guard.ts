@@ -27,7 +27,7 @@ export function makeGuard(options: GuardOptions): Guard {
   const audit = new AuditLog(options.environment)
   const authorizer = new Authorizer({ ...options.config.rules, metadata, audit })
   const authenticator = makeAuthenticator(options, { metadata, audit })
-  return { metadata, audit, authenticator, authorizer, quotas: makeQuotaKeeper(options, metadata) }
+  return { metadata, audit, authenticator, authorizer, quotas: makeQuotaManager(options, metadata) }
 }
 
 function makeAuthenticator(
@@ -47,7 +47,7 @@ function makeAuthenticator(
   })
 }
 
-function makeQuotaKeeper({ environment, config }: GuardOptions, metadata: KnownMetadata): QuotaKeeper {
+function makeQuotaManager({ environment, config }: GuardOptions, metadata: KnownMetadata): QuotaKeeper {
   const { clock, log, process } = environment
   const current = new CurrentSettings(config)
   metadata.onImage((image) => void current.follow(image))

@@ -22,20 +22,20 @@ import type { AnyApi } from '../protocol/api.ts'
 import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import { LogDirectory } from '../storage/log-directory.ts'
-import { advertisedUrlOf } from './advertised-url.ts'
+import { resolveAdvertisedUrl } from './advertised-url.ts'
 import type { NodeConfig } from './config.ts'
 import { withConsole } from './console.ts'
-import { healthHandler, type Readiness, readinessOf } from './health.ts'
+import { computeReadiness, healthHandler, type Readiness } from './health.ts'
 import { type KafkaListener, type KafkaListenerOptions, listenForKafka } from './kafka-listener.ts'
 import { withMemoryDefaults } from './memory-defaults.ts'
-import { asCallerReads } from './metadata-batch.ts'
-import type { MeteredNode } from './metrics/metric-row.ts'
+import { downConvert } from './metadata-batch.ts'
+import type { MetricsSource } from './metrics/metric-row.ts'
 import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
 import { addSurveyHandlers } from './metrics/surveys.ts'
 import type { Environment } from './node-environment.ts'
 import { makeGuard } from './node-guard.ts'
 import { PeerConnections } from './peer-connections.ts'
-import { brokerSettingsOf, storageSettingsOf } from './role-settings.ts'
+import { brokerSettings, storageSettingsOf } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
 import { guardedMetrics } from './security/metrics-access.ts'
 import { originsIn, type PeerAddress } from './setting-readers.ts'
@@ -43,7 +43,7 @@ import { originsIn, type PeerAddress } from './setting-readers.ts'
 const SECRET_BYTES = 32
 const THREAD_POOL_SIZE_DEFAULT = 4
 const LOOPBACK_URL = 'ws://self:1'
-const GUESSED =
+const GUESSED_URL_WARNING =
   'This node listens on all addresses, and nothing but this URL says where others reach it. If they do not, set advertised.url (--advertised-url).'
 
 export interface NodeServerOptions extends Pick<KafkaListenerOptions, 'defaultKafkaPort'> {
@@ -105,7 +105,7 @@ export class NodeServer {
     const path = config.texts['log.dir']
     if (path === null)
       throw new VltavaError('INVALID_CONFIG', 'log.dir: is needed; name the data directory with --data-dir.')
-    const secret = secretOf(options)
+    const secret = resolveSecret(options)
     const network = await secureNetwork(environment, config)
     const secured = { ...options, config, environment: network?.environment ?? environment, network }
     // Only the broker applies dynamic config changes to these, since the disk limits concern only its partitions.
@@ -188,7 +188,7 @@ export class NodeServer {
   }
 }
 
-function secretOf({ config, secret, environment }: NodeServerOptions): Uint8Array {
+function resolveSecret({ config, secret, environment }: NodeServerOptions): Uint8Array {
   if (secret !== null) return secret
   if (config.peers?.some((peer) => peer.nodeId !== config.integers['node.id'])) {
     throw new VltavaError(
@@ -202,19 +202,19 @@ function secretOf({ config, secret, environment }: NodeServerOptions): Uint8Arra
       'super.users: with authorizer=on and no cluster secret, the rules could lock out everybody; name a super user, such as User:admin.',
     )
   }
-  const drawn = new Uint8Array(SECRET_BYTES)
-  environment.random.fill(drawn)
-  return drawn
+  const random = new Uint8Array(SECRET_BYTES)
+  environment.random.fill(random)
+  return random
 }
 
-function drawId(environment: Environment): IncarnationId {
+function randomId(environment: Environment): IncarnationId {
   const bytes = new Uint8Array(16)
   environment.random.fill(bytes)
   return toBase64Url(bytes)
 }
 
 function readiness({ broker, controller }: Roles): Readiness {
-  return readinessOf({
+  return computeReadiness({
     isStopping: broker?.isStopped === true,
     broker: broker?.readiness ?? null,
     controller: controller === null ? null : { leaderKnown: controller.controllerId !== null },
@@ -232,7 +232,7 @@ async function assemble(
   const { environment, config, software } = options
   const { directory, secret, current } = opened
   const { clock, log } = environment
-  const identity = { nodeId: config.integers['node.id'], incarnationId: drawId(environment) }
+  const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
   const guard = makeGuard({ ...options, secret, broker: () => roles.broker })
   const router = new Router(log, nativeGate(guard.authorizer))
   router.meterBy(new NativeQuotas(guard.quotas))
@@ -249,7 +249,7 @@ async function assemble(
     clusterId,
     secret,
   })
-  const roles: Required<MeteredNode> = {
+  const roles: Required<MetricsSource> = {
     broker: null,
     controller: null,
     guard,
@@ -259,9 +259,10 @@ async function assemble(
   const onChannel = (channel: Channel): void => void accept(channel)
   const listener = await listen({ options, roles, directory, onChannel })
   const listeners = [listener, await loopback.listen({ host: 'self', port: 1, onChannel })]
-  const { url, isGuess: isUrlGuess } = advertisedUrlOf(config, listener)
+  const { url, isGuess: isUrlGuess } = resolveAdvertisedUrl(config, listener)
   // A node without a secret has no peers, and each client is given the address that it connected to.
-  if (isUrlGuess && options.secret !== null) log.warn('advertised-url-guessed', { url, reason: GUESSED })
+  if (isUrlGuess && options.secret !== null)
+    log.warn('advertised-url-guessed', { url, reason: GUESSED_URL_WARNING })
   const voters = config.peers ?? [{ nodeId: identity.nodeId, url }]
   const peers = new PeerConnections({
     environment,
@@ -271,7 +272,7 @@ async function assemble(
     software,
     clusterId,
     loopback: { transport: loopback, url: LOOPBACK_URL },
-    urlOf: (id) => voters.find((voter) => voter.nodeId === id)?.url ?? null,
+    configuredUrl: (id) => voters.find((voter) => voter.nodeId === id)?.url ?? null,
   })
   try {
     const kafka = await listenForKafka(options, { url, isGuess: isUrlGuess })
@@ -297,7 +298,7 @@ async function assemble(
 
 function listen(parts: {
   readonly options: SecuredOptions
-  readonly roles: Required<MeteredNode>
+  readonly roles: Required<MetricsSource>
   readonly directory: LogDirectory
   readonly onChannel: (channel: Channel) => void
 }): Promise<Listener> {
@@ -342,7 +343,7 @@ function makeRoles(parts: {
     parts.peers.connect(id, url)
   const { nodeId } = identity
   // The controller has its own copy, because each role applies the metadata log independently.
-  const ofController = new CurrentSettings(config)
+  const controllerSettings = new CurrentSettings(config)
   const controller = config.roles.controller
     ? new ControllerNode({
         ...environment,
@@ -352,19 +353,19 @@ function makeRoles(parts: {
         url: identity.url,
         directory,
         connectPeer,
-        settings: ofController.of('controller'),
+        settings: controllerSettings.of('controller'),
         rules: config.rules,
       })
     : null
   // Registered first, so that settings are updated before the controller reacts to the image.
-  controller?.onImage((image) => void ofController.follow(image))
+  controller?.onImage((image) => void controllerSettings.follow(image))
   if (!config.roles.broker) controller?.onImage((image) => guard.metadata.follow(image))
   // Try the local controller first: it needs no network round trip.
   const ordered = [...voters].sort((a, b) => Number(b.nodeId === nodeId) - Number(a.nodeId === nodeId))
   const broker = config.roles.broker
     ? new BrokerNode({
         environment,
-        settings: brokerSettingsOf(current),
+        settings: brokerSettings(current),
         current,
         guard,
         identity,
@@ -383,23 +384,23 @@ function makeRoles(parts: {
  * to the active controller, and peers get the controller's.
  */
 function addHandlers(router: Pick<Router, 'handle'>, { broker, controller }: Roles): void {
-  const ofBroker = handlersOf(broker)
-  const ofController = handlersOf(controller)
+  const brokerHandlers = collectHandlers(broker)
+  const controllerHandlers = collectHandlers(controller)
   for (const api of APIS) {
-    const forClients = ofBroker.get(api) ?? ofController.get(api)
+    const forClients = brokerHandlers.get(api) ?? controllerHandlers.get(api)
     if (forClients === undefined) continue
-    const forPeers = ofController.get(api) ?? forClients
+    const forPeers = controllerHandlers.get(api) ?? forClients
     const handler: Handler<AnyApi> = (call) =>
       call.connection.identity === null ? forClients(call) : forPeers(call)
     if (api === readMetadataLog) {
-      router.handle(readMetadataLog, async (call) => asCallerReads(call, (await handler(call))!))
+      router.handle(readMetadataLog, async (call) => downConvert(call, (await handler(call))!))
     } else {
       router.handle(api, forClients === forPeers ? forClients : handler)
     }
   }
 }
 
-function handlersOf(role: BrokerNode | ControllerNode | null): ReadonlyMap<AnyApi, Handler<AnyApi>> {
+function collectHandlers(role: BrokerNode | ControllerNode | null): ReadonlyMap<AnyApi, Handler<AnyApi>> {
   const handlers = new Map<AnyApi, Handler<AnyApi>>()
   role?.addHandlers({ handle: (api, handler) => void handlers.set(api, handler as Handler<AnyApi>) })
   return handlers

@@ -6,12 +6,12 @@ import { fileURLToPath } from 'node:url'
  * directory with a package.json.
  */
 export function packageFile(path: string): string {
-  return fileURLToPath(new URL(path, packageFolder(new URL('./', import.meta.url))))
+  return fileURLToPath(new URL(path, packageRoot(new URL('./', import.meta.url))))
 }
 
-function packageFolder(folder: URL): URL {
-  if (existsSync(new URL('package.json', folder))) return folder
-  const parent = new URL('../', folder)
-  if (parent.href === folder.href) throw new Error('No package.json is above the commands of vltava.')
-  return packageFolder(parent)
+function packageRoot(directory: URL): URL {
+  if (existsSync(new URL('package.json', directory))) return directory
+  const parent = new URL('../', directory)
+  if (parent.href === directory.href) throw new Error('No package.json is above the commands of vltava.')
+  return packageRoot(parent)
 }

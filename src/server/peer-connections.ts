@@ -23,7 +23,7 @@ export interface PeerConnectionsOptions {
   /** An in-memory transport through which a combined node reaches its own controller. */
   readonly loopback: { readonly transport: Transport; readonly url: string }
   /** The configured address of another node; null if there is none. */
-  readonly urlOf: (nodeId: NodeId) => string | null
+  readonly configuredUrl: (nodeId: NodeId) => string | null
 }
 
 /** Keeps one shared, authenticated connection to each other node, opened on first use. Also relays connections between nodes. */
@@ -31,7 +31,7 @@ export class PeerConnections {
   readonly #options: PeerConnectionsOptions
   readonly #open = new Map<NodeId, Connection>()
   readonly #dialling = new Map<NodeId, Promise<Connection>>()
-  readonly #refused: RefusedPeers
+  readonly #failures: RefusedPeers
   /** Also aborts pending connection attempts, whose timers would keep a stopped process alive. */
   readonly #closing = new AbortController()
   readonly #stuck: StuckWatch
@@ -41,7 +41,7 @@ export class PeerConnections {
 
   constructor(options: PeerConnectionsOptions) {
     this.#options = options
-    this.#refused = new RefusedPeers(options.environment.log)
+    this.#failures = new RefusedPeers(options.environment.log)
     this.#stuck = new StuckWatch(options.environment)
     const { environment, router } = options
     this.#relays = new Relays({
@@ -64,7 +64,7 @@ export class PeerConnections {
     if (dialling === undefined) {
       const dial = (signal: AbortSignal): Promise<Connection> => this.#dial({ nodeId, url, signal })
       dialling = dial(this.#closing.signal)
-        .then((connection) => this.#use({ nodeId, connection, dial }))
+        .then((connection) => this.#register({ nodeId, connection, dial }))
         .finally(() => this.#dialling.delete(nodeId))
       this.#dialling.set(nodeId, dialling)
     }
@@ -102,15 +102,15 @@ export class PeerConnections {
     const isSelf = nodeId === ownId
     // The connection is shared, so its address must not depend on the first caller. The configured address wins: the advertised
     // one may suit clients only (a proxy, another network).
-    const url = isSelf ? loopback.url : (this.#options.urlOf(nodeId) ?? target.url)
+    const url = isSelf ? loopback.url : (this.#options.configuredUrl(nodeId) ?? target.url)
     if (url === null)
       throw new VltavaError('CONNECTION_FAILED', `The address of node ${nodeId} is not known yet.`)
     const transport = isSelf ? loopback.transport : environment.transport
     const connection = await this.#handshake({ nodeId, transport, url, signal }).catch((error: unknown) => {
-      this.#refused.failed(nodeId, error, { peerId: nodeId, url })
+      this.#failures.failed(nodeId, error, { peerId: nodeId, url })
       throw error
     })
-    this.#refused.succeeded(nodeId)
+    this.#failures.succeeded(nodeId)
     if (!isSelf) this.#urls.set(connection, url)
     return connection
   }
@@ -157,7 +157,7 @@ export class PeerConnections {
     })
   }
 
-  #use(link: {
+  #register(link: {
     readonly nodeId: NodeId
     readonly connection: Connection
     readonly dial: (signal: AbortSignal) => Promise<Connection>
@@ -171,7 +171,8 @@ export class PeerConnections {
     connection.onClose(() => {
       if (this.#open.get(nodeId) === connection) this.#open.delete(nodeId)
     })
-    const onReplaced = (successor: Connection): void => void this.#use({ ...link, connection: successor })
+    const onReplaced = (successor: Connection): void =>
+      void this.#register({ ...link, connection: successor })
     this.#stuck.add({ connection, dial, onReplaced })
     return connection
   }

@@ -6,7 +6,7 @@ const LEVEL_WIDTH = 5
 /** A word that needs no quotes. */
 const PLAIN = /^[\w./:@+-]+$/
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   return typeof value === 'string' && PLAIN.test(value)
     ? value
     : printableLine(JSON.stringify(value) ?? 'undefined')
@@ -23,7 +23,7 @@ function isStack(name: string, value: unknown): value is string {
 }
 
 function indentedStack(name: string, stack: string): string {
-  return `    ${shown(name)}: ${stack.split(STACK_BREAK).map(printableLine).join('\n    ')}`
+  return `    ${formatValue(name)}: ${stack.split(STACK_BREAK).map(printableLine).join('\n    ')}`
 }
 
 /**
@@ -44,14 +44,14 @@ export function readableLine(line: string): string {
   const entries = Object.entries(rest)
   const values = entries
     .filter(([name, value]) => !isStack(name, value))
-    .map(([name, value]) => `${shown(name)}=${shown(value)}`)
+    .map(([name, value]) => `${formatValue(name)}=${formatValue(value)}`)
   const stacks = entries.flatMap(([name, value]) =>
     isStack(name, value) ? [indentedStack(name, value)] : [],
   )
   const head = [
     timeOfDay(time),
-    shown(level).toUpperCase().padEnd(LEVEL_WIDTH),
-    shown(event),
+    formatValue(level).toUpperCase().padEnd(LEVEL_WIDTH),
+    formatValue(event),
     ...values,
   ].join(' ')
   return `${[head, ...stacks].join('\n')}\n`
@@ -59,7 +59,7 @@ export function readableLine(line: string): string {
 
 function timeOfDay(time: string): string {
   const date = new Date(time)
-  if (Number.isNaN(date.getTime())) return shown(time)
+  if (Number.isNaN(date.getTime())) return formatValue(time)
   const two = (value: number): string => String(value).padStart(2, '0')
   const milliseconds = String(date.getMilliseconds()).padStart(3, '0')
   return `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}.${milliseconds}`

@@ -10,7 +10,7 @@ const CONTROLLER_REQUEST_TIMEOUT_MS = 2_000
 /** This many consecutive heartbeats can time out within one session timeout. */
 const HEARTBEATS_PER_SESSION = 4
 
-export function brokerSettingsOf(current: CurrentSettings): BrokerSettings {
+export function brokerSettings(current: CurrentSettings): BrokerSettings {
   const heartbeatShareMs = Math.floor(current.value('broker.session.timeout.ms') / HEARTBEATS_PER_SESSION)
   // Extend the object in place: a copy would not see dynamic config changes.
   return Object.assign(current.of('broker'), {

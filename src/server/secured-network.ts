@@ -5,7 +5,7 @@ import type { NodeConfig } from './config.ts'
 import type { Environment } from './node-environment.ts'
 import { Exposure } from './security/exposure.ts'
 import { NodeTls } from './security/node-tls.ts'
-import { tlsConfigOf } from './security/tls-config.ts'
+import { readTlsConfig } from './security/tls-config.ts'
 import { loadCaFile } from './security/tls-files.ts'
 
 export interface SecuredNetwork {
@@ -26,7 +26,7 @@ export async function secureNetwork(
   config: NodeConfig,
 ): Promise<SecuredNetwork | null> {
   const { clock, log, frameListeners } = environment
-  const tlsConfig = tlsConfigOf(config)
+  const tlsConfig = readTlsConfig(config)
   const caFile = config.texts['ssl.ca.location']
   // Without TLS, the CA file is only for the identity provider. Validate it now, to fail at startup and not at the first login.
   if (tlsConfig === null && caFile !== null) await loadCaFile(caFile, clock.wallMs())

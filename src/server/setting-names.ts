@@ -11,7 +11,7 @@ export function environmentNameOf(name: NodeSettingName): string {
 }
 
 /** Common wrong names that edit distance would not find: `vltava serve` options and Kafka config names. */
-const OTHER_NAMES: ReadonlyMap<string, NodeSettingName> = new Map([
+const COMMON_MISTAKES: ReadonlyMap<string, NodeSettingName> = new Map([
   ['peers', 'controller.quorum.voters'],
   ['data.dir', 'log.dir'],
   ['broker.id', 'node.id'],
@@ -27,19 +27,19 @@ const OTHER_NAMES: ReadonlyMap<string, NodeSettingName> = new Map([
 ])
 
 /** A suggestion may differ from the given name in at most this many of every ten characters. */
-const DIFFERENT_OF_TEN = 3
+const MAX_EDITS_PER_TEN = 3
 
 /** The setting that was most likely meant; null if none is similar. */
 export function nearestSetting(name: string): NodeSettingName | null {
   const given = name.toLowerCase().replaceAll(/[-_]/g, '.')
-  const other = OTHER_NAMES.get(given)
+  const other = COMMON_MISTAKES.get(given)
   if (other !== undefined) return other
   const words = given.split('.')
   const withAllWords = NODE_SETTING_NAMES.filter((known) => words.every((word) => hasWord(known, word)))
   if (withAllWords.length > 0) return shortest(withAllWords)
   const distances = NODE_SETTING_NAMES.map((known) => ({ known, distance: editDistance(given, known) }))
   const nearest = distances.reduce((best, next) => (next.distance < best.distance ? next : best))
-  return nearest.distance * 10 <= nearest.known.length * DIFFERENT_OF_TEN ? nearest.known : null
+  return nearest.distance * 10 <= nearest.known.length * MAX_EDITS_PER_TEN ? nearest.known : null
 }
 
 /** The error message for an unknown setting. */
@@ -77,7 +77,7 @@ const CLIENT_VARIABLES: ReadonlySet<string> = new Set([
  * Kubernetes injects variables for each service; for one named vltava: VLTAVA_SERVICE_HOST, VLTAVA_SERVICE_PORT_<NAME>,
  * VLTAVA_PORT=tcp://10.0.0.1:7101, VLTAVA_PORT_7101_TCP_ADDR and so on.
  */
-function isOfKubernetes(name: string, value: string): boolean {
+function isKubernetesVariable(name: string, value: string): boolean {
   return (
     /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(name) ||
     (name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(value))
@@ -105,7 +105,7 @@ export function unknownVariables(
   return Object.entries(environment)
     .filter(
       ([name, value]) =>
-        /^vltava[_.-]/i.test(name) && !known.has(name) && !isOfKubernetes(name, String(value)),
+        /^vltava[_.-]/i.test(name) && !known.has(name) && !isKubernetesVariable(name, String(value)),
     )
     .map(([name]) => {
       const meant = nearestSetting(name.slice('VLTAVA_'.length))

@@ -7,9 +7,9 @@ import { readServerAddress, withoutBrackets } from '../net/server-address.ts'
 import { readOrigin } from '../net/web-origin.ts'
 
 /** The normalized value, or a validation error. */
-type Reading = { readonly text: string } | { readonly problem: string }
+type ParseResult = { readonly text: string } | { readonly problem: string }
 
-type SettingReader = (text: string) => Reading
+type SettingReader = (text: string) => ParseResult
 
 export interface PeerAddress {
   readonly nodeId: NodeId
@@ -17,7 +17,7 @@ export interface PeerAddress {
 }
 
 /** Normalizes a value according to the setting's `form`; without one it is unchanged. */
-export function readSetting(form: TextSetting['form'], text: string): Reading {
+export function readSetting(form: TextSetting['form'], text: string): ParseResult {
   return form === undefined ? { text } : READERS[form](text)
 }
 
@@ -32,7 +32,7 @@ const readUrl: SettingReader = (text) => {
 const readVoters: SettingReader = (text) => {
   const peers: PeerAddress[] = []
   for (const entry of listEntries(text)) {
-    const peer = peerOf(entry)
+    const peer = parsePeer(entry)
     if (peer === null) {
       const problem = `${JSON.stringify(entry)} is no id@host:port with a port from 1 to 65535 (an IPv6 address in brackets)`
       return { problem }
@@ -46,8 +46,8 @@ const readVoters: SettingReader = (text) => {
 }
 
 /** Parses a voter list that was already validated. */
-export function votersIn(text: string): readonly PeerAddress[] {
-  return listEntries(text).map((entry) => peerOf(entry)!)
+export function parseVoters(text: string): readonly PeerAddress[] {
+  return listEntries(text).map((entry) => parsePeer(entry)!)
 }
 
 const readOrigins: SettingReader = (text) => {
@@ -72,12 +72,12 @@ const READERS: Readonly<Record<NonNullable<TextSetting['form']>, SettingReader>>
   voters: readVoters,
   origins: readOrigins,
   mechanisms: (text) => ({ text: listEntries(text.toUpperCase()).join(',') }),
-  principals: (text) => ({ text: entriesWithBlanks(text, ';').join(';') }),
-  claims: (text) => ({ text: entriesWithBlanks(text, ',').join(',') }),
+  principals: (text) => ({ text: splitAtSeparator(text, ';').join(';') }),
+  claims: (text) => ({ text: splitAtSeparator(text, ',').join(',') }),
 }
 
 /** Splits at the separator and at line breaks, for entries that may contain spaces, such as certificate subjects. */
-function entriesWithBlanks(text: string, separator: string): readonly string[] {
+function splitAtSeparator(text: string, separator: string): readonly string[] {
   return text
     .split(/[\r\n]/)
     .flatMap((line) => line.split(separator))
@@ -90,7 +90,7 @@ export function originsIn(text: string): readonly string[] {
   return listEntries(text).map((entry) => readOrigin(entry)!)
 }
 
-function peerOf(entry: string): PeerAddress | null {
+function parsePeer(entry: string): PeerAddress | null {
   const [, id, address] = /^(\d{1,10})@(.+)$/.exec(entry) ?? []
   const url = address === undefined ? null : readServerAddress(address)
   // Reject a URL path: it is only for proxies in front of clients, and nodes connect to each other directly.

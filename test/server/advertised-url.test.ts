@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, vi } from 'vitest'
 import { createClient } from '../../src/client/node.ts'
-import { advertisedUrlOf } from '../../src/server/advertised-url.ts'
+import { resolveAdvertisedUrl } from '../../src/server/advertised-url.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { createNodeEnvironment } from '../../src/server/node-environment.ts'
 import { NodeServer } from '../../src/server/node-server.ts'
@@ -31,7 +31,7 @@ describe('where others reach a node', () => {
   ])('%j -> %s', (flags, url, isGuess) => {
     const config = readConfig({ flags, environment: {}, file: null })
     const listener = { port: 7101, reachableHost: '10.0.0.5' }
-    expect(advertisedUrlOf(config, listener)).toEqual({ url, isGuess })
+    expect(resolveAdvertisedUrl(config, listener)).toEqual({ url, isGuess })
   })
 
   it.each(['fe80::1%eth0', 'http://a', '127.0.0.1:7101', 'a b'])(

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { type MetadataRecord, metadataBatchSchema } from '../../src/metadata/metadata-records.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
 import { encodeWire } from '../../src/protocol/wire/codec.ts'
-import { asCallerReads, decodeMetadataBatch } from '../../src/server/metadata-batch.ts'
+import { decodeMetadataBatch, downConvert } from '../../src/server/metadata-batch.ts'
 import { CAUSE } from '../metadata/cluster-fixture.ts'
 
 it('the metadata log for a client of 0.1.0 -> causes that it knows; for one of this release -> as it is', () => {
@@ -18,10 +18,10 @@ it('the metadata log for a client of 0.1.0 -> causes that it knows; for one of t
     fromOffset: 1,
     entries: [null, encodeWire(metadataBatchSchema, [record])],
   }
-  const { entries, ...range } = asCallerReads({ apiVersion: 0 }, { body }).body
+  const { entries, ...range } = downConvert({ apiVersion: 0 }, { body }).body
   expect(range).toEqual({ startOffset: 1, endOffset: 2, fromOffset: 1 })
   expect(entries[0]).toBe(null)
   const cause = { ...record.cause, kind: 'controlled-shutdown' }
   expect(decodeMetadataBatch(entries[1]!)).toEqual([{ ...record, cause }])
-  expect(asCallerReads({ apiVersion: METADATA_VERSION }, { body }).body).toBe(body)
+  expect(downConvert({ apiVersion: METADATA_VERSION }, { body }).body).toBe(body)
 })

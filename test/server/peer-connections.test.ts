@@ -32,7 +32,7 @@ async function threeNodes() {
       software: 'test',
       clusterId: () => CLUSTER,
       loopback: { transport, url: urlOf(nodeId) },
-      urlOf,
+      configuredUrl: urlOf,
     })
     return { ...node, peers, secret }
   }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type BrokerReadiness, readinessOf } from '../../src/server/health.ts'
+import { type BrokerReadiness, computeReadiness } from '../../src/server/health.ts'
 
 const broker = (steps: number): BrokerReadiness => ({
   registered: steps > 0,
@@ -21,7 +21,7 @@ describe('readiness', () => {
     ['unfenced, and opening one more log', { ...broker(3), caughtUp: false }, leader, null],
     ['unfenced while the quorum has no leader', broker(3), noLeader, null],
   ])('%s -> %o %o: %s', (_, role, controller, reason) => {
-    expect(readinessOf({ isStopping: false, broker: role, controller })).toEqual({
+    expect(computeReadiness({ isStopping: false, broker: role, controller })).toEqual({
       ready: reason === null,
       reason,
       broker: role,
@@ -30,7 +30,7 @@ describe('readiness', () => {
   })
 
   it('the node stops -> not ready, whatever its broker still does', () => {
-    expect(readinessOf({ isStopping: true, broker: broker(3), controller: leader })).toMatchObject({
+    expect(computeReadiness({ isStopping: true, broker: broker(3), controller: leader })).toMatchObject({
       ready: false,
       reason: 'the node is stopping',
     })

@@ -26,22 +26,22 @@ export interface WsChannelOptions {
   readonly tcp: Socket
   readonly tls?: TlsInfo | null
   readonly masking: Masking
-  readonly gathering: Gathering
+  readonly corkMode: Gathering
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
   readonly clock: Clock
   /** Limits the memory of incoming requests. Set only on the server side. */
-  readonly intake?: Intake
+  readonly memoryPool?: Intake
   readonly outputBuffers?: OutputBuffers
   /** Reserves a connection slot. @returns false if none is free */
   readonly admit?: (caller: 'client' | 'peer') => boolean
-  readonly onGone?: (channel: WsChannel) => void
+  readonly onClosed?: (channel: WsChannel) => void
 }
 
 /** The RFC 6455 close code for an unsupported data type. */
 const UNSUPPORTED_DATA = 1003
 /** A ping or pong frame has 2 bytes besides its data, and 4 bytes of masking key if a client sends it. */
-const CONTROL_HEAD_BYTES = 2
+const CONTROL_HEADER_BYTES = 2
 const MASK_BYTES = 4
 /** The most that Node reads from a socket at once. */
 const READ_MAX_BYTES = 64 * 1024
@@ -59,10 +59,10 @@ export class WsChannel implements Channel, Pulse {
   readonly #writer: WsFrameWriter
   readonly #keepalive: Keepalive
   readonly #admit: WsChannelOptions['admit']
-  readonly #onGone: ((channel: WsChannel) => void) | undefined
-  readonly #intake: Intake | undefined
+  readonly #onClosed: ((channel: WsChannel) => void) | undefined
+  readonly #memoryPool: Intake | undefined
   readonly #outputBuffers: OutputBuffers | undefined
-  readonly #heads = new FrameHeads()
+  readonly #frameHeaders = new FrameHeads()
   /** Set only on the server side of client connections. */
   #reader: IntakeReader | null = null
   #handlers: ChannelHandlers | null = null
@@ -73,7 +73,7 @@ export class WsChannel implements Channel, Pulse {
   #pongs = 0
   readonly #clock: Clock
   readonly #pausedBy = { owner: false, intake: false }
-  #signTimer: Timer | null = null
+  #pausedTimer: Timer | null = null
   #closeTimer: Timer | null = null
   #localReason: CloseReason | null = null
   #error: unknown
@@ -90,10 +90,10 @@ export class WsChannel implements Channel, Pulse {
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null
     this.#admit = options.admit
-    this.#onGone = options.onGone
-    this.#intake = options.intake
+    this.#onClosed = options.onClosed
+    this.#memoryPool = options.memoryPool
     this.#outputBuffers = options.outputBuffers
-    this.#writer = new WsFrameWriter(socket, masking === 'zero-key', options.gathering)
+    this.#writer = new WsFrameWriter(socket, masking === 'zero-key', options.corkMode)
     this.#keepalive = new Keepalive({
       clock,
       bytesRead: () => this.receivedBytes,
@@ -102,19 +102,19 @@ export class WsChannel implements Channel, Pulse {
       onDead: (why) => this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: why }),
     })
     // Frames that a server receives are masked.
-    const controlHeadBytes = CONTROL_HEAD_BYTES + (masking === 'none' ? MASK_BYTES : 0)
+    const controlHeaderBytes = CONTROL_HEADER_BYTES + (masking === 'none' ? MASK_BYTES : 0)
     ws.on('message', (data, isBinary) => this.#received(data as Buffer, isBinary))
-    ws.on('ping', (data) => this.#keepalive.controlReceived(controlHeadBytes + data.length))
+    ws.on('ping', (data) => this.#keepalive.controlReceived(controlHeaderBytes + data.length))
     ws.on('pong', (data) => {
       this.#pongs++
-      this.#keepalive.controlReceived(controlHeadBytes + data.length)
+      this.#keepalive.controlReceived(controlHeaderBytes + data.length)
     })
     ws.on('error', (error) => {
       this.#error ??= error
     })
     ws.on('close', (code, reason) => this.#closed(code, reason))
     // ws registered its listener first, so it has already emitted every message that this chunk completes.
-    if (this.#intake !== undefined) socket.on('data', this.#watchReads)
+    if (this.#memoryPool !== undefined) socket.on('data', this.#watchReads)
     socket.on('drain', () => {
       if (this.#isDelivering) this.#handlers?.onDrain?.()
     })
@@ -151,11 +151,11 @@ export class WsChannel implements Channel, Pulse {
 
   admit(caller: 'client' | 'peer'): boolean {
     if (this.#admit?.(caller) === false) return false
-    if (caller === 'client' && this.#intake !== undefined) {
-      this.#reader = new IntakeReader(this.#intake, {
+    if (caller === 'client' && this.#memoryPool !== undefined) {
+      this.#reader = new IntakeReader(this.#memoryPool, {
         pause: () => this.#pause('intake', true),
         resume: () => this.#pause('intake', false),
-        showLife: () => this.#showLife(),
+        showLife: () => this.#sendKeepalive(),
         cut: () =>
           this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: 'a message came in too slowly' }),
       })
@@ -173,8 +173,8 @@ export class WsChannel implements Channel, Pulse {
     if (isPaused === this.#pausedBy.owner || !this.#isDelivering) return
     this.#pause('owner', isPaused)
     this.#reader?.setAside(isPaused)
-    if (isPaused) this.#keepShowingLife()
-    else this.#signTimer?.cancel()
+    if (isPaused) this.#keepAliveWhilePaused()
+    else this.#pausedTimer?.cancel()
   }
 
   #pause(cause: 'owner' | 'intake', isPaused: boolean): void {
@@ -183,9 +183,9 @@ export class WsChannel implements Channel, Pulse {
     else this.#ws.resume()
   }
 
-  #keepShowingLife(): void {
-    this.#showLife()
-    this.#signTimer = this.#clock.setTimer(SIGN_INTERVAL_MS, () => this.#keepShowingLife())
+  #keepAliveWhilePaused(): void {
+    this.#sendKeepalive()
+    this.#pausedTimer = this.#clock.setTimer(SIGN_INTERVAL_MS, () => this.#keepAliveWhilePaused())
   }
 
   limitMessages(maxBytes: number): void {
@@ -238,14 +238,14 @@ export class WsChannel implements Channel, Pulse {
   }
 
   readonly #watchReads = (chunk: Buffer): void => {
-    const { messages } = this.#heads
-    this.#heads.read(chunk)
-    const { unfinishedBytes, leftBytes } = this.#heads
-    this.#reader?.read(unfinishedBytes, this.#heads.messages !== messages)
+    const { messages } = this.#frameHeaders
+    this.#frameHeaders.read(chunk)
+    const { unfinishedBytes, leftBytes } = this.#frameHeaders
+    this.#reader?.read(unfinishedBytes, this.#frameHeaders.messages !== messages)
     if (this.#isDelivering) this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - leftBytes))
   }
 
-  #showLife(): void {
+  #sendKeepalive(): void {
     // Reading is paused, so silence does not mean that the other end is dead.
     this.#keepalive.messageReceived()
     this.#ws.pong()
@@ -270,11 +270,11 @@ export class WsChannel implements Channel, Pulse {
   #closed(code: number, reason: Buffer): void {
     this.#isDelivering = false
     this.#keepalive.stop()
-    this.#signTimer?.cancel()
+    this.#pausedTimer?.cancel()
     this.#closeTimer?.cancel()
     this.#reader?.stop()
-    const told = this.#localReason ?? { code, reason: closeReasonText(reason.toString('latin1')) }
-    this.#handlers?.onClose(this.#error === undefined ? told : { ...told, error: this.#error })
-    this.#onGone?.(this)
+    const closeReason = this.#localReason ?? { code, reason: closeReasonText(reason.toString('latin1')) }
+    this.#handlers?.onClose(this.#error === undefined ? closeReason : { ...closeReason, error: this.#error })
+    this.#onClosed?.(this)
   }
 }

@@ -21,12 +21,12 @@ export type Gathering = 'turn' | 'microtask'
 export class WsFrameWriter {
   readonly #socket: Socket
   readonly #hasZeroMask: boolean
-  readonly #gathering: Gathering
+  readonly #corkMode: Gathering
   #isCorked = false
 
   /** @param hasZeroMask true for a client, whose frames have a masking key of zeros; false for a server */
-  constructor(socket: Socket, hasZeroMask: boolean, gathering: Gathering) {
-    this.#gathering = gathering
+  constructor(socket: Socket, hasZeroMask: boolean, corkMode: Gathering) {
+    this.#corkMode = corkMode
     this.#socket = socket
     this.#hasZeroMask = hasZeroMask
   }
@@ -56,7 +56,7 @@ export class WsFrameWriter {
     if (this.#isCorked) return
     this.#isCorked = true
     this.#socket.cork()
-    if (this.#gathering === 'turn') setImmediate(this.#uncork)
+    if (this.#corkMode === 'turn') setImmediate(this.#uncork)
     else queueMicrotask(this.#uncork)
   }
 

@@ -46,12 +46,12 @@ class WsListener implements Listener {
   readonly #options: ListenOptions
   readonly #server: Server
   readonly #wss: WebSocketServer
-  readonly #places: Places
-  readonly #intake: Intake
+  readonly #slots: Places
+  readonly #memoryPool: Intake
   readonly #outputBuffers: OutputBuffers
   /** The open channels, tracked here because ws's clientTracking is off. Bounded by the connection limit. */
   readonly #channels = new Set<WsChannel>()
-  readonly #gate: TlsGate | null
+  readonly #tlsTerminator: TlsGate | null
   readonly #secured = new WeakMap<Duplex, Accepted>()
   #port = 0
   #closed: Deferred<void> | null = null
@@ -75,21 +75,21 @@ class WsListener implements Listener {
       keepAliveTimeout: HTTP_REQUEST_TIMEOUT_MS,
       connectionsCheckingInterval: CHECK_INTERVAL_MS,
     })
-    this.#gate = options.tls === undefined ? null : this.#insertGate(options.tls)
+    this.#tlsTerminator = options.tls === undefined ? null : this.#terminateTls(options.tls)
     this.#server.maxHeadersCount = HTTP_HEADERS_MAX
     const { connectionsMax, places, intake, outputBuffers } = capacityOf(settings)
-    this.#places = places
-    this.#intake = intake
+    this.#slots = places
+    this.#memoryPool = intake
     this.#outputBuffers = outputBuffers
     this.#server.maxConnections = connectionsMax
-    this.#server.on('connection', (socket) => this.#places.enter(socket))
-    this.#server.on('clientError', (error, socket) => this.#unreadable(error, socket))
-    this.#server.on('drop', () => this.#dropped())
+    this.#server.on('connection', (socket) => this.#slots.enter(socket))
+    this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket))
+    this.#server.on('drop', () => this.#warnDropped())
     this.#server.on('request', (request, response) => {
-      const refusal = PROBE_PATHS.has(pathOf(request)) ? null : this.#plainRefusal(request.socket)
+      const rejection = PROBE_PATHS.has(pathOf(request)) ? null : this.#checkPlaintext(request.socket)
       const tls = this.#secured.get(request.socket)?.tls ?? null
-      if (refusal !== null)
-        response.writeHead(refusal.status, { Connection: 'close' }).end(`${refusal.problem}\n`)
+      if (rejection !== null)
+        response.writeHead(rejection.status, { Connection: 'close' }).end(`${rejection.problem}\n`)
       else answerHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
     })
     this.#server.on('upgrade', (request, socket, head) => this.#upgrade({ request, socket, head }))
@@ -121,7 +121,7 @@ class WsListener implements Listener {
       this.#isServerClosed = true
       this.#settleClose()
     })
-    this.#gate?.close()
+    this.#tlsTerminator?.close()
     const { code, meaning } = CLOSE_CODES.SHUTTING_DOWN
     for (const channel of [...this.#channels]) channel.close(code, meaning)
     return this.#closed.promise
@@ -131,24 +131,24 @@ class WsListener implements Listener {
    * Terminates TLS by replacing the HTTP server's 'connection' handler. The server must itself listen, or its timeouts stop
    * working.
    */
-  #insertGate(tls: ListenerTls): TlsGate {
+  #terminateTls(tls: ListenerTls): TlsGate {
     const server = this.#server
     const handlers = server.listeners('connection')
-    const gate = new TlsGate({
+    const terminator = new TlsGate({
       tls,
       clock: this.#clock,
       warnings: this.#warnings,
-      refusalText: (problem) => refusalText({ status: 403, problem, isAboutTls: true }),
+      refusalText: (problem) => rejectionResponse({ status: 403, problem, isAboutTls: true }),
       onAccepted: (accepted) => {
         if (accepted.tls !== null) this.#secured.set(accepted.socket, accepted)
         for (const handler of handlers) handler.call(server, accepted.socket)
       },
     })
-    server.removeAllListeners('connection').on('connection', (tcp) => gate.enter(tcp))
-    return gate
+    server.removeAllListeners('connection').on('connection', (tcp) => terminator.enter(tcp))
+    return terminator
   }
 
-  #plainRefusal(socket: Socket): UpgradeRefusal | null {
+  #checkPlaintext(socket: Socket): UpgradeRefusal | null {
     if (this.#options.tls?.allowsPlain !== false || this.#secured.has(socket)) return null
     this.#warnings.warn('tls-refused', { remoteAddress: socket.remoteAddress, reason: NEEDS_TLS.problem })
     return NEEDS_TLS
@@ -158,7 +158,7 @@ class WsListener implements Listener {
     if (this.#isServerClosed && this.#channels.size === 0) this.#closed?.resolve()
   }
 
-  #dropped(): void {
+  #warnDropped(): void {
     this.#warnings.warn('connections-dropped', {
       port: this.#port,
       connectionsMax: this.#server.maxConnections,
@@ -166,7 +166,7 @@ class WsListener implements Listener {
   }
 
   /** Responds like Node's default handler, except to Kafka clients, which would read "HTTP" as a frame size of 1.2 GB. */
-  #unreadable(error: NodeJS.ErrnoException & { readonly rawPacket?: Buffer }, socket: Duplex): void {
+  #onClientError(error: NodeJS.ErrnoException & { readonly rawPacket?: Buffer }, socket: Duplex): void {
     const looksLike = error.rawPacket === undefined ? null : guessProtocol(error.rawPacket)
     if (looksLike === 'a Kafka client' || looksLike === 'TLS') {
       this.#warnings.warn(
@@ -176,7 +176,7 @@ class WsListener implements Listener {
       )
     }
     if (looksLike !== 'a Kafka client' && socket.writable) {
-      const status = UNREADABLE_STATUS[error.code ?? ''] ?? 400
+      const status = CLIENT_ERROR_STATUS[error.code ?? ''] ?? 400
       socket.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n`)
     }
     socket.destroy()
@@ -188,14 +188,14 @@ class WsListener implements Listener {
     readonly head: Buffer
   }): void {
     const { request, socket, head } = upgrade
-    const refusal =
-      this.#plainRefusal(request.socket) ??
+    const rejection =
+      this.#checkPlaintext(request.socket) ??
       (this.#closed === null ? refusalOf(request, this.#options) : SHUTTING_DOWN)
-    if (refusal !== null) {
+    if (rejection !== null) {
       // Log the reason, because browsers hide it from the page.
-      if (refusal.status === 403)
-        this.#warnings.warn('origin-refused', { port: this.#port, problem: refusal.problem })
-      refuse(socket, refusal)
+      if (rejection.status === 403)
+        this.#warnings.warn('origin-refused', { port: this.#port, problem: rejection.problem })
+      rejectUpgrade(socket, rejection)
       return
     }
     this.#wss.handleUpgrade(request, socket, head, (ws) => this.#accept(ws, request))
@@ -212,19 +212,19 @@ class WsListener implements Listener {
       tcp,
       tls,
       masking: 'none',
-      gathering: 'turn',
+      corkMode: 'turn',
       remoteAddress: `${socket.remoteAddress}:${socket.remotePort}`,
       dialedUrl: dialedUrlOf(request),
       clock: this.#clock,
-      intake: this.#intake,
+      memoryPool: this.#memoryPool,
       outputBuffers: this.#outputBuffers,
       admit: (caller) => {
-        const isAdmitted = this.#places.admit(tcp, caller)
-        if (!isAdmitted) this.#dropped()
+        const isAdmitted = this.#slots.admit(tcp, caller)
+        if (!isAdmitted) this.#warnDropped()
         return isAdmitted
       },
-      onGone: (gone) => {
-        this.#channels.delete(gone)
+      onClosed: (closed) => {
+        this.#channels.delete(closed)
         this.#settleClose()
       },
     })
@@ -236,7 +236,7 @@ class WsListener implements Listener {
 /** How often Node checks for HTTP requests that have timed out; its default is 30 s. */
 const CHECK_INTERVAL_MS = 1_000
 
-const UNREADABLE_STATUS: Readonly<Record<string, number>> = {
+const CLIENT_ERROR_STATUS: Readonly<Record<string, number>> = {
   HPE_HEADER_OVERFLOW: 431,
   ERR_HTTP_REQUEST_TIMEOUT: 408,
 }
@@ -258,7 +258,7 @@ const NEEDS_TLS: UpgradeRefusal = {
 /** Served without TLS too: they are public, and health probes have no certificates. */
 const PROBE_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
 
-function refusalText({ status, problem, isAboutTls }: UpgradeRefusal): string {
+function rejectionResponse({ status, problem, isAboutTls }: UpgradeRefusal): string {
   const body = `${problem}\n`
   const lines = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
@@ -270,11 +270,11 @@ function refusalText({ status, problem, isAboutTls }: UpgradeRefusal): string {
   return `${lines.join('\r\n')}\r\n\r\n${body}`
 }
 
-function refuse(socket: Duplex, refusal: UpgradeRefusal): void {
+function rejectUpgrade(socket: Duplex, rejection: UpgradeRefusal): void {
   // After an upgrade, the HTTP server's error handler and timeouts no longer apply to the socket.
   socket.on('error', () => socket.destroy())
   socket.once('finish', () => socket.destroy())
-  socket.end(refusalText(refusal))
+  socket.end(rejectionResponse(rejection))
 }
 
 /**

@@ -13,7 +13,7 @@ import { dialProblem } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
 import { WebSocket, WS_OPTIONS } from './ws-library.ts'
 
-const TOLD_MAX_CHARACTERS = 300
+const REASON_MAX_CHARACTERS = 300
 
 /** Opens channels over WebSocket with the ws library. */
 export class WsTransport implements Transport {
@@ -59,8 +59,9 @@ export class WsTransport implements Transport {
         else failTls(problem, error)
       }
       const onResponse = (_request: unknown, response: IncomingMessage): void => {
-        const told = response.headers[TLS_PROBLEM_HEADER]
-        if (typeof told === 'string') failTls(told.slice(0, TOLD_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
+        const reason = response.headers[TLS_PROBLEM_HEADER]
+        if (typeof reason === 'string')
+          failTls(reason.slice(0, REASON_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
         else fail(`answered HTTP ${response.statusCode} instead of opening a WebSocket; is it a Vltava node?`)
       }
       const onAbort = (): void => fail('the caller gave up.')
@@ -77,8 +78,8 @@ export class WsTransport implements Transport {
         // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
         if (sockets.socket.readableLength === 0) reads?.beginFrames()
         const remoteAddress = `${address.host}:${address.port}`
-        const gathering = options.isPeer ? 'turn' : 'microtask'
-        resolve(new WsChannel({ ws, ...sockets, masking, gathering, remoteAddress, clock: this.#clock }))
+        const corkMode = options.isPeer ? 'turn' : 'microtask'
+        resolve(new WsChannel({ ws, ...sockets, masking, corkMode, remoteAddress, clock: this.#clock }))
       })
       signal?.addEventListener('abort', onAbort)
       if (signal?.aborted === true) onAbort()

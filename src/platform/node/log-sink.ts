@@ -5,7 +5,7 @@ import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
 /** A few thousand lines, enough to show how a problem began. */
-const WAITING_MAX_BYTES = 1024 * 1024
+const PENDING_MAX_BYTES = 1024 * 1024
 /** Retry delay for a slow reader, which drains a 64 KiB pipe quickly. */
 const SLOW_RETRY_MS = 50
 /** Retry delay for a full disk or a closed terminal. */
@@ -26,8 +26,8 @@ interface LogSinkOptions {
 export class LogSink {
   readonly #options: LogSinkOptions
   readonly #write: (fd: number, bytes: Uint8Array) => number
-  readonly #waiting: Uint8Array[] = []
-  #waitingBytes = 0
+  readonly #pending: Uint8Array[] = []
+  #pendingBytes = 0
   #lost = 0
   #retry: NodeJS.Timeout | null = null
   readonly #onExit = (): void => this.#flushAtExit()
@@ -40,7 +40,7 @@ export class LogSink {
   write(line: string): void {
     const bytes = Buffer.from(line)
     // An empty buffer accepts a line of any length.
-    const isFull = this.#waiting.length > 0 && this.#waitingBytes + bytes.length > WAITING_MAX_BYTES
+    const isFull = this.#pending.length > 0 && this.#pendingBytes + bytes.length > PENDING_MAX_BYTES
     if (isFull || this.#lost > 0) {
       this.#lost++
       return
@@ -50,19 +50,19 @@ export class LogSink {
   }
 
   #add(bytes: Uint8Array): void {
-    this.#waiting.push(bytes)
-    this.#waitingBytes += bytes.length
+    this.#pending.push(bytes)
+    this.#pendingBytes += bytes.length
   }
 
   #flush(): void {
-    const error = this.#writeWaiting()
+    const error = this.#writePending()
     if (error === null) {
       process.off('exit', this.#onExit)
       return
     }
     // Register at most one exit listener per sink: a process may have many sinks.
     if (!process.listeners('exit').includes(this.#onExit)) process.on('exit', this.#onExit)
-    const delayMs = isSlow(error) ? SLOW_RETRY_MS : BROKEN_RETRY_MS
+    const delayMs = wouldBlock(error) ? SLOW_RETRY_MS : BROKEN_RETRY_MS
     this.#retry = setTimeout(() => {
       this.#retry = null
       this.#flush()
@@ -70,19 +70,19 @@ export class LogSink {
   }
 
   /** @returns the write error; null if all lines were written. */
-  #writeWaiting(): unknown {
+  #writePending(): unknown {
     try {
-      while (this.#waiting.length > 0 || this.#lost > 0) {
-        if (this.#waiting.length === 0) {
+      while (this.#pending.length > 0 || this.#lost > 0) {
+        if (this.#pending.length === 0) {
           this.#add(Buffer.from(this.#options.lostLines(this.#lost)))
           this.#lost = 0
         }
-        const line = this.#waiting[0]!
+        const line = this.#pending[0]!
         const written = this.#write(this.#options.fd, line)
-        this.#waitingBytes -= written
+        this.#pendingBytes -= written
         // Keep the rest of a partly written line first, or it would merge with another line.
-        if (written < line.length) this.#waiting[0] = line.subarray(written)
-        else this.#waiting.shift()
+        if (written < line.length) this.#pending[0] = line.subarray(written)
+        else this.#pending.shift()
       }
       return null
     } catch (error) {
@@ -93,11 +93,12 @@ export class LogSink {
   #flushAtExit(): void {
     const endMs = performance.now() + EXIT_FLUSH_MS
     const pause = new Int32Array(new SharedArrayBuffer(4))
-    while (isSlow(this.#writeWaiting()) && performance.now() < endMs) Atomics.wait(pause, 0, 0, EXIT_POLL_MS)
+    while (wouldBlock(this.#writePending()) && performance.now() < endMs)
+      Atomics.wait(pause, 0, 0, EXIT_POLL_MS)
   }
 }
 
-function isSlow(error: unknown): boolean {
+function wouldBlock(error: unknown): boolean {
   const code = (error as NodeJS.ErrnoException | null)?.code
   return code === 'EAGAIN' || code === 'EBUSY'
 }

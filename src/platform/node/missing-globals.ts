@@ -1,9 +1,9 @@
 // Restores Node globals that a test runner's sandbox lacks. Import it first: other modules use them at load time.
 import { TextDecoder, TextEncoder } from 'node:util'
 
-function defineMissing(holder: object, values: Readonly<Record<string, unknown>>): void {
+function defineMissing(target: object, values: Readonly<Record<string, unknown>>): void {
   for (const [name, value] of Object.entries(values)) {
-    if (!(name in holder)) Object.defineProperty(holder, name, { value, configurable: true, writable: true })
+    if (!(name in target)) Object.defineProperty(target, name, { value, configurable: true, writable: true })
   }
 }
 

@@ -7,7 +7,7 @@ import { requireOptional } from './optional-package.ts'
 
 export function createNodeCodec(name: CodecName): Codec {
   if (name === 'snappy' || name === 'lz4') return createPortableCodec(name)
-  if (name === 'gzip') return { compress: zlib.gzipSync, expand: expandGzip }
+  if (name === 'gzip') return { compress: zlib.gzipSync, expand: decompressGzip }
   // Node has zstd from 22.15 on.
   const { zstdCompressSync } = zlib as { readonly zstdCompressSync?: Compress }
   return { ...createPortableCodec(name), compress: zstdCompressSync ?? loadZstdPackage() }
@@ -31,7 +31,7 @@ function loadZstdPackage(): Compress | null {
   }
 }
 
-function expandGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
+function decompressGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
   try {
     const { buffer, engine } = zlib.gunzipSync(bytes, {
       maxOutputLength: maxBytes,

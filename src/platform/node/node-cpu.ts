@@ -22,7 +22,7 @@ function loadCrc32c(): Crc32c {
 /** @param native a native CRC-32C, or null for none. Defaults to @node-rs/crc32, which is loaded on the first large input. */
 export function createNodeCpu(native?: Crc32c | null): Cpu {
   let fast = native
-  const crc32cOf = (bytes: Uint8Array, previous: number): number => {
+  const nativeCrc32c = (bytes: Uint8Array, previous: number): number => {
     fast ??= loadCrc32c()
     return fast(bytes, previous)
   }
@@ -32,7 +32,7 @@ export function createNodeCpu(native?: Crc32c | null): Cpu {
       native === null
         ? crc32cByTable
         : (bytes, previous = 0) =>
-            bytes.length < NATIVE_MIN_BYTES ? crc32cByTable(bytes, previous) : crc32cOf(bytes, previous),
+            bytes.length < NATIVE_MIN_BYTES ? crc32cByTable(bytes, previous) : nativeCrc32c(bytes, previous),
     // For 3 to 100 characters, Buffer encodes in 100 to 150 ns and TextEncoder in 600 to 700 ns. TextDecoder decodes in 70 to 90
     // ns and Buffer in 190 ns.
     encodeUtf8: (text) => Buffer.from(text, 'utf8'),

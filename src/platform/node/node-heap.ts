@@ -8,7 +8,7 @@ const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
 /** The headroom is at most 1/16 of the memory limit. */
 const HEADROOM_SHARE_OF_MEMORY = 16
 /** The V8 flag is a percentage of the heap size, so it is recomputed at this interval. */
-const FOLLOW_INTERVAL_MS = 1_000
+const UPDATE_INTERVAL_MS = 1_000
 /** Restores V8's own heuristic. */
 const UNSET = 0
 
@@ -35,9 +35,9 @@ export function keepHeapHeadroom(memoryMaxBytes: number, engine: Engine = V8): T
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / HEADROOM_SHARE_OF_MEMORY)
   const set = (percent: number): void => engine.setFlag(`--heap-growing-percent=${percent}`)
   // Set the flag even if unchanged: another node in this process may have reset it when it stopped.
-  const follow = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
+  const update = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
   // Delay the first update: a flag change invalidates Node's code cache, which would slow startup.
-  const interval = setInterval(follow, FOLLOW_INTERVAL_MS).unref()
+  const interval = setInterval(update, UPDATE_INTERVAL_MS).unref()
   return {
     cancel() {
       clearInterval(interval)

@@ -2,7 +2,7 @@
 // instead of making the run nondeterministic (SIM-2).
 import { syncBuiltinESMExports } from 'node:module'
 
-type Holder = Record<string, unknown>
+type Target = Record<string, unknown>
 type AnyFunction = (...args: unknown[]) => unknown
 
 /** Functions to trap, by built-in module; null means the global object. */
@@ -23,7 +23,7 @@ const FUNCTIONS: readonly (readonly [module: string | null, names: readonly stri
 ]
 
 /** Methods of global objects to trap. */
-const METHODS: readonly (readonly [holder: string, names: readonly string[]])[] = [
+const METHODS: readonly (readonly [owner: string, names: readonly string[]])[] = [
   ['Math', ['random']],
   ['performance', ['now']],
   ['crypto', ['getRandomValues', 'randomUUID']],
@@ -43,7 +43,7 @@ const CLASSES = [
 /** Marks a trap function; shared by all copies of this module. */
 const MARK = Symbol.for('vltava.poison')
 
-const INSTEAD = 'Take time, timers, randomness and I/O from the simulation.'
+const REMEDY = 'Take time, timers, randomness and I/O from the simulation.'
 
 /** Simulated code called a nondeterministic API; the stack trace shows where. */
 export class PoisonError extends Error {
@@ -60,14 +60,14 @@ export class NodePoison {
   constructor(onUse: (error: PoisonError) => void) {
     this.#onUse = onUse
     for (const [module, names] of FUNCTIONS) {
-      const holder = (module === null ? globalThis : process.getBuiltinModule(module)) as unknown as Holder
-      for (const name of names) this.#gate(holder, name, module === null ? name : `${name} of ${module}`)
+      const owner = (module === null ? globalThis : process.getBuiltinModule(module)) as unknown as Target
+      for (const name of names) this.#trap(owner, name, module === null ? name : `${name} of ${module}`)
     }
     for (const [name, methods] of METHODS) {
-      const holder = (globalThis as unknown as Holder)[name] as Holder | undefined
-      for (const method of methods) if (holder !== undefined) this.#gate(holder, method, `${name}.${method}`)
+      const owner = (globalThis as unknown as Target)[name] as Target | undefined
+      for (const method of methods) if (owner !== undefined) this.#trap(owner, method, `${name}.${method}`)
     }
-    for (const name of CLASSES) this.#gateClass(name)
+    for (const name of CLASSES) this.#trapClass(name)
     syncBuiltinESMExports()
   }
 
@@ -91,75 +91,75 @@ export class NodePoison {
     syncBuiltinESMExports()
   }
 
-  #refuse(name: string): void {
+  #throwIfOn(name: string): void {
     if (!this.#isOn) return
-    const error = new PoisonError(`${name} was used inside of a simulation. ${INSTEAD}`)
+    const error = new PoisonError(`${name} was used inside of a simulation. ${REMEDY}`)
     this.#onUse(error)
     throw error
   }
 
-  #gate(holder: Holder, name: string, shown: string): void {
-    const real = holder[name]
-    if (typeof real === 'function') this.#replace(holder, name, this.#gateOf(real as AnyFunction, shown))
+  #trap(owner: Target, name: string, label: string): void {
+    const real = owner[name]
+    if (typeof real === 'function') this.#replace(owner, name, this.#wrap(real as AnyFunction, label))
   }
 
   /** Also wraps the function's own function properties, such as process.hrtime.bigint and the promisified exec. */
-  #gateOf(real: AnyFunction, shown: string): AnyFunction {
-    const refuse = (): void => this.#refuse(shown)
-    const gate = function (this: unknown, ...args: unknown[]): unknown {
-      refuse()
+  #wrap(real: AnyFunction, label: string): AnyFunction {
+    const throwIfOn = (): void => this.#throwIfOn(label)
+    const trap = function (this: unknown, ...args: unknown[]): unknown {
+      throwIfOn()
       return real.apply(this, args)
     }
     const own: Record<PropertyKey, PropertyDescriptor> = Object.getOwnPropertyDescriptors(real)
     for (const key of Reflect.ownKeys(own)) {
       const { value } = own[key]! as { readonly value?: unknown }
       // A promisified function refers to itself through `promisify.custom`.
-      if (value === real) own[key] = { ...own[key], value: gate }
+      if (value === real) own[key] = { ...own[key], value: trap }
       else if (typeof value === 'function')
-        own[key] = { ...own[key], value: this.#gateOf(value as AnyFunction, `${String(key)} of ${shown}`) }
+        own[key] = { ...own[key], value: this.#wrap(value as AnyFunction, `${String(key)} of ${label}`) }
     }
-    Object.defineProperties(gate, { ...own, [MARK]: { value: true } })
-    return gate
+    Object.defineProperties(trap, { ...own, [MARK]: { value: true } })
+    return trap
   }
 
-  #gateClass(name: string): void {
-    const real = (globalThis as unknown as Holder)[name]
+  #trapClass(name: string): void {
+    const real = (globalThis as unknown as Target)[name]
     if (typeof real !== 'function') return
-    const refuse = (method = ''): void => this.#refuse(`${name}${method}`)
+    const throwIfOn = (method = ''): void => this.#throwIfOn(`${name}${method}`)
     const readsClock = (args: readonly unknown[]): boolean => name !== 'Date' || args.length === 0
-    const gate: unknown = new Proxy(real, {
+    const trap: unknown = new Proxy(real, {
       construct(target, args: unknown[], newTarget): object {
-        if (readsClock(args)) refuse()
-        return Reflect.construct(target, args, newTarget === gate ? target : newTarget) as object
+        if (readsClock(args)) throwIfOn()
+        return Reflect.construct(target, args, newTarget === trap ? target : newTarget) as object
       },
       apply(target, self, args: unknown[]): unknown {
-        refuse()
+        throwIfOn()
         return Reflect.apply(target, self, args)
       },
       get(target, property, receiver): unknown {
         if (name === 'Date' && property === 'now') {
           return () => {
-            refuse('.now')
+            throwIfOn('.now')
             return Date.prototype.getTime.call(Reflect.construct(target, []))
           }
         }
         return Reflect.get(target, property, receiver)
       },
     })
-    this.#replace(globalThis as unknown as Holder, name, gate)
+    this.#replace(globalThis as unknown as Target, name, trap)
   }
 
-  #replace(holder: Holder, name: string, gate: unknown): void {
-    const before = Object.getOwnPropertyDescriptor(holder, name)
-    Object.defineProperty(holder, name, {
-      value: gate,
+  #replace(owner: Target, name: string, trap: unknown): void {
+    const before = Object.getOwnPropertyDescriptor(owner, name)
+    Object.defineProperty(owner, name, {
+      value: trap,
       configurable: true,
       writable: true,
       enumerable: before?.enumerable ?? false,
     })
     this.#undo.push(() => {
-      if (before === undefined) delete holder[name]
-      else Object.defineProperty(holder, name, before)
+      if (before === undefined) delete owner[name]
+      else Object.defineProperty(owner, name, before)
     })
   }
 }

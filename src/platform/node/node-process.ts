@@ -45,7 +45,7 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
     },
     isRunning(other) {
       if (!hasProc || other.bootId === UNKNOWN) return isPidInUse(other.pid)
-      return other.bootId === identity.bootId && startTimeOf(other.pid, procDirectory) === other.startTime
+      return other.bootId === identity.bootId && readStartTime(other.pid, procDirectory) === other.startTime
     },
     fail(reason, error) {
       const details = error === null ? '' : `${inspect(error)}\n`
@@ -58,7 +58,7 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
 /** Reads the identity of a running process, for a later `isRunning` check. */
 export function readProcessIdentity(pid: number, procDirectory = '/proc'): ProcessIdentity {
   const bootId = readText(`${procDirectory}/sys/kernel/random/boot_id`)?.trim() ?? UNKNOWN
-  return { bootId, pid, startTime: startTimeOf(pid, procDirectory) ?? UNKNOWN }
+  return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN }
 }
 
 /**
@@ -78,16 +78,16 @@ function reportedLimit(): readonly unknown[] {
   return ['', report.userLimits?.['open_files']?.soft]
 }
 
-function startTimeOf(pid: number, procDirectory: string): string | null {
+function readStartTime(pid: number, procDirectory: string): string | null {
   const stat = readText(`${procDirectory}/${pid}/stat`)
-  return stat === null ? null : runningSince(stat)
+  return stat === null ? null : parseStartTime(stat)
 }
 
 /**
  * Parses the start time from /proc/<pid>/stat; null for a zombie, which is common in containers without an init process. The
  * command name may contain spaces and parentheses, so fields are counted from the last ')'.
  */
-function runningSince(stat: string): string | null {
+function parseStartTime(stat: string): string | null {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   const state = fields[STATE_FIELD]
   return state === 'Z' || state === 'X' ? null : (fields[START_TIME_FIELD] ?? null)

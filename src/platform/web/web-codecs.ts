@@ -7,27 +7,27 @@ import { createPortableCodec } from '../../compression/portable-codecs.ts'
 declare const Bun: { readonly zstdCompressSync?: Compress } | undefined
 
 /** fflate has no output limit, so input is fed in chunks. At deflate's maximum ratio of 1,032, one overshoots by about 4 MiB. */
-const GZIP_PIECE_BYTES = 4096
+const GZIP_CHUNK_BYTES = 4096
 
 export function createWebCodec(name: CodecName): Codec {
   // Without mtime, fflate writes the current time into the header.
-  if (name === 'gzip') return { compress: (bytes) => gzipSync(bytes, { mtime: 0 }), expand: expandGzip }
+  if (name === 'gzip') return { compress: (bytes) => gzipSync(bytes, { mtime: 0 }), expand: decompressGzip }
   const portable = createPortableCodec(name)
   if (name !== 'zstd' || typeof Bun === 'undefined') return portable
   return { ...portable, compress: Bun.zstdCompressSync ?? null }
 }
 
-function expandGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
+function decompressGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
   const parts: Uint8Array[] = []
-  let expandedBytes = 0
+  let outputBytes = 0
   const stream = new Gunzip((part) => {
-    expandedBytes += part.length
-    if (expandedBytes > maxBytes) throw new CodecError('too-large')
+    outputBytes += part.length
+    if (outputBytes > maxBytes) throw new CodecError('too-large')
     if (part.length > 0) parts.push(part)
   })
   try {
-    for (let start = 0; start < bytes.length; start += GZIP_PIECE_BYTES) {
-      const end = start + GZIP_PIECE_BYTES
+    for (let start = 0; start < bytes.length; start += GZIP_CHUNK_BYTES) {
+      const end = start + GZIP_CHUNK_BYTES
       stream.push(bytes.subarray(start, end), end >= bytes.length)
     }
   } catch (thrown) {

@@ -42,7 +42,7 @@ export function encodeBody<T>(schema: Schema<T>, value: T): Wire {
 
 /** @throws VltavaError INVALID_REQUEST with the path of the invalid field */
 export function decodeRequestBody<Request, Response>(api: Api<Request, Response>, body: Uint8Array): Request {
-  return checked({ schema: api.request, code: 'INVALID_REQUEST', name: api.name, wire: unpackScanned(body) })
+  return validate({ schema: api.request, code: 'INVALID_REQUEST', name: api.name, wire: unpackScanned(body) })
 }
 
 /** @throws VltavaError PROTOCOL_VIOLATION with the path of the invalid field */
@@ -50,7 +50,7 @@ export function decodeResponseBody<Request, Response>(
   api: Api<Request, Response>,
   body: Uint8Array,
 ): Response {
-  return checked({
+  return validate({
     schema: api.response,
     code: 'PROTOCOL_VIOLATION',
     name: api.name,
@@ -76,10 +76,10 @@ export function encodeWire<T>(schema: Schema<T>, value: T): Uint8Array {
  */
 export function decodeWire<T>(schema: Schema<T>, bytes: Uint8Array): T {
   scanStructure(bytes)
-  return checked({ schema, code: 'PROTOCOL_VIOLATION', name: 'value', wire: unpackScanned(bytes) })
+  return validate({ schema, code: 'PROTOCOL_VIOLATION', name: 'value', wire: unpackScanned(bytes) })
 }
 
-function checked<T>(input: {
+function validate<T>(input: {
   readonly schema: Schema<T>
   readonly code: ErrorName
   readonly name: string

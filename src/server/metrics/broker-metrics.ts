@@ -3,7 +3,7 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import {
-  countOf,
+  countWhere,
   hostedPartitions,
   isUnderReplicated,
   type LedPartition,
@@ -12,7 +12,7 @@ import {
 } from './hosted-partitions.ts'
 import type { MetricRow } from './metric-row.ts'
 
-export function ofBroker(
+export function brokerMetric(
   name: string,
   help: string,
   {
@@ -31,16 +31,21 @@ export function ofBroker(
   }
 }
 
-function countLed(name: string, help: string, counts: (partition: LedPartition) => boolean): MetricRow {
-  const value = (broker: BrokerNode): number => countOf(ledPartitions({ broker, controller: null }), counts)
-  return { ...ofBroker(name, help, { value }), needsCurrentMetadata: true }
+function leaderCountMetric(
+  name: string,
+  help: string,
+  counts: (partition: LedPartition) => boolean,
+): MetricRow {
+  const value = (broker: BrokerNode): number =>
+    countWhere(ledPartitions({ broker, controller: null }), counts)
+  return { ...brokerMetric(name, help, { value }), needsCurrentMetadata: true }
 }
 
-function ofTopics(name: string, help: string, value: (counters: TopicCounters) => number): MetricRow {
-  return ofTopicsAs(`kafka_server_brokertopicmetrics_${name}_total`, help, value)
+function topicMetric(name: string, help: string, value: (counters: TopicCounters) => number): MetricRow {
+  return topicCounter(`kafka_server_brokertopicmetrics_${name}_total`, help, value)
 }
 
-function ofTopicsAs(name: string, help: string, value: (counters: TopicCounters) => number): MetricRow {
+function topicCounter(name: string, help: string, value: (counters: TopicCounters) => number): MetricRow {
   return {
     name,
     help,
@@ -67,51 +72,59 @@ function maxLag(broker: BrokerNode): number {
 }
 
 export const BROKER_METRICS: readonly MetricRow[] = [
-  countLed('kafka_server_replicamanager_leadercount', 'Partitions led here.', () => true),
-  ofBroker('kafka_server_replicamanager_partitioncount', 'Partitions with a replica here.', {
-    value: (broker) => countOf(broker.registry.hosted, () => true),
+  leaderCountMetric('kafka_server_replicamanager_leadercount', 'Partitions led here.', () => true),
+  brokerMetric('kafka_server_replicamanager_partitioncount', 'Partitions with a replica here.', {
+    value: (broker) => countWhere(broker.registry.hosted, () => true),
   }),
-  countLed(
+  leaderCountMetric(
     'kafka_server_replicamanager_underreplicatedpartitions',
     'Partitions led here whose in-sync set lacks a replica.',
     isUnderReplicated,
   ),
-  countLed(
+  leaderCountMetric(
     'kafka_server_replicamanager_underminisrpartitioncount',
     'Partitions led here with fewer in-sync replicas than min.insync.replicas: acks=all is refused.',
     (partition) => spareReplicas(partition) < 0,
   ),
-  countLed(
+  leaderCountMetric(
     'kafka_server_replicamanager_atminisrpartitioncount',
     'Partitions led here that cannot lose another in-sync replica.',
     (partition) => spareReplicas(partition) === 0,
   ),
-  ofBroker(
+  brokerMetric(
     'kafka_server_replicamanager_offlinereplicacount',
     'Replicas here whose log is damaged or missing.',
     {
       value: (broker) => broker.registry.offlineLogs?.length ?? 0,
     },
   ),
-  ofBroker('vltava_pending_logs', 'Logs that this broker has yet to create, open or delete.', {
+  brokerMetric('vltava_pending_logs', 'Logs that this broker has yet to create, open or delete.', {
     value: (broker) => broker.registry.pendingLogs,
   }),
-  ofBroker(
+  brokerMetric(
     'vltava_controller_link_relayed',
     '1 while this broker reaches the active controller through another voter.',
     {
       value: (broker) => Number(broker.isControllerRelayed),
     },
   ),
-  ofBroker('kafka_server_replicamanager_isrshrinks_total', 'In-sync sets that a leader here made smaller.', {
-    type: 'counter',
-    value: ({ counters }) => counters.isrShrinks,
-  }),
-  ofBroker('kafka_server_replicamanager_isrexpands_total', 'In-sync sets that a leader here made larger.', {
-    type: 'counter',
-    value: ({ counters }) => counters.isrExpands,
-  }),
-  ofBroker(
+  brokerMetric(
+    'kafka_server_replicamanager_isrshrinks_total',
+    'In-sync sets that a leader here made smaller.',
+    {
+      type: 'counter',
+      value: ({ counters }) => counters.isrShrinks,
+    },
+  ),
+  brokerMetric(
+    'kafka_server_replicamanager_isrexpands_total',
+    'In-sync sets that a leader here made larger.',
+    {
+      type: 'counter',
+      value: ({ counters }) => counters.isrExpands,
+    },
+  ),
+  brokerMetric(
     'kafka_server_replicamanager_failedisrupdates_total',
     'Changes of in-sync sets that were refused or not answered.',
     {
@@ -119,7 +132,7 @@ export const BROKER_METRICS: readonly MetricRow[] = [
       value: ({ counters }) => counters.failedIsrUpdates,
     },
   ),
-  ofBroker(
+  brokerMetric(
     'kafka_server_replicafetchermanager_maxlag',
     'Most committed records that a follower here lacks.',
     {
@@ -144,51 +157,51 @@ export const BROKER_METRICS: readonly MetricRow[] = [
       yield { labels: { delayedoperation: 'Fetch' }, value: fetches }
     },
   },
-  ofBroker(
+  brokerMetric(
     'kafka_server_fetchsessioncache_numincrementalfetchsessions',
     'Fetch sessions of followers and consumers.',
     { value: ({ fetchSessions }) => fetchSessions.count },
   ),
-  ofBroker(
+  brokerMetric(
     'kafka_server_fetchsessioncache_numincrementalfetchpartitionscached',
     'Partitions in fetch sessions.',
     { value: ({ fetchSessions }) => fetchSessions.partitions },
   ),
-  ofTopics('messagesin', 'Records appended.', ({ messagesIn }) => messagesIn),
-  ofTopics('bytesin', 'Bytes of record batches appended.', ({ bytesIn }) => bytesIn),
-  ofTopics('bytesout', 'Bytes of record batches given to consumers.', ({ bytesOut }) => bytesOut),
-  ofTopics(
+  topicMetric('messagesin', 'Records appended.', ({ messagesIn }) => messagesIn),
+  topicMetric('bytesin', 'Bytes of record batches appended.', ({ bytesIn }) => bytesIn),
+  topicMetric('bytesout', 'Bytes of record batches given to consumers.', ({ bytesOut }) => bytesOut),
+  topicMetric(
     'bytesrejected',
     'Bytes of record batches refused for what they hold.',
     ({ bytesRejected }) => bytesRejected,
   ),
-  ofTopics(
+  topicMetric(
     'replicationbytesin',
     'Bytes of record batches fetched from leaders.',
     ({ replicationBytesIn }) => replicationBytesIn,
   ),
-  ofTopics(
+  topicMetric(
     'replicationbytesout',
     'Bytes of record batches given to followers.',
     ({ replicationBytesOut }) => replicationBytesOut,
   ),
-  ofTopics('totalproducerequests', 'Produces of a partition.', ({ produceRequests }) => produceRequests),
-  ofTopics(
+  topicMetric('totalproducerequests', 'Produces of a partition.', ({ produceRequests }) => produceRequests),
+  topicMetric(
     'totalfetchrequests',
     'Fetches of a partition by consumers.',
     ({ fetchRequests }) => fetchRequests,
   ),
-  ofTopics(
+  topicMetric(
     'failedproducerequests',
     'Produces of a partition that failed.',
     ({ failedProduceRequests }) => failedProduceRequests,
   ),
-  ofTopics(
+  topicMetric(
     'failedfetchrequests',
     'Fetches of a partition by consumers that failed.',
     ({ failedFetchRequests }) => failedFetchRequests,
   ),
-  ofTopicsAs(
+  topicCounter(
     'vltava_truncated_records_total',
     'Records that followers here cut off because their leader does not have them: of acks 0 or 1, or not acknowledged.',
     ({ truncatedRecords }) => truncatedRecords,

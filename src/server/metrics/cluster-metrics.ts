@@ -1,10 +1,10 @@
 // Cluster-wide metrics with kafka_exporter's names. Dashboards sum them over all targets, so only the unfenced broker with the
 // lowest id reports them. The active controller does not, because some setups scrape only brokers.
 import { type ClusterImage, isServing } from '../../metadata/cluster-image.ts'
-import { countOf } from './hosted-partitions.ts'
+import { countWhere } from './hosted-partitions.ts'
 import type { MetricRow, Sample } from './metric-row.ts'
 
-function ofCluster(
+function clusterMetric(
   row: Pick<MetricRow, 'name' | 'help' | 'labels'>,
   samples: (image: ClusterImage) => readonly Sample[],
 ): MetricRow {
@@ -29,11 +29,11 @@ export const CLUSTER_METRICS: readonly MetricRow[] = [
     labels: [],
     samples: ({ broker }) => (broker === null ? [] : [{ value: Number(broker.isMetadataStale) }]),
   },
-  ofCluster(
+  clusterMetric(
     { name: 'kafka_brokers', help: 'Brokers that are registered and not fenced.', labels: [] },
-    ({ brokers }) => [{ value: countOf(brokers.values(), isServing) }],
+    ({ brokers }) => [{ value: countWhere(brokers.values(), isServing) }],
   ),
-  ofCluster(
+  clusterMetric(
     { name: 'kafka_topic_partitions', help: 'Partitions of the topic.', labels: ['topic'] },
     ({ topics }) =>
       [...topics.values()].map(({ name, partitions }) => ({

@@ -2,10 +2,14 @@
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import { type ClusterImage, votersOf } from '../../metadata/cluster-image.ts'
 import { partitionsOf } from '../../metadata/partition-change.ts'
-import { countOf } from './hosted-partitions.ts'
+import { countWhere } from './hosted-partitions.ts'
 import type { MetricRow } from './metric-row.ts'
 
-function ofController(name: string, help: string, value: (controller: ControllerNode) => number): MetricRow {
+function controllerMetric(
+  name: string,
+  help: string,
+  value: (controller: ControllerNode) => number,
+): MetricRow {
   return {
     name,
     help,
@@ -17,7 +21,7 @@ function ofController(name: string, help: string, value: (controller: Controller
   }
 }
 
-function ofImage(name: string, help: string, value: (image: ClusterImage) => number): MetricRow {
+function imageMetric(name: string, help: string, value: (image: ClusterImage) => number): MetricRow {
   return {
     name: `kafka_controller_kafkacontroller_${name}`,
     help,
@@ -30,40 +34,43 @@ function ofImage(name: string, help: string, value: (image: ClusterImage) => num
 }
 
 export const CONTROLLER_METRICS: readonly MetricRow[] = [
-  ofController(
+  controllerMetric(
     'kafka_controller_kafkacontroller_activecontrollercount',
     '1 on the active controller, 0 on the others.',
     ({ isActive }) => (isActive ? 1 : 0),
   ),
-  ofController(
+  controllerMetric(
     'kafka_server_raft_metrics_current_epoch',
     'Raft term, as far as this voter knows.',
     ({ voter }) => voter?.driver.term ?? 0,
   ),
-  ofController(
+  controllerMetric(
     'kafka_server_raft_metrics_current_leader',
     'Node that leads the quorum; -1 while none is known.',
     ({ controllerId }) => controllerId ?? -1,
   ),
-  ofController(
+  controllerMetric(
     'kafka_server_raft_metrics_high_watermark',
     'Metadata offset up to which this voter has applied.',
     ({ image }) => image.metadataOffset,
   ),
-  ofImage('activebrokercount', 'Brokers that are not fenced.', ({ brokers }) =>
-    countOf(brokers.values(), ({ fenced }) => !fenced),
+  imageMetric('activebrokercount', 'Brokers that are not fenced.', ({ brokers }) =>
+    countWhere(brokers.values(), ({ fenced }) => !fenced),
   ),
-  ofImage('fencedbrokercount', 'Registered brokers that are fenced.', ({ brokers }) =>
-    countOf(brokers.values(), ({ fenced }) => fenced),
+  imageMetric('fencedbrokercount', 'Registered brokers that are fenced.', ({ brokers }) =>
+    countWhere(brokers.values(), ({ fenced }) => fenced),
   ),
-  ofImage('globaltopiccount', 'Topics of the cluster.', ({ topics }) => topics.size),
-  ofImage('globalpartitioncount', 'Partitions of the cluster.', (image) =>
-    countOf(partitionsOf(image), () => true),
+  imageMetric('globaltopiccount', 'Topics of the cluster.', ({ topics }) => topics.size),
+  imageMetric('globalpartitioncount', 'Partitions of the cluster.', (image) =>
+    countWhere(partitionsOf(image), () => true),
   ),
-  ofImage('offlinepartitionscount', 'Partitions without a leader.', (image) =>
-    countOf(partitionsOf(image), ({ partition }) => partition.leader === null),
+  imageMetric('offlinepartitionscount', 'Partitions without a leader.', (image) =>
+    countWhere(partitionsOf(image), ({ partition }) => partition.leader === null),
   ),
-  ofImage('preferredreplicaimbalancecount', 'Partitions whose leader is not their first replica.', (image) =>
-    countOf(partitionsOf(image), ({ partition }) => partition.leader !== votersOf(partition)[0]),
+  imageMetric(
+    'preferredreplicaimbalancecount',
+    'Partitions whose leader is not their first replica.',
+    (image) =>
+      countWhere(partitionsOf(image), ({ partition }) => partition.leader !== votersOf(partition)[0]),
   ),
 ]

@@ -12,11 +12,11 @@ interface Scope {
 
 type PartitionValue = (partition: GroupPartition) => number | null
 
-const offsetOf: PartitionValue = ({ position }) => position
-const lagOf: PartitionValue = ({ lag, isFormerTopic }) => (isFormerTopic ? null : lag)
-const secondsOf: PartitionValue = ({ lagSeconds, isFormerTopic }) => (isFormerTopic ? null : lagSeconds)
+const committedOffset: PartitionValue = ({ position }) => position
+const offsetLag: PartitionValue = ({ lag, isFormerTopic }) => (isFormerTopic ? null : lag)
+const timeLag: PartitionValue = ({ lagSeconds, isFormerTopic }) => (isFormerTopic ? null : lagSeconds)
 
-function counted({ kind, partitions }: GroupDescription): readonly GroupPartition[] {
+function countedPartitions({ kind, partitions }: GroupDescription): readonly GroupPartition[] {
   return partitions.filter((partition) => countsForLag(kind, partition))
 }
 
@@ -24,13 +24,13 @@ function byPartition(value: PartitionValue): Scope {
   return {
     labels: ['topic', 'partition'],
     values: (group) =>
-      counted(group).map((one) => [{ topic: one.topic, partition: one.partition }, value(one)]),
+      countedPartitions(group).map((one) => [{ topic: one.topic, partition: one.partition }, value(one)]),
   }
 }
 
 function sumByTopic(value: PartitionValue): Scope {
   const values: Scope['values'] = (group) => {
-    const partitions = counted(group)
+    const partitions = countedPartitions(group)
     const topics = new Map<string, (number | null)[]>(partitions.map(({ topic }) => [topic, []]))
     for (const partition of partitions) topics.get(partition.topic)!.push(value(partition))
     return [...topics].map(([topic, parts]) => [{ topic }, sumOfLags(parts)])
@@ -38,15 +38,15 @@ function sumByTopic(value: PartitionValue): Scope {
   return { labels: ['topic'], values }
 }
 
-function whole(value: (group: GroupDescription) => number | null): Scope {
+function perGroup(value: (group: GroupDescription) => number | null): Scope {
   return { labels: [], values: (group) => [[{}, value(group)]] }
 }
 
 /** Aggregates a value over all partitions that the group currently consumes. */
 function total(combine: (values: readonly (number | null)[]) => number | null, value: PartitionValue): Scope {
-  return whole((group) =>
+  return perGroup((group) =>
     combine(
-      counted(group)
+      countedPartitions(group)
         .filter(({ isFormerTopic }) => !isFormerTopic)
         .map(value),
     ),
@@ -55,7 +55,7 @@ function total(combine: (values: readonly (number | null)[]) => number | null, v
 
 function gauge(suffix: string, help: string, scope: Scope): MetricRow {
   const label = suffix.startsWith('group_') ? 'group' : 'consumergroup'
-  const samplesOf = (group: GroupDescription): readonly Sample[] =>
+  const groupSamples = (group: GroupDescription): readonly Sample[] =>
     scope
       .values(group)
       .flatMap(([labels, value]) =>
@@ -66,7 +66,7 @@ function gauge(suffix: string, help: string, scope: Scope): MetricRow {
     help,
     type: 'gauge',
     labels: [label, ...scope.labels],
-    samples: async (_node, survey) => (await survey()).groups.flatMap(samplesOf),
+    samples: async (_node, survey) => (await survey()).groups.flatMap(groupSamples),
   }
 }
 
@@ -84,21 +84,21 @@ export const GROUP_METRICS: readonly MetricRow[] = [
   gauge(
     'members',
     'Members of the group.',
-    whole(({ members }) => members.length),
+    perGroup(({ members }) => members.length),
   ),
-  gauge('current_offset', 'Stored position: the next offset to process.', byPartition(offsetOf)),
+  gauge('current_offset', 'Stored position: the next offset to process.', byPartition(committedOffset)),
   gauge(
     'current_offset_sum',
     'Sum of the stored positions.',
     sumByTopic(({ position }) => position ?? 0),
   ),
-  gauge('lag', 'Offsets from the position to the high watermark.', byPartition(lagOf)),
-  gauge('lag_sum', 'Sum of the lags in the topic.', sumByTopic(lagOf)),
-  gauge('group_lag', 'The same as kafka_consumergroup_lag.', byPartition(lagOf)),
-  gauge('group_lag_seconds', 'Age of the first waiting record, by its timestamp.', byPartition(secondsOf)),
-  gauge('group_sum_lag', 'Sum of all lags of the group.', total(sumOfLags, lagOf)),
-  gauge('group_max_lag', 'Largest lag of a partition.', total(largestLag, lagOf)),
-  gauge('group_max_lag_seconds', 'Largest lag of a partition in seconds.', total(largestLag, secondsOf)),
+  gauge('lag', 'Offsets from the position to the high watermark.', byPartition(offsetLag)),
+  gauge('lag_sum', 'Sum of the lags in the topic.', sumByTopic(offsetLag)),
+  gauge('group_lag', 'The same as kafka_consumergroup_lag.', byPartition(offsetLag)),
+  gauge('group_lag_seconds', 'Age of the first waiting record, by its timestamp.', byPartition(timeLag)),
+  gauge('group_sum_lag', 'Sum of all lags of the group.', total(sumOfLags, offsetLag)),
+  gauge('group_max_lag', 'Largest lag of a partition.', total(largestLag, offsetLag)),
+  gauge('group_max_lag_seconds', 'Largest lag of a partition in seconds.', total(largestLag, timeLag)),
   {
     name: 'vltava_group_falling_behind',
     help: '1 when the verdict of the group is "falling behind": records have waited for 10 s, and the lag grows.',

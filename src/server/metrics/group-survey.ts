@@ -23,11 +23,15 @@ export async function surveyGroups(
     broker.image.topics.get(topicId)?.partitions.length ?? 0
   const { chosen, isTruncated } = chooseGroups(views ?? broker.groups.views(), partitionsCount)
   const nowMs = environment.clock.wallMs()
-  const placesOfAll = chosen.map((view) => placesOfGroup(view, partitionsCount))
-  const lags = await broker.lagMeter.measure({ relay: true, positions: placesOfAll.flat(), skipsAges: false })
+  const offsetsByGroup = chosen.map((view) => placesOfGroup(view, partitionsCount))
+  const lags = await broker.lagMeter.measure({
+    relay: true,
+    positions: offsetsByGroup.flat(),
+    skipsAges: false,
+  })
   let end = 0
   const groups = chosen.map((view, i) => {
-    const places = placesOfAll[i]!
+    const places = offsetsByGroup[i]!
     end += places.length
     return descriptionOf({
       group: view.groupId,

@@ -4,7 +4,7 @@ import type { Partition } from '../../broker/partition/partition.ts'
 import { type PartitionImage, type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { addingReplicas } from '../../metadata/reassignment.ts'
-import type { MeteredNode } from './metric-row.ts'
+import type { MetricsSource } from './metric-row.ts'
 
 export interface HostedPartition {
   readonly hosted: Partition
@@ -17,7 +17,7 @@ export interface LedPartition extends HostedPartition {
 }
 
 /** Every partition with a replica on this broker whose topic is in the metadata. */
-export function* hostedPartitions({ broker }: MeteredNode): Iterable<HostedPartition> {
+export function* hostedPartitions({ broker }: MetricsSource): Iterable<HostedPartition> {
   if (broker === null) return
   for (const hosted of broker.registry.hosted) {
     const topic = broker.image.topics.get(hosted.topicId)
@@ -26,7 +26,7 @@ export function* hostedPartitions({ broker }: MeteredNode): Iterable<HostedParti
   }
 }
 
-export function* ledPartitions(node: MeteredNode): Iterable<LedPartition> {
+export function* ledPartitions(node: MetricsSource): Iterable<LedPartition> {
   for (const partition of hostedPartitions(node)) {
     const role = partition.hosted.leader
     if (role !== null) yield { ...partition, role }
@@ -43,11 +43,11 @@ export function spareReplicas({ topic, image }: HostedPartition): number {
   return image.isr.length - minIsrOf(topic, image)
 }
 
-export function labelsOf({ topic, image }: HostedPartition): { topic: string; partition: number } {
+export function partitionLabels({ topic, image }: HostedPartition): { topic: string; partition: number } {
   return { topic: topic.name, partition: image.partition }
 }
 
-export function countOf<T>(items: Iterable<T>, counts: (item: T) => boolean): number {
+export function countWhere<T>(items: Iterable<T>, counts: (item: T) => boolean): number {
   let count = 0
   for (const item of items) if (counts(item)) count++
   return count

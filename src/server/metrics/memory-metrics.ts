@@ -5,12 +5,12 @@ import {
   type MemoryBudgetName,
   type MemoryUse,
 } from '../../model/memory-budgets.ts'
-import { ofBroker } from './broker-metrics.ts'
-import { countOf } from './hosted-partitions.ts'
-import type { MeteredNode, MetricRow } from './metric-row.ts'
+import { brokerMetric } from './broker-metrics.ts'
+import { countWhere } from './hosted-partitions.ts'
+import type { MetricRow, MetricsSource } from './metric-row.ts'
 
 /** Returns undefined if the node lacks the role or listener that uses this budget. */
-type MemoryReader = (node: MeteredNode) => MemoryUse | undefined
+type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
 
 const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
   tail_cache: ({ broker }) => broker?.flows.directory.memory.tailCache,
@@ -27,7 +27,7 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
     broker === null
       ? undefined
       : {
-          usedBytes: countOf(broker.registry.hosted, () => true) * ITEM_BYTES.replica,
+          usedBytes: countWhere(broker.registry.hosted, () => true) * ITEM_BYTES.replica,
           limitBytes: hostedReplicasMax(broker.flows.environment.process.memoryMaxBytes) * ITEM_BYTES.replica,
         },
   connections: ({ capacity }) => capacity?.places.memory,
@@ -64,26 +64,30 @@ export const MEMORY_METRICS: readonly MetricRow[] = [
     "The size of a budget, which follows the node's memory limit.",
     'limitBytes',
   ),
-  ofBroker(
+  brokerMetric(
     'vltava_log_segments',
     'Segments of all logs on this broker. Each takes memory outside of the budgets.',
     {
       value: ({ registry }) => [...registry.hosted].reduce((sum, { log }) => sum + log.segmentCount, 0),
     },
   ),
-  ofBroker('vltava_fetch_response_waiting', 'Fetches that wait for the budget fetch_responses now.', {
+  brokerMetric('vltava_fetch_response_waiting', 'Fetches that wait for the budget fetch_responses now.', {
     value: ({ responseBudget }) => responseBudget.waiting,
   }),
-  ofBroker('vltava_fetch_response_waits_total', 'Fetches that had to wait for the budget fetch_responses.', {
-    type: 'counter',
-    value: ({ responseBudget }) => responseBudget.waits,
-  }),
-  ofBroker(
+  brokerMetric(
+    'vltava_fetch_response_waits_total',
+    'Fetches that had to wait for the budget fetch_responses.',
+    {
+      type: 'counter',
+      value: ({ responseBudget }) => responseBudget.waits,
+    },
+  ),
+  brokerMetric(
     'vltava_slow_readers_disconnected_total',
     'Consumers that were disconnected because they did not read their responses while others needed the memory.',
     { type: 'counter', value: ({ responseBudget }) => responseBudget.disconnects },
   ),
-  ofBroker(
+  brokerMetric(
     'vltava_producers_evicted_total',
     'Producers whose state a partition has evicted before it expired. A retry of such a producer fails.',
     { type: 'counter', value: ({ flows }) => flows.directory.memory.producers.evictedCount },

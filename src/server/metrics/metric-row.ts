@@ -5,7 +5,7 @@ import type { Capacity } from '../../net/node/listening.ts'
 import type { GroupSurvey } from './group-survey.ts'
 
 /** The parts of a node that its metrics are read from. */
-export interface MeteredNode {
+export interface MetricsSource {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null
   readonly guard?: Guard
@@ -28,7 +28,7 @@ export interface MetricRow {
   /** The metric is derived from cluster metadata, and is omitted while that is stale, because a 0 would look healthy. */
   readonly needsCurrentMetadata?: boolean
   readonly samples: (
-    node: MeteredNode,
+    node: MetricsSource,
     survey: () => Promise<GroupSurvey>,
   ) => Iterable<Sample> | Promise<Iterable<Sample>>
 }

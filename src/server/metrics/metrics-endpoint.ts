@@ -11,7 +11,7 @@ import { CONTROLLER_METRICS } from './controller-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupSurvey, surveyGroups } from './group-survey.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
-import type { MeteredNode, MetricRow } from './metric-row.ts'
+import type { MetricRow, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
 
@@ -29,14 +29,14 @@ export const METRIC_ROWS: readonly MetricRow[] = [
 type Prometheus = typeof import('prom-client')
 
 export class MetricsEndpoint {
-  readonly #node: MeteredNode
+  readonly #node: MetricsSource
   readonly #load: () => Prometheus
   #registry: Registry | null = null
   #survey: Promise<GroupSurvey> | null = null
   #scrape: Promise<string> | null = null
 
   /** @param node re-read on each scrape, because its roles are set later. */
-  constructor(node: MeteredNode, load = loadPrometheus) {
+  constructor(node: MetricsSource, load = loadPrometheus) {
     this.#node = node
     this.#load = load
   }

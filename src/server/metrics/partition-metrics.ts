@@ -7,15 +7,15 @@ import {
   hostedPartitions,
   isUnderReplicated,
   type LedPartition,
-  labelsOf,
   ledPartitions,
+  partitionLabels,
 } from './hosted-partitions.ts'
-import type { MeteredNode, MetricRow, Sample } from './metric-row.ts'
+import type { MetricRow, MetricsSource, Sample } from './metric-row.ts'
 
 const PARTITION = ['topic', 'partition'] as const
 const REPLICA = ['topic', 'partition', 'replica'] as const
 
-function led(name: string, help: string, value: (partition: LedPartition) => number): MetricRow {
+function leaderMetric(name: string, help: string, value: (partition: LedPartition) => number): MetricRow {
   return {
     name,
     help,
@@ -23,28 +23,28 @@ function led(name: string, help: string, value: (partition: LedPartition) => num
     labels: PARTITION,
     *samples(node) {
       for (const partition of ledPartitions(node))
-        yield { labels: labelsOf(partition), value: value(partition) }
+        yield { labels: partitionLabels(partition), value: value(partition) }
     },
   }
 }
 
-function ofMetadata(name: string, help: string, value: (partition: LedPartition) => number): MetricRow {
-  return { ...led(name, help, value), needsCurrentMetadata: true }
+function metadataMetric(name: string, help: string, value: (partition: LedPartition) => number): MetricRow {
+  return { ...leaderMetric(name, help, value), needsCurrentMetadata: true }
 }
 
 /** @param lags all replicas, leader first. Replicas whose `value` is null have not fetched yet, and are omitted. */
-function ofReplicas<Lag extends { readonly brokerId: NodeId }>(
+function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
   row: Pick<MetricRow, 'name' | 'help'>,
   lags: (role: LeaderRole) => readonly Lag[] | Promise<readonly Lag[]>,
   value: (lag: Lag) => number | null,
 ): MetricRow {
-  const samples = async (node: MeteredNode): Promise<readonly Sample[]> => {
+  const samples = async (node: MetricsSource): Promise<readonly Sample[]> => {
     const found: Sample[] = []
     for (const partition of ledPartitions(node)) {
       for (const lag of (await lags(partition.role)).slice(1)) {
-        const told = value(lag)
-        if (told !== null)
-          found.push({ labels: { ...labelsOf(partition), replica: lag.brokerId }, value: told })
+        const measured = value(lag)
+        if (measured !== null)
+          found.push({ labels: { ...partitionLabels(partition), replica: lag.brokerId }, value: measured })
       }
     }
     return found
@@ -53,42 +53,42 @@ function ofReplicas<Lag extends { readonly brokerId: NodeId }>(
 }
 
 export const PARTITION_METRICS: readonly MetricRow[] = [
-  led(
+  leaderMetric(
     'kafka_topic_partition_current_offset',
     'High watermark: the end of what is committed.',
     ({ role }) => role.highWatermark,
   ),
-  led(
+  leaderMetric(
     'kafka_topic_partition_oldest_offset',
     'Log start: the first offset that is kept.',
     ({ role }) => role.log.logStartOffset,
   ),
-  ofMetadata(
+  metadataMetric(
     'kafka_topic_partition_leader',
     'Id of the broker that leads the partition.',
     ({ image }) => image.leader ?? -1,
   ),
-  ofMetadata(
+  metadataMetric(
     'kafka_topic_partition_leader_is_preferred',
     '1 when the first replica of the assignment leads.',
     ({ image }) => (image.leader === votersOf(image)[0] ? 1 : 0),
   ),
-  ofMetadata(
+  metadataMetric(
     'kafka_topic_partition_replicas',
     'Replicas of the partition.',
     ({ image }) => image.replicas.length,
   ),
-  ofMetadata(
+  metadataMetric(
     'kafka_topic_partition_in_sync_replica',
     'Members of the in-sync set.',
     ({ image }) => image.isr.length,
   ),
-  ofMetadata(
+  metadataMetric(
     'kafka_topic_partition_under_replicated_partition',
     '1 when the in-sync set lacks a replica.',
     (partition) => (isUnderReplicated(partition) ? 1 : 0),
   ),
-  ofReplicas(
+  replicaMetric(
     {
       name: 'vltava_replica_lag_records',
       help: 'Records of the leader that the follower has not fetched yet.',
@@ -96,7 +96,7 @@ export const PARTITION_METRICS: readonly MetricRow[] = [
     replicaPlaces,
     ({ lagRecords }) => lagRecords,
   ),
-  ofReplicas(
+  replicaMetric(
     {
       name: 'vltava_replica_lag_bytes',
       help: 'Bytes of the batches that the follower has not fetched yet, at most an index interval and a batch too many.',
@@ -104,7 +104,7 @@ export const PARTITION_METRICS: readonly MetricRow[] = [
     replicaLags,
     ({ lagBytes }) => lagBytes,
   ),
-  ofReplicas(
+  replicaMetric(
     {
       name: 'vltava_replica_lag_seconds',
       help: 'How long the follower has lacked what counts of the log end; 0 when it has it.',
@@ -119,7 +119,7 @@ export const PARTITION_METRICS: readonly MetricRow[] = [
     labels: PARTITION,
     *samples(node) {
       for (const partition of hostedPartitions(node))
-        yield { labels: labelsOf(partition), value: partition.hosted.log.logEndOffset }
+        yield { labels: partitionLabels(partition), value: partition.hosted.log.logEndOffset }
     },
   },
 ]

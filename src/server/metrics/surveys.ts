@@ -21,7 +21,7 @@ import {
 } from '../../protocol/surveys/surveys.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { surveyGroups } from './group-survey.ts'
-import { countOf, isUnderReplicated, ledPartitions } from './hosted-partitions.ts'
+import { countWhere, isUnderReplicated, ledPartitions } from './hosted-partitions.ts'
 import { visibleGroups } from './visible-groups.ts'
 
 export interface SurveyedNode {
@@ -36,28 +36,28 @@ type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 type Lags = ResponseOf<typeof surveyLags>
 
 export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: SurveyedNode): void {
-  router.handle(surveyBroker, () => ({ body: figuresOf(node) }))
+  router.handle(surveyBroker, () => ({ body: brokerStats(node) }))
   router.handle(surveyTopics, ({ body }) => {
     node.broker.requireMetadata()
     const { metadataOffset, topics } = node.broker.image
     const isKnown = metadataOffset === body.knownOffset
-    return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(healthOf) } }
+    return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(topicHealth) } }
   })
-  router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logsOf(node.broker, body.topic) } }))
+  router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(node.broker, body.topic) } }))
   // Concurrent requests share one measurement.
   let lags: Promise<Lags> | null = null
   router.handle(surveyLags, async ({ body }) => {
     const { mayDescribe }: GuardedSurvey = body
     if (mayDescribe !== undefined)
-      return { body: await lagsOf(node, visibleGroups(node.broker.groups.views(), mayDescribe)) }
-    lags ??= lagsOf(node, node.broker.groups.views()).finally(() => {
+      return { body: await groupLags(node, visibleGroups(node.broker.groups.views(), mayDescribe)) }
+    lags ??= groupLags(node, node.broker.groups.views()).finally(() => {
       lags = null
     })
     return { body: await lags }
   })
 }
 
-function figuresOf({
+function brokerStats({
   broker,
   directory,
   environment,
@@ -73,22 +73,23 @@ function figuresOf({
     traffic.bytesOut += counted.bytesOut
   }
   // Elastic file systems report 8 EiB, which exceeds the protocol's integer range.
-  const told = (bytes: number | undefined): number | null => (Number.isSafeInteger(bytes) ? bytes! : null)
+  const safeOrNull = (bytes: number | undefined): number | null =>
+    Number.isSafeInteger(bytes) ? bytes! : null
   return {
     software,
-    diskBytes: told(directory.space?.totalBytes),
-    diskFreeBytes: told(directory.space?.availableBytes),
+    diskBytes: safeOrNull(directory.space?.totalBytes),
+    diskFreeBytes: safeOrNull(directory.space?.availableBytes),
     memoryBytes: environment.process.memoryBytes ?? null,
     isRoomScarce: directory.isRoomScarce,
     isDiskFull: directory.readOnlyReason !== null,
     offlineLogs: broker.registry.offlineLogs?.length ?? 0,
-    leaders: countOf(broker.registry.hosted, ({ leader }) => leader !== null),
+    leaders: countWhere(broker.registry.hosted, ({ leader }) => leader !== null),
     clockMs: Math.floor(environment.clock.monotonicMs()),
     ...traffic,
   }
 }
 
-function healthOf(topic: TopicImage): TopicRow {
+function topicHealth(topic: TopicImage): TopicRow {
   const { name, topicId, partitions } = topic
   const minIsrOf = minIsrsOf(topic)
   const counts = { offline: 0, underReplicated: 0, atMinimum: 0, belowMinimum: 0 }
@@ -102,7 +103,7 @@ function healthOf(topic: TopicImage): TopicRow {
       if (lacksReplica) counts.underReplicated++
       if (spare === 0) counts.atMinimum++
       if (spare < 0) counts.belowMinimum++
-      condition = conditionOf(spare, lacksReplica)
+      condition = replicationCondition(spare, lacksReplica)
     }
     if (CONDITIONS.indexOf(condition) > CONDITIONS.indexOf(worst.condition))
       worst = { condition, worstPartition: image.partition }
@@ -111,13 +112,13 @@ function healthOf(topic: TopicImage): TopicRow {
   return { name, topicId, partitions: partitions.length, replicationFactor, ...counts, ...worst }
 }
 
-function conditionOf(spareReplicas: number, lacksReplica: boolean): TopicRow['condition'] {
+function replicationCondition(spareReplicas: number, lacksReplica: boolean): TopicRow['condition'] {
   if (spareReplicas < 0) return 'below minimum'
   if (!lacksReplica) return 'healthy'
   return spareReplicas === 0 ? 'at minimum' : 'under-replicated'
 }
 
-async function logsOf(broker: BrokerNode, wanted: string | null): Promise<readonly LogRow[]> {
+async function logStats(broker: BrokerNode, wanted: string | null): Promise<readonly LogRow[]> {
   const rows = new Map<string | number, LogRow>()
   for (const { topic, image, role } of ledPartitions({ broker, controller: null })) {
     if (wanted !== null && topic.name !== wanted) continue
@@ -138,7 +139,7 @@ async function logsOf(broker: BrokerNode, wanted: string | null): Promise<readon
   return [...rows.values()]
 }
 
-async function lagsOf({ broker }: SurveyedNode, views: Iterable<GroupView>): Promise<Lags> {
+async function groupLags({ broker }: SurveyedNode, views: Iterable<GroupView>): Promise<Lags> {
   const survey = await surveyGroups(broker, views)
   const groups = survey.groups.map((description): Lags['groups'][number] => {
     const { group: groupId, kind, state, members, verdict } = description

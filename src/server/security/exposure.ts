@@ -12,17 +12,17 @@ const REMEDY =
 export class Exposure {
   readonly #texts: StartSettings['texts']
   readonly #host: string
-  #hasUsersOrRules = false
+  #hasUsersOrAcls = false
 
   /** @throws VltavaError INVALID_CONFIG if the settings forbid this node to listen without TLS */
   constructor({ texts }: StartSettings) {
     this.#texts = texts
     this.#host = texts['listener.host'] ?? '127.0.0.1'
-    if (!this.#isPlainUnasked) return
+    if (!this.#isImplicitPlaintext) return
     if (texts['allow.plaintext.listeners'] === 'false')
-      throw this.#refusal('allow.plaintext.listeners is false')
-    if (texts.login !== 'off') throw this.#refusal('logins are on')
-    if (texts.authorizer === 'on') throw this.#refusal('the authorizer is on')
+      throw this.#configError('allow.plaintext.listeners is false')
+    if (texts.login !== 'off') throw this.#configError('logins are on')
+    if (texts.authorizer === 'on') throw this.#configError('the authorizer is on')
   }
 
   get warnings(): readonly string[] {
@@ -39,14 +39,14 @@ export class Exposure {
     { log, process }: { readonly log: Log; readonly process: Pick<Process, 'fail'> },
   ): void {
     for (const reason of this.warnings) log.warn('node-exposed', { reason })
-    if (!this.#isPlainUnasked) return
+    if (!this.#isImplicitPlaintext) return
     // A broker's first metadata image contains everything up to its own registration.
     let isStarting = true
     metadata.onImage(({ users, acls }) => {
-      const hadSome = this.#hasUsersOrRules
-      this.#hasUsersOrRules = users.size + acls.size > 0
-      if (this.#hasUsersOrRules && !hadSome) {
-        if (isStarting) process.fail(this.#refusal('the cluster has users or rules').message, null)
+      const hadSome = this.#hasUsersOrAcls
+      this.#hasUsersOrAcls = users.size + acls.size > 0
+      if (this.#hasUsersOrAcls && !hadSome) {
+        if (isStarting) process.fail(this.#configError('the cluster has users or rules').message, null)
         else log.warn('node-exposed', { reason: this.#plainWarning() })
       }
       isStarting = false
@@ -61,7 +61,7 @@ export class Exposure {
     return this.#texts['allow.plaintext.listeners'] === 'true'
   }
 
-  get #isPlainUnasked(): boolean {
+  get #isImplicitPlaintext(): boolean {
     return !isLoopbackHost(this.#host) && !this.#hasTls && !this.#allowsPlain
   }
 
@@ -71,7 +71,7 @@ export class Exposure {
       return this.#allowsPlain
         ? `${plain} too. Remove allow.plaintext.listeners once all callers use TLS.`
         : null
-    if (this.#hasUsersOrRules)
+    if (this.#hasUsersOrAcls)
       return `${plain}, and will not start so again, because the cluster has users or rules. ${REMEDY}`
     return `${plain}, so the network can read and change all traffic. Set ssl.certificate.location and ssl.key.location.`
   }
@@ -82,7 +82,7 @@ export class Exposure {
     return `The node serves on ${this.#host} without requiring a login. Set login=required.`
   }
 
-  #refusal(because: string): VltavaError {
+  #configError(because: string): VltavaError {
     return new VltavaError(
       'INVALID_CONFIG',
       `listener.host: the node may not listen on ${this.#host} without TLS, because ${because}. ${REMEDY}`,

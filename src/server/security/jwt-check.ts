@@ -32,16 +32,13 @@ export interface Provider extends KeysSource {
 }
 
 /** jose is loaded lazily, on the first token. */
-export function jwtCheckOf(
-  provider: Provider,
-  ports: { readonly clock: Clock; readonly log: Log },
-): CheckJwt {
+export function jwtCheckOf(provider: Provider, deps: { readonly clock: Clock; readonly log: Log }): CheckJwt {
   const { issuer, audiences, userClaim } = provider
   let loading: Promise<{ readonly jose: Jose; readonly keys: ProviderKeys }> | null = null
   return async (token) => {
     loading ??= import('jose').then((jose) => ({
       jose,
-      keys: new ProviderKeys(jose, provider, ports),
+      keys: new ProviderKeys(jose, provider, deps),
     }))
     const { jose, keys } = await loading
     const { payload } = await jose
@@ -51,10 +48,10 @@ export function jwtCheckOf(
         audience: [...audiences],
         requiredClaims: ['exp'],
         clockTolerance: CLOCK_SKEW_S,
-        currentDate: new Date(ports.clock.wallMs()),
+        currentDate: new Date(deps.clock.wallMs()),
       })
       .catch((error: Error) => {
-        throw error instanceof VltavaError ? error : loginRefused(reasonOf(jose, error))
+        throw error instanceof VltavaError ? error : loginRefused(failureReason(jose, error))
       })
     const user = payload[userClaim]
     if (typeof user !== 'string')
@@ -65,7 +62,7 @@ export function jwtCheckOf(
   }
 }
 
-function reasonOf({ errors }: Jose, error: Error): string {
+function failureReason({ errors }: Jose, error: Error): string {
   if (error instanceof errors.JWTExpired) return 'The token has expired. Get a new one.'
   if (error instanceof errors.JOSEAlgNotAllowed)
     return `The token must be signed with one of ${ALGORITHMS.join(', ')}.`

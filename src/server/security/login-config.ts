@@ -19,7 +19,7 @@ export interface LoginConfig {
 const invalid = (name: string, problem: string): VltavaError =>
   new VltavaError('INVALID_CONFIG', `${name}: ${problem}.`)
 
-const itemsOf = (text: string | null): string[] =>
+const splitCommas = (text: string | null): string[] =>
   (text ?? '')
     .split(',')
     .map((item) => item.trim())
@@ -28,12 +28,14 @@ const itemsOf = (text: string | null): string[] =>
 /** @throws VltavaError INVALID_CONFIG for inconsistent settings, or a JWKS file without keys */
 export function loginConfigOf({ texts, named }: StartSettings): LoginConfig {
   const mode = texts.login as LoginMode
-  const idle = [...named].find((name) => name.startsWith('sasl.'))
+  const unused = [...named].find((name) => name.startsWith('sasl.'))
   // An operator used to Kafka would wrongly assume that sasl.* settings turn authentication on.
-  if (idle !== undefined && !named.has('login'))
-    throw invalid(idle, 'has no effect without logins; set login to required or optional')
-  const mechanisms = [...new Set(itemsOf(texts['sasl.enabled.mechanisms']).map((name) => name.toUpperCase()))]
-  const missing = ([KEYS, ISSUER, AUDIENCE] as const).filter((name) => itemsOf(texts[name]).length === 0)
+  if (unused !== undefined && !named.has('login'))
+    throw invalid(unused, 'has no effect without logins; set login to required or optional')
+  const mechanisms = [
+    ...new Set(splitCommas(texts['sasl.enabled.mechanisms']).map((name) => name.toUpperCase())),
+  ]
+  const missing = ([KEYS, ISSUER, AUDIENCE] as const).filter((name) => splitCommas(texts[name]).length === 0)
   if (missing.length === 3) return { mode, mechanisms, provider: null }
   if (missing.length > 0)
     throw invalid(missing[0]!, 'is needed too; a JWT counts only with the right keys, issuer and audience')
@@ -42,7 +44,7 @@ export function loginConfigOf({ texts, named }: StartSettings): LoginConfig {
     keysUrl: checkedKeysUrl(texts[KEYS]!),
     caFile: texts['ssl.ca.location'],
     issuer: texts[ISSUER]!,
-    audiences: itemsOf(texts[AUDIENCE]),
+    audiences: splitCommas(texts[AUDIENCE]),
     userClaim: texts['sasl.oauthbearer.sub.claim.name']!,
   }
   return { mode, mechanisms, provider }

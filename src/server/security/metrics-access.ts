@@ -17,16 +17,16 @@ const NEEDS_LOGIN =
 export function guardedMetrics(
   { authenticator, authorizer }: Guard,
   { texts }: StartSettings,
-  answer: () => Promise<HttpResponse>,
+  scrape: () => Promise<HttpResponse>,
 ): (request: HttpRequest) => Promise<HttpResponse> {
-  const isLocked = authenticator.mode === 'required' || authorizer.isOn
-  if ((texts['metrics.access'] ?? (isLocked ? 'login' : 'anyone')) === 'anyone') return answer
+  const isSecured = authenticator.mode === 'required' || authorizer.isOn
+  if ((texts['metrics.access'] ?? (isSecured ? 'login' : 'anyone')) === 'anyone') return scrape
   return async (request) => {
     const host = remoteIpOf({ host: request.host ?? '' })
     try {
-      const login = await loginOf(authenticator, request, host)
-      const refusal = authorizer.rightsOf({ login, host }, 'http', '/metrics').refusal('describe', 'cluster')
-      if (refusal !== null) return text(403, errorOfWire(refusal).message)
+      const login = await authenticate(authenticator, request, host)
+      const denial = authorizer.rightsOf({ login, host }, 'http', '/metrics').refusal('describe', 'cluster')
+      if (denial !== null) return text(403, errorOfWire(denial).message)
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
       if (error.retriable) return text(503, error.message)
@@ -34,18 +34,18 @@ export function guardedMetrics(
       const challenge = request.tls ? 'Basic realm="vltava", charset="UTF-8"' : 'Bearer realm="vltava"'
       return { ...text(401, error.message), headers: { 'WWW-Authenticate': challenge } }
     }
-    return answer()
+    return scrape()
   }
 }
 
-async function loginOf(
+async function authenticate(
   authenticator: Authenticator,
   { tls = null, authorization }: HttpRequest,
   remoteAddress: string,
 ): Promise<Login> {
   const certified = grantOfCertificate(tls, authenticator.clock.wallMs())
   if (certified !== null && authorization === undefined) return certified.login
-  const sasl = saslOf(authorization ?? '')
+  const sasl = toSaslMessage(authorization ?? '')
   const attempt: Attempt = {
     protocol: 'http',
     remoteAddress,
@@ -65,7 +65,9 @@ async function loginOf(
 }
 
 /** Converts a Basic or Bearer Authorization header (RFC 7617, RFC 6750) to a SASL message; null for other schemes. */
-function saslOf(authorization: string): { readonly mechanism: string; readonly message: string } | null {
+function toSaslMessage(
+  authorization: string,
+): { readonly mechanism: string; readonly message: string } | null {
   const [, scheme, value = ''] = /^(Basic|Bearer) +(\S+)$/i.exec(authorization) ?? []
   if (scheme === undefined) return null
   if (scheme.toLowerCase() === 'bearer') return { mechanism: 'OAUTHBEARER', message: bearerOf(value) }

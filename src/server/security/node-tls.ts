@@ -12,7 +12,7 @@ import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
 
 export const RELOAD_INTERVAL_MS = 1_000
 /** Warn during this final fraction of the certificate's lifetime. Renewal tools act in the last third. */
-const ENDING_PART = 0.1
+const EXPIRY_WARNING_FRACTION = 0.1
 
 export interface NodeTlsOptions {
   readonly config: TlsConfig
@@ -25,7 +25,7 @@ interface Loaded {
   /** The raw content of the PEM files. */
   readonly source: TlsCredentials
   readonly credentials: TlsCredentials
-  readonly forDialling: TlsCredentials
+  readonly outgoing: TlsCredentials
   readonly certificate: CertificateFacts
 }
 
@@ -35,7 +35,7 @@ export class NodeTls {
   #loaded: Loaded
   #lastRead: TlsCredentials
   #reloadProblem: string | null = null
-  #loggedEnding: string | null = null
+  #loggedExpiry: string | null = null
   #timer: Timer | null = null
 
   private constructor(options: NodeTlsOptions, credentials: TlsCredentials) {
@@ -48,18 +48,20 @@ export class NodeTls {
 
   /** @throws VltavaError INVALID_CONFIG */
   static async open(options: NodeTlsOptions): Promise<NodeTls> {
-    return new NodeTls(options, await readTlsFiles(filesOf(options)))
+    return new NodeTls(options, await readTlsFiles(tlsFiles(options)))
   }
 
   /** These are public through /readyz, so they contain no file paths. */
   get warnings(): readonly string[] {
     const stale = 'The node cannot use its changed TLS files; see tls-reload-failed in its log.'
-    return [this.#reloadProblem === null ? null : stale, this.#ending()].filter((text) => text !== null)
+    return [this.#reloadProblem === null ? null : stale, this.#expiryWarning()].filter(
+      (text) => text !== null,
+    )
   }
 
   /** Adds TLS to the transport for outgoing connections to other nodes. */
   secure(transport: Transport): Transport {
-    const trusting = withCredentials(transport, () => this.#loaded.forDialling)
+    const trusting = withCredentials(transport, () => this.#loaded.outgoing)
     return this.#options.config.dialsPlain ? trusting : onlyTls(trusting)
   }
 
@@ -83,19 +85,19 @@ export class NodeTls {
   async reload(): Promise<void> {
     const { log } = this.#options
     try {
-      this.#consider(await readTlsFiles(filesOf(this.#options)))
+      this.#applyIfStable(await readTlsFiles(tlsFiles(this.#options)))
     } catch (error) {
       const reason = `${(error as Error).message} The node keeps the files that it read before.`
       if (reason !== this.#reloadProblem) log.error('tls-reload-failed', { reason })
       this.#reloadProblem = reason
     }
-    const ending = this.#ending()
-    if (ending !== null && ending !== this.#loggedEnding)
-      log.warn('tls-certificate-ending', { reason: ending })
-    this.#loggedEnding = ending
+    const expiry = this.#expiryWarning()
+    if (expiry !== null && expiry !== this.#loggedExpiry)
+      log.warn('tls-certificate-ending', { reason: expiry })
+    this.#loggedExpiry = expiry
   }
 
-  #consider(read: TlsCredentials): void {
+  #applyIfStable(read: TlsCredentials): void {
     // Wait until two consecutive reads agree: a half-written certificate chain or CA bundle can be valid by itself.
     const isSettled = isSame(read, this.#lastRead)
     this.#lastRead = read
@@ -108,15 +110,15 @@ export class NodeTls {
     this.#reloadProblem = null
   }
 
-  #ending(): string | null {
+  #expiryWarning(): string | null {
     const { validFrom, validTo } = this.#loaded.certificate
     const leftMs = Date.parse(validTo) - this.#options.clock.wallMs()
-    if (leftMs > (Date.parse(validTo) - Date.parse(validFrom)) * ENDING_PART) return null
+    if (leftMs > (Date.parse(validTo) - Date.parse(validFrom)) * EXPIRY_WARNING_FRACTION) return null
     return `The certificate ${leftMs < 0 ? 'expired' : 'expires'} on ${validTo}; renew ssl.certificate.location.`
   }
 }
 
-function filesOf({ config }: NodeTlsOptions): TlsFiles {
+function tlsFiles({ config }: NodeTlsOptions): TlsFiles {
   return { paths: config.paths, names: TLS_FILE_SETTINGS, code: 'INVALID_CONFIG' }
 }
 
@@ -125,7 +127,7 @@ function isSame(a: TlsCredentials, b: TlsCredentials): boolean {
 }
 
 function load(source: TlsCredentials, options: NodeTlsOptions): Loaded {
-  const credentials = parseTlsFiles(filesOf(options), source, options.clock.wallMs())
+  const credentials = parseTlsFiles(tlsFiles(options), source, options.clock.wallMs())
   const certificate = factsOf(credentials.cert!)
   const { suitsClients } = certificate
   if (!suitsClients && options.hasPeers && options.config.clientAuth === 'required') {
@@ -139,6 +141,6 @@ function load(source: TlsCredentials, options: NodeTlsOptions): Loaded {
     source,
     credentials,
     certificate,
-    forDialling: suitsClients ? credentials : { ca: credentials.ca },
+    outgoing: suitsClients ? credentials : { ca: credentials.ca },
   }
 }

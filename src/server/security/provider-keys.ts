@@ -17,7 +17,7 @@ export interface KeysSource {
   readonly caFile: string | null
 }
 
-interface Ports {
+interface Dependencies {
   readonly clock: Clock
   readonly log: Log
 }
@@ -37,7 +37,7 @@ type Key = Awaited<ReturnType<JWTVerifyGetKey>>
 
 export class ProviderKeys {
   readonly #jose: Jose
-  readonly #ports: Ports
+  readonly #deps: Dependencies
   readonly #url: URL
   readonly #warnings: LimitedLog
   /** Fetches and validates the key set, and tracks its age. */
@@ -47,17 +47,17 @@ export class ProviderKeys {
   /** null if the last request succeeded. */
   #failedAtMs: number | null = null
 
-  constructor(jose: Jose, { keysUrl: url, caFile }: KeysSource, ports: Ports) {
+  constructor(jose: Jose, { keysUrl: url, caFile }: KeysSource, deps: Dependencies) {
     this.#jose = jose
-    this.#ports = ports
+    this.#deps = deps
     this.#url = url
-    this.#warnings = new LimitedLog(ports)
+    this.#warnings = new LimitedLog(deps)
     this.#remote = jose.createRemoteJWKSet(url, {
       timeoutDuration: REQUEST_TIMEOUT_MS,
       cooldownDuration: COOLDOWN_MS,
       cacheMaxAge: KEYS_MAX_AGE_MS,
       [jose.customFetch]: async (_, { headers, signal }) =>
-        Response.json(await requestJwks({ url, caFile, headers, signal, nowMs: ports.clock.wallMs() })),
+        Response.json(await requestJwks({ url, caFile, headers, signal, nowMs: deps.clock.wallMs() })),
     })
   }
 
@@ -97,7 +97,7 @@ export class ProviderKeys {
       const done = this.#load().finally(() => {
         this.#request = null
       })
-      this.#request = { done, briefly: settledWithin(this.#ports.clock, [done], OUTAGE_WAIT_MS) }
+      this.#request = { done, briefly: settledWithin(this.#deps.clock, [done], OUTAGE_WAIT_MS) }
     }
     return this.#request[until]
   }
@@ -106,17 +106,17 @@ export class ProviderKeys {
     try {
       await this.#remote.reload()
       this.#lastGood = this.#jose.createLocalJWKSet(this.#remote.jwks()!)
-      if (this.#failedAtMs !== null) this.#ports.log.info('jwks-available', { url: this.#url.href })
+      if (this.#failedAtMs !== null) this.#deps.log.info('jwks-available', { url: this.#url.href })
       this.#failedAtMs = null
     } catch (error) {
-      this.#failedAtMs = this.#ports.clock.wallMs()
+      this.#failedAtMs = this.#deps.clock.wallMs()
       this.#warn(error, this.#lastGood !== null)
     }
   }
 
   /** Uses the wall clock, as jose does for key age. Returns false if the clock was set back. */
   #failedWithin(periodMs: number): boolean {
-    const elapsedMs = this.#failedAtMs === null ? -1 : this.#ports.clock.wallMs() - this.#failedAtMs
+    const elapsedMs = this.#failedAtMs === null ? -1 : this.#deps.clock.wallMs() - this.#failedAtMs
     return elapsedMs >= 0 && elapsedMs < periodMs
   }
 

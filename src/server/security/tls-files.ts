@@ -17,7 +17,7 @@ export async function readTlsFiles(files: TlsFiles): Promise<TlsCredentials> {
 
 /** As `parseCredentials`. @throws VltavaError that names the setting and the file */
 export function parseTlsFiles(files: TlsFiles, content: TlsCredentials, nowMs: number): TlsCredentials {
-  const names = { cert: nameOf(files, 'cert'), key: nameOf(files, 'key'), ca: nameOf(files, 'ca') }
+  const names = { cert: fileLabel(files, 'cert'), key: fileLabel(files, 'key'), ca: fileLabel(files, 'ca') }
   return parseCredentials(content, { names, code: files.code, nowMs })
 }
 
@@ -28,7 +28,7 @@ export async function loadCaFile(path: string, nowMs: number): Promise<TlsCreden
   return parseTlsFiles(files, await readTlsFiles(files), nowMs)
 }
 
-function nameOf({ names, paths }: TlsFiles, part: PemPart): string {
+function fileLabel({ names, paths }: TlsFiles, part: PemPart): string {
   return paths[part] === null ? names[part] : `${names[part]} (${paths[part]})`
 }
 
@@ -46,5 +46,5 @@ async function read(files: TlsFiles, part: PemPart): Promise<string | undefined>
   } catch (error) {
     problem = `cannot be read (${(error as NodeJS.ErrnoException).code}); check the path and the rights of this user`
   }
-  throw new VltavaError(files.code, `${nameOf(files, part)}: ${problem}.`)
+  throw new VltavaError(files.code, `${fileLabel(files, part)}: ${problem}.`)
 }

@@ -7,7 +7,7 @@ import type { Transport } from '../../../src/net/transport.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import type { ConfigSource } from '../../../src/server/config-sources.ts'
 import { NodeTls, RELOAD_INTERVAL_MS } from '../../../src/server/security/node-tls.ts'
-import { tlsConfigOf } from '../../../src/server/security/tls-config.ts'
+import { readTlsConfig } from '../../../src/server/security/tls-config.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { DAY_MS, testAuthority, writeCertificates } from '../../support/certificates.ts'
@@ -30,7 +30,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }))
 
 async function open(given: ConfigSource = {}): Promise<NodeTls> {
-  const config = tlsConfigOf(readConfig({ flags: { ...settings, ...given }, environment: {}, file: null }))!
+  const config = readTlsConfig(readConfig({ flags: { ...settings, ...given }, environment: {}, file: null }))!
   return await NodeTls.open({ config, hasPeers: true, clock, log })
 }
 
