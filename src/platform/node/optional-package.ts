@@ -17,6 +17,7 @@ export function requireOptional(name: string): unknown {
 
 /** Loads the package's index.js by path, bypassing the `browser` condition of its exports. */
 export function requireNodeEntry(name: string): unknown {
-  const { createRequire } = process.getBuiltinModule('node:module')
-  return createRequire(createRequire(import.meta.url).resolve(`${name}/package.json`))('./index.js')
+  const module = process.getBuiltinModule('node:module')
+  const manifest = module.createRequire(import.meta.url).resolve(`${name}/package.json`)
+  return module.createRequire(manifest)('./index.js')
 }
