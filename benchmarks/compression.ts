@@ -6,7 +6,7 @@ import type { Cpu } from '../dist/base/cpu.js'
 import { seededRandom } from '../dist/base/random.js'
 import { createNodeCpu } from '../dist/platform/node/node-cpu.js'
 import { BatchBuilder } from '../dist/record/batch-builder.js'
-import { compressBatch, expandRecords } from '../dist/record/batch-compression.js'
+import { compressBatch, decompressRecords } from '../dist/record/batch-compression.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median } from './cluster.js'
 
@@ -73,7 +73,7 @@ export function benchmarkCompression({
     const sizePercent = Math.round((100 * totalBytes(compressed)) / plainBytes)
     const writeRate = megabytesPerCpuSecond(compress, plainBytes, small)
     const readRate = megabytesPerCpuSecond(
-      () => compressed.map((batch) => expandRecords(batch, cpu)),
+      () => compressed.map((batch) => decompressRecords(batch, cpu)),
       plainBytes,
       small,
     )

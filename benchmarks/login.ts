@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { performance } from 'node:perf_hooks'
 import { Worker } from 'node:worker_threads'
-import { clientFirstOf } from '../dist/access/sasl-messages.js'
+import { buildClientFirst } from '../dist/access/sasl-messages.js'
 import { ScramClient } from '../dist/client/common/scram-client.js'
 import { LoginSession } from '../dist/guard/login/login-session.js'
 import { ANONYMOUS } from '../dist/model/login.js'
@@ -78,7 +78,7 @@ async function measureScramUs(cluster: TestCluster, logins: number): Promise<num
       end: () => {},
     })
     let spentMs = 0
-    await client.prove(clientFirstOf(USER.user, String(login)), async (message) => {
+    await client.prove(buildClientFirst(USER.user, String(login)), async (message) => {
       const startMs = performance.now()
       const reply = await session.step(client.mechanism, message)
       spentMs += performance.now() - startMs

@@ -1,7 +1,7 @@
 // Measures the per-request cost of an authorization check against 1,000 ACLs.
 import { silentLog } from '../dist/base/log.js'
 import { AuditLog } from '../dist/guard/common/audit-log.js'
-import { KnownMetadata } from '../dist/guard/common/known-metadata.js'
+import { MetadataCache } from '../dist/guard/common/known-metadata.js'
 import { Authorizer } from '../dist/guard/rules/authorizer.js'
 import { EMPTY_IMAGE } from '../dist/metadata/cluster-image.js'
 import { type Acl, aclKey } from '../dist/model/acls.js'
@@ -28,7 +28,7 @@ function buildAuthorizer(usersCount: number): Authorizer {
         : { pattern: 'literal', name: topicName(i) }),
     }),
   )
-  const metadata = new KnownMetadata()
+  const metadata = new MetadataCache()
   metadata.follow({ ...EMPTY_IMAGE, acls: new Map(acls.map((acl) => [aclKey(acl), acl])) })
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
   return new Authorizer({ isOn: true, superUsers: new Set(['User:admin']), metadata, audit })
@@ -50,7 +50,7 @@ function microsecondsPerCheck(usersCount: number, small: boolean): number {
     const before = process.cpuUsage()
     for (let i = 0; i < checks; i++) {
       const { caller, topic } = requests[i % ACL_COUNT]!
-      const isAllowed = authorizer.rightsOf(caller, 'kafka', 'Produce').may('write', 'topic', topic)
+      const isAllowed = authorizer.permissionsFor(caller, 'kafka', 'Produce').may('write', 'topic', topic)
       if (isAllowed === ((i % ACL_COUNT) % 7 === 0)) throw new Error(`the verdict on ${topic} is wrong`)
     }
     const { user, system } = process.cpuUsage(before)

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import type { Admin, PartitionDescription } from '../../src/client/browser.ts'
-import { whyOffline } from '../../src/client/cluster/cluster-view.ts'
+import { offlineReason } from '../../src/client/cluster/cluster-view.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
@@ -26,7 +26,7 @@ const COLUMNS: readonly Column<Row>[] = [
     sortBy: (row) => row.isr.length,
     cell: (row) =>
       row.leader === null ? (
-        <div class="prose">{whyOffline(row)}</div>
+        <div class="prose">{offlineReason(row)}</div>
       ) : (
         row.replicas.map((id) => <Replica key={id} id={id} row={row} />)
       ),

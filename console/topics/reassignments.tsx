@@ -1,10 +1,10 @@
 // Partition reassignment, equivalent to `vltava partition reassign --throttle`.
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { listEntries } from '../../src/base/text-list.ts'
+import { splitList } from '../../src/base/text-list.ts'
 import type { Admin, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
 import { toVltavaError } from '../../src/model/errors.ts'
-import { THROTTLE_SETTINGS, throttleOf } from '../../src/model/move-throttle.ts'
+import { THROTTLE_SETTINGS, throttleConfigs } from '../../src/model/move-throttle.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
@@ -28,7 +28,7 @@ export function ReassignDialog(props: {
   const { admin } = useClient()
   const mayThrottle = usePermissions().cluster.includes('alter-configs')
   const move = async (field: (name: string) => string): Promise<void> => {
-    const reassignment = { topic, partition, replicas: listEntries(field('replicas')).map(Number) }
+    const reassignment = { topic, partition, replicas: splitList(field('replicas')).map(Number) }
     if (field('limit') === '') await reassign(admin, reassignment)
     else await reassignWithThrottle(admin, reassignment, Math.round(Number(field('limit')) * MIB))
   }
@@ -142,7 +142,7 @@ async function reassignWithThrottle(
   const former = (await admin.brokers.describeConfigs(null, SHORT_TIMEOUT)).filter(
     ({ name, isDefault }) => THROTTLE_SETTINGS.includes(name) && !isDefault,
   )
-  await admin.brokers.alterConfigs({ broker: null, set: throttleOf(bytesPerSecond), ...SHORT_TIMEOUT })
+  await admin.brokers.alterConfigs({ broker: null, set: throttleConfigs(bytesPerSecond), ...SHORT_TIMEOUT })
   try {
     await reassign(admin, reassignment)
   } catch (error) {

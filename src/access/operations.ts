@@ -6,7 +6,7 @@ import type { Scope } from '../model/login.ts'
 export type Operation = Exclude<AclOperation, 'all'>
 
 /** The operations that some API needs on each kind of resource, or that Kafka lists for it. */
-export const OPERATIONS_OF: Readonly<Record<AclResource, readonly Operation[]>> = {
+export const OPERATIONS_BY_RESOURCE: Readonly<Record<AclResource, readonly Operation[]>> = {
   topic: ['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs'],
   group: ['read', 'delete', 'describe', 'describe-configs', 'alter-configs'],
   cluster: [

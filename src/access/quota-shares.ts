@@ -15,7 +15,7 @@ export interface QuotaShare {
  * @param client a user with a client id, or an IP address
  * @param userNames the names under which that user's quotas may be stored
  */
-export function shareOf(
+export function resolveQuota(
   quotas: ReadonlyMap<string, Quota>,
   name: QuotaName,
   client: QuotaEntity,

@@ -6,7 +6,7 @@ export class QuotaUsers {
   #indexed: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
 
   /** @returns the user's own name first, then other spellings of its certificate subject */
-  namesOf(user: string, quotas: ReadonlyMap<string, Quota>): readonly string[] {
+  quotaNames(user: string, quotas: ReadonlyMap<string, Quota>): readonly string[] {
     if (!user.includes('=')) return [user]
     if (this.#indexed?.quotas !== quotas) {
       const users = [...quotas.values()].flatMap(({ entity }) => entity.user ?? [])

@@ -29,7 +29,7 @@ interface Prefix {
 const UNMATCHED_SUFFIX = '\n'
 
 /** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */
-export class RuleIndex {
+export class AclIndex {
   readonly #acls = new Map<string, Acl[]>()
   readonly #byResource = new Map<string, Partial<Record<AclResource, ResourceAcls>>>()
   /** Built on the first request from a client with a certificate. */

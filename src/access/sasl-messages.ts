@@ -1,7 +1,7 @@
 // Parses and formats the messages of SCRAM (RFC 5802, section 7), PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628). Errors never quote
 // a message: a client that uses the wrong mechanism may have sent its password in it (SEC-36).
 import { fromBase64, toBase64 } from '../base/bytes.ts'
-import type { Stretching } from '../base/hashing.ts'
+import type { Pbkdf2Params } from '../base/hashing.ts'
 import { VltavaError } from '../model/errors.ts'
 import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN } from '../model/limits.ts'
 
@@ -19,22 +19,22 @@ const SERVER_FIRST = new RegExp(`^r=(${NONCE}),s=(${BASE64}),i=(\\d{1,20})${EXTE
 const CLIENT_FINAL = new RegExp(`^(c=(${BASE64}),r=([^,]+)${EXTENSIONS}),p=(${BASE64})$`)
 const BEARER_HEADER = new RegExp(`^${HEADER}$`)
 
-export function loginRefused(detail: string): VltavaError {
+export function authenticationFailed(detail: string): VltavaError {
   return new VltavaError('SASL_AUTHENTICATION_FAILED', detail)
 }
 
 function matchMessage(form: RegExp, message: string, name: string): RegExpExecArray {
   const parts = form.exec(message)
-  if (parts === null) throw loginRefused(`This is no ${name}. Check the mechanism of the client.`)
+  if (parts === null) throw authenticationFailed(`This is no ${name}. Check the mechanism of the client.`)
   return parts
 }
 
 const unescaped = (name: string): string => name.replaceAll('=2C', ',').replaceAll('=3D', '=')
 
 /** Rejects impersonation: the SASL authorization id must be empty or equal to the user. */
-export function checkActsAs(actsAs: string, user: string): void {
+export function checkAuthzid(actsAs: string, user: string): void {
   if (actsAs !== '' && actsAs !== user)
-    throw loginRefused('A client cannot act as another user. Leave the authorization id empty.')
+    throw authenticationFailed('A client cannot act as another user. Leave the authorization id empty.')
 }
 
 export interface ClientFirst {
@@ -45,7 +45,7 @@ export interface ClientFirst {
   readonly nonce: string
 }
 
-export function clientFirstOf(user: string, nonce: string): ClientFirst {
+export function buildClientFirst(user: string, nonce: string): ClientFirst {
   return {
     header: 'n,,',
     bare: `n=${user.replaceAll('=', '=3D').replaceAll(',', '=2C')},r=${nonce}`,
@@ -60,11 +60,11 @@ export function readClientFirst(message: string): ClientFirst {
     message,
     'first message of SCRAM',
   )
-  checkActsAs(actsAs, user!)
+  checkAuthzid(actsAs, user!)
   return { header: header!, bare: bare!, user: unescaped(user!), nonce: nonce! }
 }
 
-export function serverFirstOf(nonce: string, { salt, iterations }: Stretching): string {
+export function buildServerFirst(nonce: string, { salt, iterations }: Pbkdf2Params): string {
   return `r=${nonce},s=${toBase64(salt)},i=${iterations}`
 }
 
@@ -74,13 +74,13 @@ export function serverFirstOf(nonce: string, { salt, iterations }: Stretching): 
 export function readServerFirst(
   message: string,
   clientNonce: string,
-): Stretching & { readonly nonce: string } {
+): Pbkdf2Params & { readonly nonce: string } {
   const [, nonce = '', salt, count] = matchMessage(SERVER_FIRST, message, 'challenge of SCRAM')
   if (!nonce.startsWith(clientNonce) || nonce === clientNonce)
-    throw loginRefused('The challenge of the broker belongs to another login.')
+    throw authenticationFailed('The challenge of the broker belongs to another login.')
   const iterations = Number(count)
   if (iterations < SCRAM_ITERATIONS_MIN || iterations > SCRAM_ITERATIONS_MAX) {
-    throw loginRefused(
+    throw authenticationFailed(
       `The broker asks for ${count} iterations; ${SCRAM_ITERATIONS_MIN} to ${SCRAM_ITERATIONS_MAX} are allowed.`,
     )
   }
@@ -106,7 +106,7 @@ export function readClientFinal(message: string): ClientFinal {
 }
 
 /** XOR with the client signature: turns ClientKey into ClientProof, and back. */
-export function masked(bytes: Uint8Array, signature: Uint8Array): Uint8Array {
+export function xorBytes(bytes: Uint8Array, signature: Uint8Array): Uint8Array {
   return bytes.map((byte, index) => byte ^ (signature[index] ?? 0))
 }
 
@@ -116,11 +116,11 @@ export function readPlain(message: string): { readonly user: string; readonly pa
     message,
     'user and password of PLAIN',
   )
-  checkActsAs(actsAs!, user!)
+  checkAuthzid(actsAs!, user!)
   return { user: user!, password: password! }
 }
 
-export function bearerOf(token: string): string {
+export function buildBearer(token: string): string {
   return `n,,\x01auth=Bearer ${token}\x01\x01`
 }
 

@@ -4,7 +4,7 @@ import type { Log, LogFields } from './log.ts'
 const INTERVAL_MS = 10_000
 
 /** Rate-limits warnings that unauthenticated clients can trigger: one per INTERVAL_MS for each kind (SEC-53). */
-export class LimitedLog {
+export class RateLimitedLog {
   readonly #clock: Clock
   readonly #log: Log
   readonly #nextMs = new Map<string, number>()

@@ -30,27 +30,27 @@ export function toLog(logger: Logger | null): Log {
   if (logger === null) return silentLog
   if (takesFieldsFirst(logger)) {
     const target = logger as unknown as Record<LogLevel, (fields: LogFields, event: string) => void>
-    return logWriting((level, event, fields) => target[level](serializable(fields), event))
+    return createLog((level, event, fields) => target[level](serializable(fields), event))
   }
   if (isWinston(logger))
-    return logWriting((level, event, fields) => logger[level](event, serializable(fields)))
+    return createLog((level, event, fields) => logger[level](event, serializable(fields)))
   if (typeof logger.child === 'function') return withPlainErrorFallback(logger as Log)
   // Skip debug events for `console`: it has no log level, and in Node it would print every retry to stdout.
   const hasDebug = !('table' in logger && 'dir' in logger)
-  return logWriting((level, event, fields) => {
+  return createLog((level, event, fields) => {
     if (level !== 'debug' || hasDebug)
       logger[level]([eventLine(event, fields), ...stackLines(fields)].join('\n'))
   })
 }
 
 /** A Log that passes each event to `write`, together with the fields that `child` has added. */
-export function logWriting(write: Write, bound: LogFields = {}): Log {
+export function createLog(write: Write, bound: LogFields = {}): Log {
   return {
     debug: (event, fields) => write('debug', event, { ...bound, ...fields }),
     info: (event, fields) => write('info', event, { ...bound, ...fields }),
     warn: (event, fields) => write('warn', event, { ...bound, ...fields }),
     error: (event, fields) => write('error', event, { ...bound, ...fields }),
-    child: (fields) => logWriting(write, { ...bound, ...fields }),
+    child: (fields) => createLog(write, { ...bound, ...fields }),
   }
 }
 
@@ -64,7 +64,7 @@ function withPlainErrorFallback(log: Log): Log {
       log[level](event, serializable(fields))
     }
   }
-  return { ...logWriting(write), child: (fields) => withPlainErrorFallback(log.child(fields)) }
+  return { ...createLog(write), child: (fields) => withPlainErrorFallback(log.child(fields)) }
 }
 
 /** Detects pino (`levels.values`) and bunyan (`addSerializers`), including their child loggers. */

@@ -1,4 +1,4 @@
 /** Splits a list at commas and whitespace, and drops empty entries. */
-export function listEntries(text: string): readonly string[] {
+export function splitList(text: string): readonly string[] {
   return text.split(/[\s,]+/).filter((entry) => entry !== '')
 }

@@ -28,7 +28,7 @@ export interface BrokerFlows {
   readonly directory: LogDirectory
   readonly guard: Guard
   readonly groups: GroupCoordinator
-  readonly leaderDoubts: MetadataDelay
+  readonly metadataDelay: MetadataDelay
   readonly produce: ProduceFlow
   readonly producerIds: ProducerIdFlow
   readonly fetch: ConsumerFetch

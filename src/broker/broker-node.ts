@@ -217,7 +217,7 @@ export class BrokerNode {
       environment,
       link,
       onImage: ({ after, deletedTopics }) => {
-        directory.noteMetadataVersion(after.metadataVersion)
+        directory.raiseMetadataVersion(after.metadataVersion)
         for (const topicId of deletedTopics) {
           registry.topicDeleted(topicId)
           counters.forget(topicId)
@@ -271,7 +271,7 @@ export class BrokerNode {
         return metadata.image
       },
       groups: this.groups,
-      leaderDoubts: new MetadataDelay({
+      metadataDelay: new MetadataDelay({
         clock,
         lostLeaders: () => this.fetchers.lostLeaders,
         images: () => ({ applied: registry.applied, newest: metadata.image }),
@@ -462,7 +462,7 @@ export class BrokerNode {
   #onImagePublished(before: ClusterImage, after: ClusterImage): void {
     this.#adoptClusterId(after)
     this.#applySettings(after)
-    this.#options.guard.metadata.follow(after)
+    this.#options.guard.metadata.update(after)
     this.#notifier.publish(this.#options.identity.nodeId, { before, after })
     this.#rolesChanged()
     this.#offsetWaiters.reached(after.metadataOffset)
@@ -488,7 +488,7 @@ export class BrokerNode {
 
   #applySettings(image: ClusterImage): void {
     const { current, environment } = this.#options
-    const { changed, ignored } = current.follow(image)
+    const { changed, ignored } = current.onImage(image)
     for (const setting of changed) environment.log.info('setting-changed', { ...setting })
     // A newer release may allow a value that this one does not.
     for (const setting of ignored) environment.log.warn('setting-ignored', { ...setting })

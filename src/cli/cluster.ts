@@ -10,11 +10,11 @@ import { homePath, type NodeConfig } from '../server/config.ts'
 import { printLogs } from './local/cluster-logs.ts'
 import { chooseKafkaPorts, kafkaAddressOf } from './local/kafka-ports.ts'
 import { LocalCluster } from './local/local-cluster.ts'
-import { isLocked, lock, loginAdvice, secretFileOf } from './local/local-lock.ts'
+import { isLocked, lock, loginAdvice, secretFilePath } from './local/local-lock.ts'
 import { localClientTls, trustAdvice } from './local/local-tls.ts'
 import { deleteClusterFiles, expectNoForeignTls } from './local/own-files.ts'
-import { askNode, expectFreePorts } from './local/port-user.ts'
-import { expectOwnAddresses, upSettingsOf } from './local/up-settings.ts'
+import { expectFreePorts, probeNode } from './local/port-user.ts'
+import { expectOwnAddresses, parseUpSettings } from './local/up-settings.ts'
 import { operatorAuth } from './terminal/login-options.ts'
 import { columns, plural } from './terminal/output.ts'
 import { warnOfStaleMetadata } from './terminal/stale-warning.ts'
@@ -171,10 +171,10 @@ function prepareTls(cluster: LocalCluster): void {
 }
 
 async function up(options: UpOptions, terminal: Terminal): Promise<number> {
-  terminal.stopInOrder((signal) =>
+  terminal.requireGracefulStop((signal) =>
     say(terminal, terminal.interrupted.aborted ? 'Still stopping ...' : `${signal} ignored: no terminal`),
   )
-  const { given: settings, config } = upSettingsOf(options.set, terminal.env)
+  const { given: settings, config } = parseUpSettings(options.set, terminal.env)
   const firstKafkaPort = config.named.has('kafka.listener.port') ? config.integers['kafka.listener.port'] : 0
   const kafkaPort = parseInteger(String(firstKafkaPort), {
     option: 'kafka.listener.port',
@@ -276,7 +276,7 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
 
 async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> {
   const running = cluster.nodes.filter((node) => cluster.isRunning(node))
-  const responses = await Promise.all(running.map(({ port }) => askNode(port)))
+  const responses = await Promise.all(running.map(({ port }) => probeNode(port)))
   return responses.flatMap((response, i) =>
     typeof response === 'string'
       ? []
@@ -291,7 +291,9 @@ async function describe(
   authenticates = isLocked(cluster.dataDir),
 ): Promise<ClusterDescription | null> {
   const tls = await localClientTls(cluster.dataDir)
-  const auth = authenticates ? await operatorAuth(secretFileOf(cluster.dataDir), 'the cluster secret') : null
+  const auth = authenticates
+    ? await operatorAuth(secretFilePath(cluster.dataDir), 'the cluster secret')
+    : null
   const client = createClient({
     bootstrap: [...urls],
     tls,

@@ -4,7 +4,7 @@ import { printableLine } from '../base/printable.ts'
 import type { TopicListing } from '../client/admin/admin.ts'
 import type { Client } from '../client/client.ts'
 import type { MetadataRecord } from '../metadata/metadata-records.ts'
-import { type HistoryEvent, type PartitionBefore, PartitionStory } from '../metadata/partition-story.ts'
+import { type HistoryEvent, type PartitionBefore, PartitionHistory } from '../metadata/partition-story.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
@@ -75,7 +75,7 @@ export function formatEvent({ observedAtMs, metadataOffset, what, why, observerI
 }
 
 interface LoadedHistory {
-  readonly history: PartitionStory
+  readonly history: PartitionHistory
   /** The start offset of the metadata log; earlier history was compacted into a snapshot. */
   readonly startOffset: MetadataOffset
 }
@@ -96,7 +96,7 @@ export async function loadHistory(client: Client, topic: string, partition: numb
   const target: TopicPartition = { topicId, partition }
   const before: PartitionBefore | null =
     startOffset > 1 && replicas !== undefined ? { topicName: topic, replicas } : null
-  const history = new PartitionStory(target, before)
+  const history = new PartitionHistory(target, before)
   for (const { metadataOffset, records } of batches) history.addBatch(metadataOffset, records)
   return { history, startOffset }
 }

@@ -2,7 +2,7 @@
 // in progress.
 import type { ConfigDescription } from '../client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../client/admin/reassign-calls.ts'
-import { THROTTLE_SETTINGS, throttleOf } from '../model/move-throttle.ts'
+import { THROTTLE_SETTINGS, throttleConfigs } from '../model/move-throttle.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 /** The minimum throttle in bytes per second; with less, a reassignment would never finish. */
@@ -31,7 +31,7 @@ export function parseThrottle(text: string): number {
 
 /** Sets the cluster-wide leader and follower replication throttles, which apply to replicas being added. */
 export async function setThrottle({ brokers }: ThrottleAdmin, bytesPerSecond: number): Promise<void> {
-  await brokers.alterConfigs({ broker: null, set: throttleOf(bytesPerSecond) })
+  await brokers.alterConfigs({ broker: null, set: throttleConfigs(bytesPerSecond) })
 }
 
 /** Removes the cluster-wide throttle unless a reassignment is in progress. Per-broker throttles are kept. */

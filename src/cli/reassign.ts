@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { decodeText } from '../base/text-encoding.ts'
-import { listEntries } from '../base/text-list.ts'
+import { splitList } from '../base/text-list.ts'
 import type {
   OngoingReassignment,
   ReassignmentStarted,
@@ -148,7 +148,7 @@ export function parseReassignments(args: PartitionArgs, planText: string | null)
 }
 
 function parseBrokerIds(text: string): readonly number[] {
-  const ids = listEntries(text)
+  const ids = splitList(text)
   if (ids.length === 0) throw new UsageError('--replicas: give the ids of brokers, separated by commas')
   return ids.map((id) => parseInteger(id, { option: '--replicas', min: 0, max: INT32_MAX }))
 }

@@ -9,7 +9,7 @@ import type { ConfigSource } from '../server/config-sources.ts'
 import { createLogger } from '../server/logger.ts'
 import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
-import { settingsGiven } from './terminal/set-option.ts'
+import { parseSetOptions } from './terminal/set-option.ts'
 import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
 
 const KAFKA_PORT = 9092
@@ -85,7 +85,7 @@ function flagSettings(options: ServeOptions): ConfigSource {
     'log.level': options.logLevel,
   }
   const given = Object.entries(named).filter(([, value]) => value !== undefined)
-  return { ...settingsGiven(options.set), ...Object.fromEntries(given) }
+  return { ...parseSetOptions(options.set), ...Object.fromEntries(given) }
 }
 
 async function serve(options: ServeOptions, terminal: Terminal): Promise<number> {
@@ -93,7 +93,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   const file = path.trim() === '' ? null : await readConfigFile(homePath(path, '--config'))
   const config = readConfig({ flags: flagSettings(options), environment: terminal.env, file })
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })
-  terminal.stopInOrder((signal) =>
+  terminal.requireGracefulStop((signal) =>
     log.info('signal-ignored', { signal, stopping: terminal.interrupted.aborted }),
   )
   const server = await NodeServer.start({

@@ -1,7 +1,7 @@
 // vltava topic create | alter | list | describe | delete | delete-records
 import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
-import { whyOffline } from '../client/cluster/cluster-view.ts'
+import { offlineReason } from '../client/cluster/cluster-view.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { byteSize, columns, plural, seconds } from './terminal/output.ts'
 import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
@@ -216,7 +216,7 @@ async function describe(
   if (lagging.length > 0) terminal.stdout.write(`\n${columns([LAG_HEADER, ...lagging])}\n`)
   for (const partition of topic.partitions) {
     if (partition.leader === null)
-      terminal.stdout.write(`partition ${partition.partition}: ${whyOffline(partition)}\n`)
+      terminal.stdout.write(`partition ${partition.partition}: ${offlineReason(partition)}\n`)
   }
   return EXIT.done
 }

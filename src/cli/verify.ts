@@ -4,7 +4,7 @@ import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { printable, printableLine } from '../base/printable.ts'
-import { listEntries } from '../base/text-list.ts'
+import { splitList } from '../base/text-list.ts'
 import { type CheckedHistory, checkHistory, type HistoryStatistics } from '../history/check-history.ts'
 import { CHECK_NAMES, CHECKS, type CheckName, type Finding } from '../history/finding.ts'
 import { type HistoryFile, HistoryParser } from '../history/history-file.ts'
@@ -66,7 +66,7 @@ async function verify(path: string, options: VerifyOptions, terminal: Terminal):
 
 function parseCheckNames(list: string | undefined, option: string): readonly CheckName[] {
   if (list === undefined) return []
-  return listEntries(list).map((part) => {
+  return splitList(list).map((part) => {
     const name = CHECK_NAMES.find((other) => other === part)
     if (name !== undefined) return name
     throw new UsageError(

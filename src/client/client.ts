@@ -1,7 +1,7 @@
 // The platform-independent client. node.ts and browser.ts supply the platform.
 
 import { VERSION } from '../base/version.ts'
-import { onlyTls, secureUrlOf } from '../net/tls-transport.ts'
+import { onlyTls, toSecureUrl } from '../net/tls-transport.ts'
 import { Admin } from './admin/admin.ts'
 import { AnyBroker } from './cluster/any-broker.ts'
 import { parseBootstrap } from './cluster/bootstrap.ts'
@@ -63,12 +63,12 @@ export class Client {
     const givenUrls = parseBootstrap(parts.bootstrap)
     // Programs written for 0.1.0 may bootstrap through a TLS proxy and continue in plaintext. Never allow that with credentials.
     const requiresTls =
-      parts.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === secureUrlOf(url)))
+      parts.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
     const environment = requiresTls
       ? { ...parts.environment, transport: onlyTls(parts.environment.transport) }
       : parts.environment
     const { clock, random, log } = environment
-    const bootstrapUrls = requiresTls ? givenUrls.map(secureUrlOf) : givenUrls
+    const bootstrapUrls = requiresTls ? givenUrls.map(toSecureUrl) : givenUrls
     const view = new ClusterView()
     const connections = new Connections({
       environment,
@@ -77,7 +77,7 @@ export class Client {
       clusterId: () => view.clusterId,
       onMetadataChange: (change) => {
         this.#context.metadata.applyMetadataChange(change)
-        for (const member of this.#context.members.values()) member.applyHint(change)
+        for (const member of this.#context.members.values()) member.applyMetadataChange(change)
       },
       onGroupChanged: (memberId) => this.#context.members.get(memberId)?.heartbeatNow(),
     })

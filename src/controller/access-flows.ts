@@ -9,7 +9,7 @@ import { decideAlterUser } from '../metadata/security/decide-user.ts'
 import { Paginator } from '../metadata/security/paginator.ts'
 import { aclMatcher } from '../model/acl-filter.ts'
 import { listedQuotaValues, quotaMatcher } from '../model/quotas.ts'
-import { listingOf } from '../model/users.ts'
+import { toUserListing } from '../model/users.ts'
 import type { Router } from '../net/router.ts'
 import {
   alterQuotas,
@@ -29,7 +29,7 @@ export interface AccessFlowsOptions {
   /** @throws VltavaError NOT_CONTROLLER */
   readonly controller: () => Controller
   readonly clock: Clock
-  readonly rules: AuthorizerConfig
+  readonly authorizer: AuthorizerConfig
 }
 
 interface WithTimeout {
@@ -40,7 +40,7 @@ export function addAccessHandlers(router: Pick<Router, 'handle'>, options: Acces
   const pages = new Paginator()
   router.handle(describeUsers, async ({ body }) => {
     const { entries, next } = pages.page((await readImage(options, body)).users, body.after)
-    return { body: { entries: entries.map(listingOf), next } }
+    return { body: { entries: entries.map(toUserListing), next } }
   })
   router.handle(describeAcls, async ({ body }) => ({
     body: pages.page((await readImage(options, body)).acls, body.after, aclMatcher(body.filter)),
@@ -73,7 +73,7 @@ function readImage({ controller }: AccessFlowsOptions, { timeoutMs }: WithTimeou
  * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
 async function commitChange<Response extends AccessChanged>(
-  { controller: current, clock, rules: authorizer }: AccessFlowsOptions,
+  { controller: current, clock, authorizer }: AccessFlowsOptions,
   { timeoutMs }: WithTimeout,
   decide: (context: AccessContext) => Decision<Response>,
 ): Promise<{ readonly body: Response }> {

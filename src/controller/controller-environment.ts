@@ -26,7 +26,7 @@ export type ControllerSettings = SettingsOf<'controller'>
 /** The parts of the node's data directory that the controller uses. */
 export type ControllerDirectory = Pick<
   LogDirectory,
-  'path' | 'directoryId' | 'clusterId' | 'adoptClusterId' | 'noteMetadataVersion' | 'openMetadataLog'
+  'path' | 'directoryId' | 'clusterId' | 'adoptClusterId' | 'raiseMetadataVersion' | 'openMetadataLog'
 >
 
 /** Returns an authenticated connection to another node, opening it if needed. A configured address overrides `url`. */

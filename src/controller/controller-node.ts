@@ -54,7 +54,7 @@ export interface ControllerNodeOptions extends ControllerEnvironment {
   readonly directory: ControllerDirectory
   readonly connectPeer: ConnectPeer
   readonly settings: ControllerSettings
-  readonly rules: AuthorizerConfig
+  readonly authorizer: AuthorizerConfig
 }
 
 export class ControllerNode {
@@ -260,7 +260,7 @@ export class ControllerNode {
     })
     voter.controller.onImage(restrictWhenUsersExist(this.#options, metadataPathOf(directory)))
     voter.controller.onImage((image) => {
-      directory.noteMetadataVersion(image.metadataVersion)
+      directory.raiseMetadataVersion(image.metadataVersion)
       for (const listener of [...this.#imageListeners]) listener(image)
     })
     return voter

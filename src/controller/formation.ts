@@ -31,7 +31,7 @@ export interface FormationOptions {
   readonly nodeId: NodeId
   /** The configured voters, including this node. */
   readonly voters: readonly NodeId[]
-  readonly directory: Omit<ControllerDirectory, 'openMetadataLog' | 'noteMetadataVersion'>
+  readonly directory: Omit<ControllerDirectory, 'openMetadataLog' | 'raiseMetadataVersion'>
   readonly metadataPath: string
   readonly connectPeer: ConnectPeer
   /** Creates the initial hard state (term 0, no vote) if there is none. */

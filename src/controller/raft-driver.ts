@@ -20,7 +20,7 @@ import type {
   VoterChangeResult,
 } from '../raft/types.ts'
 import type { VoterSet } from '../raft/voter-history.ts'
-import { isPassingFailure } from '../storage/files/storage-failure.ts'
+import { isTransientFailure } from '../storage/files/storage-failure.ts'
 import { PendingReads } from './pending-reads.ts'
 import type { RaftPeers } from './raft-peers.ts'
 
@@ -316,7 +316,7 @@ export class RaftDriver {
         const state = mergedState(readys)
         if (state !== null) await this.#options.store.persist(state)
       } catch (error) {
-        if (!isPassingFailure(error)) {
+        if (!isTransientFailure(error)) {
           this.#fail('the metadata log could not be written', error)
           return
         }
@@ -343,7 +343,7 @@ export class RaftDriver {
     try {
       await this.#options.store.compact()
     } catch (error) {
-      if (!isPassingFailure(error)) {
+      if (!isTransientFailure(error)) {
         this.#fail('the metadata log could not be made shorter', error)
         return false
       }

@@ -5,7 +5,7 @@ import type { Cpu } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Entry, Snapshot } from '../raft/types.ts'
-import { isPassing } from '../storage/files/file-system.ts'
+import { isTransientError } from '../storage/files/file-system.ts'
 import { encodeSnapshot, type SnapshotState } from './metadata-snapshot.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
@@ -80,7 +80,7 @@ export class SnapshotGenerator {
     } catch (error) {
       if (this.#stopped) return
       // Not fatal, since the log is still complete. The next snapshot is attempted after the usual interval.
-      if (isPassing(error)) log.error('metadata-snapshot-not-made', { ...id, error })
+      if (isTransientError(error)) log.error('metadata-snapshot-not-made', { ...id, error })
       else process.fail('a snapshot of the metadata could not be made', error)
     }
   }

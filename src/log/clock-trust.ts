@@ -23,16 +23,16 @@ interface ClockReading {
 export interface VoterTime {
   readonly nodeId: NodeId
   /** null if the voter did not respond. */
-  readonly answer: {
+  readonly response: {
     /** The voter's wall clock; null if its release does not send it. */
     readonly wallMs: number | null
     /** Local monotonic times of the request and the response. The voter read its clock between them. */
-    readonly askedMs: number
-    readonly answeredMs: number
+    readonly requestedAtMs: number
+    readonly respondedAtMs: number
   } | null
 }
 
-export type ClockDoubt =
+export type ClockProblem =
   | 'controllers show another time'
   | 'too few controllers tell the time'
   | 'it jumped'
@@ -49,7 +49,7 @@ export class ClockTrust {
    * @param voters all voters of the quorum; empty if there is nothing to compare with.
    * @returns why the wall clock cannot be trusted; null if it can.
    */
-  look(now: ClockReading, voters: readonly VoterTime[] = []): ClockDoubt | null {
+  check(now: ClockReading, voters: readonly VoterTime[] = []): ClockProblem | null {
     const aheadMs = now.wallMs - now.newestRecordMs
     const isCorrected = this.#isContradicted && isConfirmed(now, voters)
     if (this.#detectJump(now)) this.#hasJumped = true
@@ -81,7 +81,7 @@ export function isConfirmed(
   return 2 * voters.filter((voter) => compareWithVoter(now, voter) === 'agrees').length > voters.length
 }
 
-function checkAgainstVoters(now: ClockReading, voters: readonly VoterTime[]): ClockDoubt | null {
+function checkAgainstVoters(now: ClockReading, voters: readonly VoterTime[]): ClockProblem | null {
   if (voters.length === 0 || isConfirmed(now, voters)) return null
   const verdicts = voters.map((voter) => compareWithVoter(now, voter))
   if (verdicts.includes('differs')) return 'controllers show another time'
@@ -93,12 +93,12 @@ function checkAgainstVoters(now: ClockReading, voters: readonly VoterTime[]): Cl
 /** A slow response proves little, because it leaves a wide range for the voter's current time. */
 function compareWithVoter(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
-  { answer }: VoterTime,
+  { response }: VoterTime,
 ): ClockComparison {
-  if (answer === null) return 'unproven'
-  if (answer.wallMs === null) return 'untold'
-  const aheadMaxMs = now.wallMs - (answer.wallMs + now.monotonicMs - answer.answeredMs)
-  const aheadMinMs = now.wallMs - (answer.wallMs + now.monotonicMs - answer.askedMs)
+  if (response === null) return 'unproven'
+  if (response.wallMs === null) return 'untold'
+  const aheadMaxMs = now.wallMs - (response.wallMs + now.monotonicMs - response.respondedAtMs)
+  const aheadMinMs = now.wallMs - (response.wallMs + now.monotonicMs - response.requestedAtMs)
   if (aheadMinMs >= -CLOCK_SKEW_MAX_MS && aheadMaxMs <= CLOCK_SKEW_MAX_MS) return 'agrees'
   return aheadMinMs > CLOCK_SKEW_MAX_MS || aheadMaxMs < -CLOCK_SKEW_MAX_MS ? 'differs' : 'unproven'
 }

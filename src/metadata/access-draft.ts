@@ -2,7 +2,7 @@
 import { unreachable } from '../base/assert.ts'
 import { changedMap } from '../base/shared-map.ts'
 import { type Acl, aclKey } from '../model/acls.ts'
-import { listedQuotaValues, type Quota, quotaKey, quotaValuesOf } from '../model/quotas.ts'
+import { listedQuotaValues, type Quota, quotaKey, toQuotaValues } from '../model/quotas.ts'
 import type { ScramCredential, User } from '../model/users.ts'
 import type { AccessImage } from './cluster-image.ts'
 import type { MetadataRecordOf } from './metadata-records.ts'
@@ -30,7 +30,7 @@ export class AccessDraft {
         const { entity, values } = record
         this.#quotas.push([
           quotaKey(entity),
-          values.length === 0 ? null : { entity, values: quotaValuesOf(values) },
+          values.length === 0 ? null : { entity, values: toQuotaValues(values) },
         ])
         return
       }

@@ -14,11 +14,11 @@ export interface ElrState {
  * from one replica to three does not wait for the new ones.
  */
 export function minIsrOf(topic: TopicImage, partition: PartitionImage): number {
-  return minIsrsOf(topic)(partition)
+  return minIsrLookup(topic)(partition)
 }
 
 /** Like `minIsrOf`, but parses the topic's configs only once for all its partitions. */
-export function minIsrsOf(topic: TopicImage): (partition: PartitionImage) => number {
+export function minIsrLookup(topic: TopicImage): (partition: PartitionImage) => number {
   let config: TopicConfig | null = null
   return ({ reassignment, replicas, observers }) => {
     config ??= topicConfigOf(topic.configs)

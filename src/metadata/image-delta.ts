@@ -27,9 +27,9 @@ export interface ImageDelta {
   /** All new or changed partitions in the cluster. */
   readonly changed: readonly PartitionDelta[]
   /** Otherwise unchanged partitions on this broker whose topic configs changed. */
-  readonly configured: readonly PartitionDelta[]
+  readonly reconfigured: readonly PartitionDelta[]
   /** All topics in the cluster whose configs changed. */
-  readonly configuredTopics: readonly TopicImage[]
+  readonly reconfiguredTopics: readonly TopicImage[]
   /** Brokers whose registration, URL or fencing changed. */
   readonly brokers: readonly NodeId[]
 }
@@ -53,8 +53,8 @@ export function deltaFor(brokerId: NodeId, before: ClusterImage, after: ClusterI
     stop,
     deletedTopics: deletedTopics(before, after),
     changed,
-    configured: reconfiguredTopics.flatMap((topic) => reconfiguredPartitions(brokerId, before, topic)),
-    configuredTopics: reconfiguredTopics,
+    reconfigured: reconfiguredTopics.flatMap((topic) => reconfiguredPartitions(brokerId, before, topic)),
+    reconfiguredTopics,
     brokers: changedBrokers(before, after),
   }
 }

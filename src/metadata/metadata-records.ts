@@ -30,7 +30,7 @@ import {
   struct,
   text,
   union,
-  withUnwrittenFallback,
+  withOmittedFallback,
 } from '../schema/schema.ts'
 
 /** The reason for a change, with the node that observed it and when. Shown by `vltava explain`. */
@@ -132,7 +132,7 @@ export const metadataRecordSchema = union({
     /** The broker's broker.rack; null if not set. */
     rack: rackSchema,
     /** The highest metadata version that the broker supports (model/metadata-forms.ts). */
-    metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
+    metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
   }),
   'broker-fencing-changed': struct({
     brokerId: nodeIdSchema,
@@ -141,7 +141,7 @@ export const metadataRecordSchema = union({
     shuttingDown: boolean(),
     cause: causeSchema,
     /** The broker's metadata version, if it registered with a controller too old to store it; otherwise null. */
-    metadataVersion: withUnwrittenFallback(nullable(metadataVersionSchema), null),
+    metadataVersion: withOmittedFallback(nullable(metadataVersionSchema), null),
   }),
   'topic-created': struct({
     topicId: topicIdSchema,

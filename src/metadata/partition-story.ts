@@ -35,7 +35,7 @@ export interface PartitionBefore {
   readonly replicas: readonly NodeId[]
 }
 
-export class PartitionStory {
+export class PartitionHistory {
   readonly #target: TopicPartition
   readonly #events: HistoryEvent[] = []
   #topicName: string
@@ -94,7 +94,7 @@ export class PartitionStory {
           ? [`Broker ${record.brokerId} registered a new run, at ${record.url}.`]
           : []
       case 'broker-fencing-changed':
-        return this.#isReplica(record.brokerId) ? [fencing(record)] : []
+        return this.#isReplica(record.brokerId) ? [fencingSentence(record)] : []
       default:
         return []
     }
@@ -228,7 +228,7 @@ function isrSentences(before: readonly NodeId[], after: readonly NodeId[]): read
   ]
 }
 
-export function fencing(record: MetadataRecordOf<'broker-fencing-changed'>): string {
+export function fencingSentence(record: MetadataRecordOf<'broker-fencing-changed'>): string {
   const { brokerId, fenced, shuttingDown, metadataVersion } = record
   if (metadataVersion !== null) return `Broker ${brokerId} runs a newer release than before.`
   if (fenced) return `Broker ${brokerId} was fenced.`

@@ -18,7 +18,7 @@ export function addingReplicas({ reassignment }: PartitionImage): readonly NodeI
 }
 
 /** Whether the replica is being added by a reassignment and has not joined the ISR yet. */
-export function isMovingIn(partition: PartitionImage, brokerId: NodeId): boolean {
+export function isBeingAdded(partition: PartitionImage, brokerId: NodeId): boolean {
   return addingReplicas(partition).includes(brokerId) && !partition.isr.includes(brokerId)
 }
 

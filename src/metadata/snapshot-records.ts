@@ -27,7 +27,7 @@ import {
   struct,
   text,
   union,
-  withUnwrittenFallback,
+  withOmittedFallback,
 } from '../schema/schema.ts'
 import type { BrokerImage, PartitionImage, VoterImage } from './cluster-image.ts'
 import {
@@ -59,8 +59,8 @@ const brokerFields: FieldsOf<BrokerImage> = {
   unfencedEpoch: integer<BrokerEpoch>(-1, Number.MAX_SAFE_INTEGER),
   stateOffset: metadataOffsetSchema,
   rack: rackSchema,
-  cordoned: withUnwrittenFallback(boolean(), false),
-  metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
+  cordoned: withOmittedFallback(boolean(), false),
+  metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
   /** host:port of the broker's Kafka listener, or null. */
   kafkaAddress: kafkaAddressSchema,
 }
@@ -86,7 +86,7 @@ export const snapshotRecordSchema = union({
     metadataOffset: metadataOffsetSchema,
     clusterId: nullable(clusterIdSchema),
     voters: list(struct(voterFields), VOTERS_MAX),
-    metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
+    metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
   }),
   broker: struct(brokerFields),
   /** Followed by the topic's partition records, in order. */

@@ -234,6 +234,6 @@ const nameByCode: ReadonlyMap<number, ErrorName> = new Map(
 )
 
 /** Returns UNKNOWN_SERVER_ERROR for an unknown code, such as one from a newer server. */
-export function errorNameOf(code: number): ErrorName {
+export function errorNameForCode(code: number): ErrorName {
   return nameByCode.get(code) ?? 'UNKNOWN_SERVER_ERROR'
 }

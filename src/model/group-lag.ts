@@ -5,7 +5,7 @@ import type { Offset, PartitionIndex, TopicId, TopicName } from './ids.ts'
 /** Ordered from best to worst. */
 export const GROUP_VERDICTS = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
-export interface GroupPlace {
+export interface GroupOffset {
   readonly topic: TopicName
   readonly topicId: TopicId
   readonly partition: PartitionIndex
@@ -24,7 +24,7 @@ export interface LagTrend {
 }
 
 interface GroupTopics {
-  readonly positions: readonly GroupPlace[]
+  readonly positions: readonly GroupOffset[]
   readonly members: readonly {
     readonly assignment: readonly { readonly topic: TopicName; readonly topicId: TopicId }[]
   }[]
@@ -40,10 +40,10 @@ export function topicsOfGroup({ positions, members }: GroupTopics): ReadonlyMap<
  * The committed offset for every partition of the group's topics, sorted. Includes partitions without a commit, which have lag
  * too.
  */
-export function placesOfGroup(
+export function groupOffsets(
   group: GroupTopics,
   partitionsCount: (topicId: TopicId) => number,
-): readonly GroupPlace[] {
+): readonly GroupOffset[] {
   const stored = new Map(group.positions.map((place) => [`${place.topicId}/${place.partition}`, place]))
   return [...topicsOfGroup(group)]
     .toSorted(([, a], [, b]) => (a < b ? -1 : 1))
@@ -63,7 +63,10 @@ export function placesOfGroup(
 }
 
 /** Without a committed offset, a classic consumer starts at its `auto.offset.reset`, so the partition's lag is unknown. */
-export function countsForLag(kind: GroupKind, { committedAtMs }: Pick<GroupPlace, 'committedAtMs'>): boolean {
+export function countsForLag(
+  kind: GroupKind,
+  { committedAtMs }: Pick<GroupOffset, 'committedAtMs'>,
+): boolean {
   return kind !== 'classic' || committedAtMs !== null
 }
 

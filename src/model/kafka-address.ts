@@ -1,5 +1,5 @@
 // The address of a Kafka listener in the metadata: host:port, with brackets around an IPv6 address.
-import { nullable, text, withUnwrittenFallback } from '../schema/schema.ts'
+import { nullable, text, withOmittedFallback } from '../schema/schema.ts'
 
 export interface KafkaAddress {
   /** Without brackets, as Kafka's protocol carries it. */
@@ -8,7 +8,7 @@ export interface KafkaAddress {
 }
 
 /** null if the broker has no Kafka listener. */
-export const kafkaAddressSchema = withUnwrittenFallback(nullable(text(500)), null)
+export const kafkaAddressSchema = withOmittedFallback(nullable(text(500)), null)
 
 export function formatKafkaAddress({ host, port }: KafkaAddress): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`

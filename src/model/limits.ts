@@ -35,7 +35,7 @@ export const TOKEN_SCOPES_MAX = 64
 /** Lifetime of a cluster-issued token, limited because tokens cannot be revoked individually. */
 export const TOKEN_LIFETIME_MAX_MS = 86_400_000
 /** Password checks queued for PBKDF2 on a node: about a second of work. */
-export const STRETCHES_WAITING_MAX = 256
+export const PBKDF2_QUEUE_MAX = 256
 /** A cluster secret below 128 bits could be brute-forced offline from one handshake. */
 export const CLUSTER_SECRET_MIN_BYTES = 16
 /** Client connections per node, fewer with little memory; each idle one needs about 20 KiB. */
@@ -70,13 +70,13 @@ export const HTTP_HEADERS_MAX = 100
 /** Size of a Kafka request: the default of socket.request.max.bytes, which clients rely on. Lower with little memory. */
 export const KAFKA_FRAME_MAX_BYTES = 100 * 1024 * 1024
 /** A Kafka connection is not read while this many request bytes await responses. Java's producer has 5 MiB in flight. */
-export const KAFKA_UNANSWERED_MAX_BYTES = 8 * 1024 * 1024
+export const KAFKA_IN_FLIGHT_MAX_BYTES = 8 * 1024 * 1024
 /** Idle timeout of a Kafka connection, like connections.max.idle.ms. Clients close theirs earlier. */
 export const KAFKA_IDLE_MAX_MS = 600_000
 /** Cap on the wait time of a Produce or Fetch request, the same as for a native fetch. */
 export const KAFKA_WAIT_MAX_MS = 300_000
 /** Concurrent topic auto-creations per broker. Clients retry for the rest. */
-export const KAFKA_TOPICS_IN_THE_MAKING_MAX = 100
+export const KAFKA_AUTO_CREATES_MAX = 100
 /** The same limit as in Kafka. */
 export const TOPIC_NAME_MAX_CHARACTERS = 249
 /** The same limit as for topic names. */
@@ -105,9 +105,9 @@ export const QUOTA_BUDGETS_MAX = 30_000
 /** The longest throttle time that a node sends and a client honors. */
 export const THROTTLE_MAX_MS = 300_000
 /** Throttled request bytes queued per connection and request kind: a producer's default buffer size. */
-export const THROTTLED_LINE_MAX_BYTES = 32 * 1024 * 1024
+export const THROTTLE_QUEUE_MAX_BYTES = 32 * 1024 * 1024
 /** Queue size that is allowed even when other connections have used up the memory for throttled requests: a few fetches. */
-export const THROTTLED_LINE_MIN_BYTES = 16 * 1024
+export const THROTTLE_QUEUE_MIN_BYTES = 16 * 1024
 /** ACLs that one request adds or deletes, as in Kafka. At 200 bytes each they fit in one Raft entry. */
 export const ACLS_PER_CHANGE_MAX = 10_000
 /** Filter-to-ACL comparisons per delete request, which block the controller's heartbeats. */
@@ -166,9 +166,9 @@ export const GROUP_NAME_MAX_CHARACTERS = 249
 /** Groups per partition of `__consumer_offsets`, so that their list fits in one response. */
 export const GROUPS_PER_PARTITION_MAX = 5_000
 /** Group partitions in one broker's metrics. Each yields four series, and all fit in one request. */
-export const METERED_POSITIONS_MAX = PARTITIONS_PER_REQUEST_MAX
+export const LAG_METRIC_PARTITIONS_MAX = PARTITIONS_PER_REQUEST_MAX
 /** Group partitions that a scrape examines to choose the groups for its metrics. */
-export const SURVEYED_POSITIONS_MAX = 100_000
+export const LAG_SCAN_PARTITIONS_MAX = 100_000
 
 /** Topics or partitions in one statistics response for the console; ten times the cluster size it is designed for. */
 export const SURVEY_ROWS_MAX = 100_000
@@ -185,7 +185,7 @@ export const CLASSIC_GROUP_MAX_BYTES = 1_000_000
 /** Protocols that a classic member offers. Clients offer up to four, and each join compares those of all members. */
 export const PROTOCOLS_PER_MEMBER_MAX = 16
 /** Length of the metadata string of an offset commit (Kafka's offset.metadata.max.bytes). */
-export const POSITION_METADATA_MAX_CHARACTERS = 4_096
+export const OFFSET_METADATA_MAX_CHARACTERS = 4_096
 /** Length of a topic regex, and instructions in its compiled form. Every topic in the cluster is matched against it. */
 export const TOPIC_PATTERN_SIZE_MAX = 1_000
 /** Topic regexes whose matches a broker caches. */
@@ -214,8 +214,8 @@ export const BATCH_ABSOLUTE_MAX_BYTES = 8 * 1024 * 1024
 /** Compressed batches per partition in a request. Each costs the leader a codec initialization; clients send one. */
 export const COMPRESSED_BATCHES_MAX = 256
 /** Count and size of the appends queued for decompression on a broker: a few seconds of ordinary work. */
-export const EXPANSIONS_WAITING_MAX = 10_000
-export const EXPANSIONS_WAITING_MAX_BYTES = 64 * 1024 * 1024
+export const DECOMPRESSION_QUEUE_MAX = 10_000
+export const DECOMPRESSION_QUEUE_MAX_BYTES = 64 * 1024 * 1024
 /** Default of max.message.bytes: 1 MiB and the 12 bytes before Kafka's batch length (Kafka's value). */
 export const MAX_MESSAGE_BYTES_DEFAULT = 1_048_588
 /** Records with a longer key are never compacted, because the compaction buffer must fit at least one key. */

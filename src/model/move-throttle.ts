@@ -4,6 +4,6 @@ export const THROTTLE_SETTINGS: readonly string[] = [
   'follower.replication.throttled.rate',
 ]
 
-export function throttleOf(bytesPerSecond: number): Readonly<Record<string, string>> {
+export function throttleConfigs(bytesPerSecond: number): Readonly<Record<string, string>> {
   return Object.fromEntries(THROTTLE_SETTINGS.map((name) => [name, String(bytesPerSecond)]))
 }

@@ -70,7 +70,7 @@ export function quotaKey({ user, clientId, ip }: QuotaEntity): string {
   return JSON.stringify([user, clientId, ip])
 }
 
-export function quotaValuesOf(values: readonly QuotaValue[]): QuotaValues {
+export function toQuotaValues(values: readonly QuotaValue[]): QuotaValues {
   return Object.fromEntries(values.map(({ name, value }) => [name, value]))
 }
 

@@ -1,4 +1,4 @@
-import { nullable, text, withUnwrittenFallback } from '../schema/schema.ts'
+import { nullable, text, withOmittedFallback } from '../schema/schema.ts'
 import { VltavaError } from './errors.ts'
 import type { NodeId } from './ids.ts'
 import { RACK_MAX_CHARACTERS } from './limits.ts'
@@ -10,7 +10,7 @@ export const RACK_PATTERN = {
 } as const
 
 /** null if the broker has no rack. */
-export const rackSchema = withUnwrittenFallback(nullable(text(RACK_MAX_CHARACTERS)), null)
+export const rackSchema = withOmittedFallback(nullable(text(RACK_MAX_CHARACTERS)), null)
 
 /** Validates the rack in a broker registration. @throws VltavaError INVALID_REQUEST */
 export function checkRack(brokerId: NodeId, rack: string | null): void {

@@ -40,7 +40,7 @@ export interface UserListing {
   readonly credentials: readonly Pick<ScramCredential, 'mechanism' | 'iterations'>[]
 }
 
-export function listingOf({ name, credentials }: User): UserListing {
+export function toUserListing({ name, credentials }: User): UserListing {
   return { name, credentials: credentials.map(({ mechanism, iterations }) => ({ mechanism, iterations })) }
 }
 

@@ -53,7 +53,7 @@ export type SentCloseCodeName = Exclude<CloseCodeName, 'ABNORMAL'>
 const REASON_MAX_BYTES = 123
 
 /** Replaces everything but printable ASCII, so that one character is one byte, and truncates to fit a close frame. */
-export function closeReasonText(text: string): string {
+export function sanitizeCloseReason(text: string): string {
   return text.replaceAll(/[^\x20-\x7e]/g, '?').slice(0, REASON_MAX_BYTES)
 }
 

@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts'
 import { messageWithCauses } from '../base/error-causes.ts'
 import type { Log } from '../base/log.ts'
 import { isError } from '../base/type-checks.ts'
-import { ERRORS, errorNameOf } from '../model/error-codes.ts'
+import { ERRORS, errorNameForCode } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import {
@@ -28,7 +28,7 @@ import { LinkControl } from './link-control.ts'
 import { RequestTable } from './request-table.ts'
 import { ServedRequests } from './served-requests.ts'
 import type { TlsInfo } from './tls.ts'
-import type { Channel, CloseReason, Pulse } from './transport.ts'
+import type { Channel, CloseReason, Liveness } from './transport.ts'
 
 /** A remote node that has proved it knows the cluster secret. Fixed for the life of a connection. */
 export interface PeerIdentity {
@@ -85,7 +85,7 @@ export class Connection {
   /** Set on the accepting side of a connection with TLS. */
   readonly tls: TlsInfo | null
   /** null for in-process channels. */
-  readonly liveness: Pulse | null
+  readonly liveness: Liveness | null
   /** Measures throughput and transfer progress; null for in-process channels. */
   readonly link: LinkMonitor | null
   readonly served: ServedRequests
@@ -127,7 +127,7 @@ export class Connection {
       nextCorrelationId: () => this.#requests.nextId(),
       onUploadProgress: () => this.#requests.uploadProgressed(),
     })
-    this.liveness = channel.pulse ?? (channel.hidesPartialMessages === true ? this.#control : null)
+    this.liveness = channel.liveness ?? (channel.hidesPartialMessages === true ? this.#control : null)
     this.link = this.liveness === null ? null : this.#control.monitor
     this.#requests = new RequestTable(clock, this.link)
     this.remoteAddress = channel.remoteAddress
@@ -290,7 +290,7 @@ export class Connection {
   }
 
   /** Handshake step: the remote end has proved the cluster secret and is served as a peer from now on. */
-  proveIdentity(identity: PeerIdentity): void {
+  admitPeer(identity: PeerIdentity): void {
     assert(
       this.#session === 'greeted' || this.#session === 'client',
       'an identity is proved once, after the hello',
@@ -308,7 +308,7 @@ export class Connection {
   }
 
   /** Handshake step: records the API versions that the remote end supports, by API key. */
-  learnVersions(versions: ReadonlyMap<number, number>): void {
+  setRemoteVersions(versions: ReadonlyMap<number, number>): void {
     this.#remoteVersions = versions
   }
 
@@ -352,7 +352,7 @@ export class Connection {
   }
 
   /** Reports the throttle time of a one-way request in a response with correlation id 0, which older clients ignore. */
-  tellThrottle({ apiKey, apiVersion }: Frame, throttleMs: number): void {
+  sendThrottle({ apiKey, apiVersion }: Frame, throttleMs: number): void {
     const header = { kind: FRAME_KIND.response, apiKey, apiVersion, correlationId: 0, errorCode: 0 }
     this.#send(encodeFrame({ ...header, body: null, throttleMs: Math.max(1, throttleMs) }))
   }
@@ -382,7 +382,7 @@ export class Connection {
   }
 
   /** Whether the remote end listed the API in its hello response. */
-  knows(api: AnyApi): boolean {
+  supports(api: AnyApi): boolean {
     return this.#remoteVersions?.has(api.key) ?? true
   }
 
@@ -452,7 +452,9 @@ export class Connection {
         return
       }
       const detail = decodeDetail(response.body)
-      promise.reject(new VltavaError(errorNameOf(response.errorCode), detail === '' ? undefined : detail))
+      promise.reject(
+        new VltavaError(errorNameForCode(response.errorCode), detail === '' ? undefined : detail),
+      )
     } catch (error) {
       // The outcome is unknown: the remote end may have processed the request.
       const detail = isError(error) ? error.message : undefined

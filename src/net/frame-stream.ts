@@ -36,7 +36,7 @@ export interface FrameStream {
   /** Stops or resumes reading. Frames that were already read are still delivered. */
   setPaused(isPaused: boolean): void
   /** Excludes the partly received frame from the shared request memory during a long pause. Absent if memory is not limited. */
-  setAside?(isThrottled: boolean): void
+  setThrottled?(isThrottled: boolean): void
   /** Closes once pending bytes are sent, or after CLOSE_TIMEOUT_MS. */
   close(): void
   /** Closes at once and drops the unsent bytes. Absent where there is no `sendQueue`. */

@@ -23,7 +23,7 @@ import {
   type ProofTranscript,
   WRONG_PROOF,
 } from './peer-proof.ts'
-import { RefusedPeers } from './refused-peers.ts'
+import { PeerFailureLog } from './refused-peers.ts'
 import type { Call, Router } from './router.ts'
 import type { Channel } from './transport.ts'
 
@@ -32,15 +32,15 @@ type HelloResponse = ResponseOf<typeof hello>
 type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 /** Checks each client's hello request. A client that announces a login is admitted once it has authenticated. */
-export interface Doorkeeper {
+export interface ClientAdmission {
   readonly needsLogin: boolean
   /** @throws VltavaError if authentication is required and the client announces no login */
-  greet(connection: Connection, logsIn: boolean): void
+  checkHello(connection: Connection, logsIn: boolean): void
 }
 
 export interface AcceptorOptions {
   /** Default: every client is anonymous. */
-  readonly doorkeeper?: Doorkeeper
+  readonly admission?: ClientAdmission
   readonly router: Router
   readonly clock: Clock
   readonly log: Log
@@ -72,7 +72,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
   if (secret !== null) checkClusterSecret(secret)
   /** Peer handshakes that await the dialer's proof. */
   const claims = new WeakMap<Connection, ProofTranscript>()
-  const failureLog = new RefusedPeers(log)
+  const failureLog = new PeerFailureLog(log)
   const logFailure = ({ remoteAddress }: Connection, claimedNodeId: NodeId, error: unknown): void =>
     failureLog.failed(claimedNodeId, error, { remoteAddress, claimedNodeId })
   const onHello = (call: Call<typeof hello>): HelloResponse => {
@@ -129,13 +129,13 @@ function handleHello(step: HandshakeStep<typeof hello>): HelloResponse {
   const caller = `${peer === null ? 'the client' : `node ${peer.nodeId}`} at ${connection.remoteAddress}`
   checkClusterId({ name: `Node ${options.nodeId}`, clusterId }, { name: caller, clusterId: otherId })
   const proof = request.peer === null ? null : handleClaim({ step, claim: request.peer, clusterId })
-  if (proof === null) options.doorkeeper?.greet(connection, request.logsIn)
+  if (proof === null) options.admission?.checkHello(connection, request.logsIn)
   if (proof !== null || request.logsIn) connection.awaitAuthentication()
   else connection.admit()
   if (proof !== null) claims.set(connection, proof.transcript)
   return {
     // Do not reveal the version to unauthenticated clients (SEC-37).
-    software: options.doorkeeper?.needsLogin && !connection.isAdmitted ? 'vltava' : options.software,
+    software: options.admission?.needsLogin && !connection.isAdmitted ? 'vltava' : options.software,
     clusterId,
     nodeId: options.nodeId,
     incarnationId: options.incarnationId,
@@ -196,7 +196,7 @@ function checkProof(step: HandshakeStep<typeof authenticate>): ResponseOf<typeof
     throw wrongSecretError(transcript.dialer.nodeId, options.nodeId)
   }
   const { nodeId, incarnationId } = transcript.dialer
-  connection.proveIdentity({ nodeId, incarnationId })
+  connection.admitPeer({ nodeId, incarnationId })
   return {}
 }
 

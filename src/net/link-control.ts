@@ -13,7 +13,7 @@ import {
 import type { Wire } from '../schema/schema.ts'
 import { LinkMonitor, PROGRESS_BYTES } from './link/link-monitor.ts'
 import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
-import type { Channel, Pulse } from './transport.ts'
+import type { Channel, Liveness } from './transport.ts'
 
 /** Well below the 500 ms after which a sender suspects a stuck connection (net/stuck-watch.ts). */
 const REPORT_INTERVAL_MS = 200
@@ -28,7 +28,7 @@ export interface LinkControlOptions {
 }
 
 /** Also provides `Liveness` for channels without WebSocket pings, as in browsers. */
-export class LinkControl implements Pulse {
+export class LinkControl implements Liveness {
   readonly monitor: LinkMonitor
   readonly #options: LinkControlOptions
   /** Total size of all complete messages received. */
@@ -48,7 +48,7 @@ export class LinkControl implements Pulse {
 
   constructor(options: LinkControlOptions) {
     const { channel, clock } = options
-    const { pulse: liveness } = channel
+    const { liveness } = channel
     this.#options = options
     this.monitor = new LinkMonitor({
       clock,

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../model/limits.ts'
-import { CLOSE_CODES, closeReasonText } from './close-codes.ts'
+import { CLOSE_CODES, sanitizeCloseReason } from './close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from './transport.ts'
 
 type Packet = { readonly bytes: Uint8Array } | { readonly close: CloseReason }
@@ -75,7 +75,7 @@ export class MemoryChannel implements Channel {
   close(code: number, reason: string): void {
     if (this.#state !== 'open') return
     this.#state = 'closing'
-    this.#otherEnd().#enqueue({ close: { code, reason: closeReasonText(reason) } })
+    this.#otherEnd().#enqueue({ close: { code, reason: sanitizeCloseReason(reason) } })
     // The other end echoes the close frame when it reads it, unless it was never started.
     this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.abort())
   }

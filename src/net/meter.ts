@@ -11,9 +11,9 @@ export interface MeteredCall {
 }
 
 /** Applies client quotas for the router. Requests from peers bypass it. */
-export interface Meter {
+export interface QuotaEnforcer {
   /** Calls `serve` now or after a delay, possibly with reduced limits in the body, or sends an error response itself. */
-  pass(call: MeteredCall, serve: (body: unknown) => void): void
+  admit(call: MeteredCall, serve: (body: unknown) => void): void
   /** Called just before a response is sent. @returns the throttle time in milliseconds */
-  answered(call: MeteredCall, response: Outgoing<unknown>): number
+  recordResponse(call: MeteredCall, response: Outgoing<unknown>): number
 }

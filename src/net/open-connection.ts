@@ -108,18 +108,18 @@ async function performHandshake(input: {
   const caller = asPeer === null ? 'This client' : `Node ${asPeer.nodeId}`
   const remote = `node ${server.nodeId} at ${url}`
   checkClusterId({ name: caller, clusterId }, { name: remote, clusterId: server.clusterId })
-  connection.learnVersions(new Map(server.apiVersions.map(({ key, version }) => [key, version])))
+  connection.setRemoteVersions(new Map(server.apiVersions.map(({ key, version }) => [key, version])))
   // Skip authentication on a controller-only node: the client rejects such a node with its own error.
   if (options.logIn !== undefined && server.isBroker) {
     const detail = `Node ${server.nodeId} at ${url} runs a release without logins. Upgrade it, or connect without a login.`
-    if (!connection.knows(logIn)) throw new VltavaError('SASL_AUTHENTICATION_FAILED', detail)
+    if (!connection.supports(logIn)) throw new VltavaError('SASL_AUTHENTICATION_FAILED', detail)
     await options.logIn(connection, remainingMs)
   }
   if (asPeer === null || claim === null) return server
   const transcript = verifiedTranscript({ options, asPeer, claim, server })
   // Admit the peer now: its first notifications may arrive in the same read as the authenticate response.
   const { nodeId, incarnationId } = transcript.acceptor
-  connection.proveIdentity({ nodeId, incarnationId })
+  connection.admitPeer({ nodeId, incarnationId })
   const { mac, secret } = asPeer
   const proof = { mac: computeProof({ mac, secret, prover: 'dialer', transcript }) }
   await connection.request(authenticate, proof, { timeoutMs: remainingMs() })

@@ -10,7 +10,7 @@ const PEERS_MAX = 100
  * Logs peer handshakes that fail permanently: wrong secret, wrong cluster, duplicate node id. Nodes retry several times a second,
  * so each peer and error code is logged only once.
  */
-export class RefusedPeers {
+export class PeerFailureLog {
   readonly #log: Log
   readonly #codes = new Map<NodeId, string>()
 

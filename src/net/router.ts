@@ -10,7 +10,7 @@ import { decodeRequestBody } from '../protocol/wire/codec.ts'
 import { FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import type { SentCloseCodeName } from './close-codes.ts'
 import type { Connection, Dispatcher, Incoming, Outgoing } from './connection.ts'
-import type { Meter, MeteredCall } from './meter.ts'
+import type { MeteredCall, QuotaEnforcer } from './meter.ts'
 import { PendingResponse } from './pending-response.ts'
 
 /** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
@@ -36,10 +36,10 @@ export interface HandlerOptions {
 }
 
 /** Enforces ACLs. The router wraps every handler with it, so no handler can skip authorization. */
-export interface Gate {
-  guarded(api: AnyApi, handler: Handler<AnyApi>): Handler<AnyApi>
+export interface RouteAuthorizer {
+  wrap(api: AnyApi, handler: Handler<AnyApi>): Handler<AnyApi>
   /** Called when a client attempts a peer-only API. */
-  refused(connection: Connection, api: AnyApi): void
+  denied(connection: Connection, api: AnyApi): void
 }
 
 interface RoutedCall extends MeteredCall {
@@ -54,13 +54,13 @@ interface Route extends HandlerOptions {
 /** Checks that a connection may call an API and dispatches the call to its handler. */
 export class Router implements Dispatcher {
   readonly #log: Log
-  readonly #authorizer: Gate | null
+  readonly #authorizer: RouteAuthorizer | null
   readonly #routes = new Map<number, Route>()
-  #quotas: Meter | null = null
+  #quotas: QuotaEnforcer | null = null
   #rejectedCalls = 0
   #droppedCalls = 0
 
-  constructor(log: Log, authorizer: Gate | null = null) {
+  constructor(log: Log, authorizer: RouteAuthorizer | null = null) {
     this.#authorizer = authorizer
     this.#log = log
   }
@@ -82,12 +82,12 @@ export class Router implements Dispatcher {
     const anyHandler = handler as Handler<AnyApi>
     this.#routes.set(api.key, {
       api,
-      handler: this.#authorizer?.guarded(api, anyHandler) ?? anyHandler,
+      handler: this.#authorizer?.wrap(api, anyHandler) ?? anyHandler,
       ...options,
     })
   }
 
-  meterBy(quotas: Meter): void {
+  setQuotas(quotas: QuotaEnforcer): void {
     this.#quotas = quotas
   }
 
@@ -96,7 +96,7 @@ export class Router implements Dispatcher {
     // Authorize before looking up the handler, so that unauthenticated callers cannot probe which APIs this node serves.
     const api = API_BY_KEY.get(frame.apiKey)
     if (!mayCall(connection, api)) {
-      if (api?.caller === 'peer') this.#authorizer?.refused(connection, api)
+      if (api?.caller === 'peer') this.#authorizer?.denied(connection, api)
       this.#reject(connection, frame)
       return
     }
@@ -113,7 +113,7 @@ export class Router implements Dispatcher {
     const { api } = route
     const call = { connection, frame, route, api, body: decodeRequestBody(api, frame.body) }
     if (this.#quotas === null || connection.identity !== null) this.#run(call, call.body)
-    else this.#quotas.pass(call, (body) => this.#run(call, body))
+    else this.#quotas.admit(call, (body) => this.#run(call, body))
   }
 
   #run(call: RoutedCall, body: unknown): void {
@@ -170,7 +170,7 @@ export class Router implements Dispatcher {
       if (frame.kind !== FRAME_KIND.request) return
       throw new VltavaError('INVALID_REQUEST', `This ${api.name} has no response; send it one-way.`)
     }
-    const throttleMs = connection.identity === null ? this.#quotas?.answered(call, result) : 0
+    const throttleMs = connection.identity === null ? this.#quotas?.recordResponse(call, result) : 0
     if (frame.kind === FRAME_KIND.request) connection.respond(api, frame, result, throttleMs)
   }
 

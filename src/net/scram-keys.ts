@@ -1,5 +1,5 @@
 // SCRAM key derivation (RFC 5802, section 3) for client and server. As in Kafka, passwords are UTF-8 encoded without SASLprep.
-import type { Hashing, HashName, Stretching } from '../base/hashing.ts'
+import type { Hashing, HashName, Pbkdf2Params } from '../base/hashing.ts'
 
 export const SCRAM_HASHES = { 'SCRAM-SHA-256': 'SHA-256', 'SCRAM-SHA-512': 'SHA-512' } as const
 
@@ -13,7 +13,7 @@ export interface ScramKeys {
   readonly serverKey: Uint8Array
 }
 
-export async function keysOfSalted(
+export async function keysFromSaltedPassword(
   hashing: Hashing,
   hash: HashName,
   saltedPassword: Uint8Array,
@@ -23,10 +23,10 @@ export async function keysOfSalted(
   return { clientKey, storedKey: await hashing.digest(hash, clientKey), serverKey }
 }
 
-export async function keysOfPassword(
+export async function keysFromPassword(
   hashing: Hashing,
   hash: HashName,
-  params: Stretching & { readonly password: string },
+  params: Pbkdf2Params & { readonly password: string },
 ): Promise<ScramKeys> {
-  return keysOfSalted(hashing, hash, await hashing.stretch(hash, params.password, params))
+  return keysFromSaltedPassword(hashing, hash, await hashing.stretch(hash, params.password, params))
 }

@@ -25,7 +25,7 @@ export class ServedRequests implements ResponseOutput {
     this.#channel.abort({ code: CLOSE_CODES.OUTPUT_OVERFLOW.code, reason })
   }
 
-  get isCrowded(): boolean {
+  get isNearLimit(): boolean {
     return this.#requests >= 0.75 * REQUESTS_IN_FLIGHT_MAX
   }
 

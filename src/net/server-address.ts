@@ -13,7 +13,7 @@ const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
  * Accepts `host:port` (implies `ws`), `ws://host[:port][/path]` and `wss://host[:port][/path]`; the default ports are 80 and 443.
  * @returns the URL with lower-case scheme and host, an explicit port and no bare `/` path; null if the address is invalid
  */
-export function readServerAddress(text: string): string | null {
+export function parseServerAddress(text: string): string | null {
   const match = ADDRESS.exec(text)
   if (match === null) return null
   const [, rawScheme, host, rawPort, path = ''] = match

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { Connection } from './connection.ts'
 import { PROGRESS_BYTES } from './link/link-monitor.ts'
-import type { Pulse } from './transport.ts'
+import type { Liveness } from './transport.ts'
 
 /** How often a connection is checked, and how often a replacement is attempted while it is silent. */
 const INTERVAL_MS = 500
@@ -78,7 +78,7 @@ export class StuckWatch {
 }
 
 interface WatchOptions extends Omit<WatchedConnection, 'onReplaced'> {
-  readonly liveness: Pulse
+  readonly liveness: Liveness
   readonly clock: Clock
   readonly log: Log
   readonly inheritedTimeoutMs: number

@@ -1,13 +1,13 @@
 import type { TlsCredentials } from './tls.ts'
 import type { Transport } from './transport.ts'
 
-export function secureUrlOf(url: string): string {
+export function toSecureUrl(url: string): string {
   return url.replace(/^ws:/i, 'wss:')
 }
 
 /** Forces TLS for every address. Metadata and voter lists may still contain ws:// URLs, which must not cause a downgrade. */
 export function onlyTls(transport: Transport): Transport {
-  return { connect: (url, options) => transport.connect(secureUrlOf(url), options) }
+  return { connect: (url, options) => transport.connect(toSecureUrl(url), options) }
 }
 
 /** Passes the current TLS credentials to each connection attempt. */

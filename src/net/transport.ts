@@ -33,7 +33,7 @@ export interface ChannelHandlers {
 export const DRAIN_THRESHOLD_BYTES = 64 * 1024
 
 /** Transport-level counters and pings that show whether the remote end is alive. */
-export interface Pulse {
+export interface Liveness {
   /** Total bytes received, including pongs and incomplete messages. */
   readonly receivedBytes: number
   /** Total bytes passed to the socket. */
@@ -66,7 +66,7 @@ export interface Channel {
    */
   readonly bufferedBytes: number
   /** Absent if the platform has no pings: in browsers and for in-process channels. */
-  readonly pulse?: Pulse
+  readonly liveness?: Liveness
   /** Absent if the channel cannot tell when sent bytes have left the process. */
   readonly sendQueue?: SendQueue
   /** Absent if request memory is not limited. */
@@ -140,10 +140,10 @@ export interface HttpResponse<Body = string> {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-export type HttpAnswer = HttpResponse<string | Uint8Array>
+export type AnyHttpResponse = HttpResponse<string | Uint8Array>
 
 /** Returns null for an unknown path. */
-export type HttpHandler = (request: HttpRequest) => HttpAnswer | null | Promise<HttpAnswer | null>
+export type HttpHandler = (request: HttpRequest) => AnyHttpResponse | null | Promise<AnyHttpResponse | null>
 
 export interface ListenOptions {
   readonly host: string

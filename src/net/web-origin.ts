@@ -6,7 +6,7 @@ const OPAQUE = 'null'
  * stands for pages without an origin.
  * @returns null for a string that no browser sends, such as a bare host, a path, a wildcard or a WebSocket URL
  */
-export function readOrigin(text: string): string | null {
+export function parseOrigin(text: string): string | null {
   if (text === OPAQUE) return text
   if (!/^(?!wss?:)[a-z][a-z0-9+.-]*:\/\/[^\s,/?#@*]+\/?$/i.test(text)) return null
   let url: URL

@@ -23,7 +23,7 @@ export interface Api<Request, Response> {
    * The forwarding broker responds only after it has applied the response's `metadataOffset`, so that the client's next request
    * to it sees the change.
    */
-  readonly answersOnceApplied?: true
+  readonly respondsAfterApply?: true
   /** A one-way message has no response and fails silently; its response schema is never used. */
   readonly oneWay: boolean
   readonly doc: string

@@ -28,7 +28,7 @@ import {
   struct,
   text,
   withFallback,
-  withUnwrittenFallback,
+  withOmittedFallback,
 } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
@@ -53,7 +53,7 @@ export const registerBroker = defineApi({
     /** The broker's broker.rack; null if it has none. */
     rack: rackSchema,
     /** The highest metadata version that the broker supports. */
-    metadataVersion: withUnwrittenFallback(metadataVersionSchema, 0),
+    metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
   }),
   response: struct({ brokerEpoch: brokerEpochSchema }),
   errors: [
@@ -118,7 +118,7 @@ export const brokerHeartbeat = defineApi({
     /** host:port of the broker's Kafka listener; null if it has none. */
     kafkaAddress: kafkaAddressSchema,
     /** How many replicas fit into the broker's memory. The controller assigns it no more than that. */
-    replicasMax: withUnwrittenFallback(integer(0, Number.MAX_SAFE_INTEGER), REPLICAS_PER_BROKER_MAX),
+    replicasMax: withOmittedFallback(integer(0, Number.MAX_SAFE_INTEGER), REPLICAS_PER_BROKER_MAX),
   }),
   response: struct({ fenced: boolean(), mayShutDown: boolean() }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],

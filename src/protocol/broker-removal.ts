@@ -13,7 +13,7 @@ export const cordonBroker = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc: 'Cordons a broker: it gets no new replicas, and keeps its current ones. Forwarded to the active controller.',
   request: struct({
@@ -32,7 +32,7 @@ export const unregisterBroker = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc:
     'Removes a stopped broker without replicas from the metadata. If it starts again, it registers as a new broker. If its process ' +

@@ -15,15 +15,7 @@ import {
   TOPICS_PER_REQUEST_MAX,
 } from '../model/limits.ts'
 import { rackSchema } from '../model/rack.ts'
-import {
-  boolean,
-  list,
-  nullable,
-  struct,
-  text,
-  withFallback,
-  withUnwrittenFallback,
-} from '../schema/schema.ts'
+import { boolean, list, nullable, struct, text, withFallback, withOmittedFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
@@ -83,13 +75,13 @@ export const clusterMetadata = defineApi({
         /** The broker's broker.rack; null if it has none. */
         rack: rackSchema,
         /** A cordoned broker is assigned no new replicas. */
-        cordoned: withUnwrittenFallback(boolean(), false),
+        cordoned: withOmittedFallback(boolean(), false),
       }),
       NODES_MAX,
     ),
     topics: list(topicMetadataSchema, 100_000),
     /** Whether ACLs filtered topics out of the full list. Reported only to callers that may describe the cluster. */
-    hidesTopics: withUnwrittenFallback(boolean(), false),
+    hidesTopics: withOmittedFallback(boolean(), false),
   }),
   errors: ['BROKER_FENCED'],
 })

@@ -10,7 +10,7 @@ export const alterConfigs = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc:
     'Atomically changes topic configs or dynamic broker configs. Configs that are not listed stay unchanged. ' +

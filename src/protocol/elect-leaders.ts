@@ -15,7 +15,7 @@ export const electLeaders = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc: 'Chooses the leader of partitions of a topic. Forwarded to the active controller.',
   request: struct({

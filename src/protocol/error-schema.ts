@@ -1,4 +1,4 @@
-import { ERRORS, type ErrorName, errorNameOf } from '../model/error-codes.ts'
+import { ERRORS, type ErrorName, errorNameForCode } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type Infer, integer, nullable, struct, text } from '../schema/schema.ts'
 
@@ -15,7 +15,7 @@ export type WireError = Infer<typeof errorSchema>
 
 export const errorOrNoneSchema = nullable(errorSchema)
 
-export function wireErrorOf(error: VltavaError): WireError {
+export function toWireError(error: VltavaError): WireError {
   return { code: ERRORS[error.code].code, detail: error.message.slice(0, DETAIL_MAX_CHARACTERS) }
 }
 
@@ -29,6 +29,6 @@ export function wireErrorOrNone(
   return error === null ? null : wireError(error.code, error.detail)
 }
 
-export function errorOfWire(error: WireError): VltavaError {
-  return new VltavaError(errorNameOf(error.code), error.detail)
+export function fromWireError(error: WireError): VltavaError {
+  return new VltavaError(errorNameForCode(error.code), error.detail)
 }

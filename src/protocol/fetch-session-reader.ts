@@ -18,27 +18,27 @@ export interface FetchSessionReaderOptions<S> {
 
 interface KeyedState<S> {
   readonly key: PartitionKey
-  readonly statement: S
+  readonly fetchState: S
 }
 
 /** A fetch request, which must be sent before the next one is built. */
 export interface SessionRequest<S> {
   readonly number: number
   readonly session: { readonly id: number; readonly epoch: number } | null
-  readonly stated: readonly KeyedState<S>[]
+  readonly updates: readonly KeyedState<S>[]
   readonly forgotten: readonly TopicPartition[]
 }
 
 /** The session-related parts of a fetch response. */
-export interface SessionAnswer {
+export interface SessionResponse {
   readonly sessionId: number | null
   readonly about: readonly TopicPartition[]
   /** The result of `needsNewFetchOffset` for each partition in the response. */
-  readonly ends: readonly boolean[]
+  readonly needsNewOffset: readonly boolean[]
 }
 
 /** The fetch state that a partition response belongs to; null if the state has changed since, so the response must be ignored. */
-export type Answered<S> = KeyedState<S> | null
+export type MatchedState<S> = KeyedState<S> | null
 
 export class FetchSessionReader<S> {
   readonly #id: number
@@ -83,7 +83,7 @@ export class FetchSessionReader<S> {
   }
 
   /** Whether the partition's fetch state was sent and no response has invalidated it. */
-  isStated(key: PartitionKey): boolean {
+  isSent(key: PartitionKey): boolean {
     return this.#sent.has(key)
   }
 
@@ -133,7 +133,7 @@ export class FetchSessionReader<S> {
     const updates = this.#collectUpdates(this.#due, { number, current, max: this.#requestPartitionsMax })
     // While the session's first request is in flight, further requests are sessionless.
     if (isTooLarge || (this.#epoch > 0 && !this.#isOpen))
-      return { number, session: null, stated: updates, forgotten: [] }
+      return { number, session: null, updates, forgotten: [] }
     if (this.#epoch === 0) {
       this.#firstNumber = number
       this.#forgotten.clear()
@@ -149,17 +149,17 @@ export class FetchSessionReader<S> {
     }
     for (const { key } of updates) this.#cachedByBroker.add(key)
     const session = { id: this.#id, epoch: this.#epoch++ }
-    return { number, session, stated: updates, forgotten: forgotten.map(partitionOfKey) }
+    return { number, session, updates, forgotten: forgotten.map(partitionOfKey) }
   }
 
   /**
    * @returns the fetch state for each partition of the response, in order; null if the response does not match the request, in
    * which case the session is reset and the whole response must be discarded
    */
-  takeAnswer(request: SessionRequest<S>, response: SessionAnswer): readonly Answered<S>[] | null {
+  handleResponse(request: SessionRequest<S>, response: SessionResponse): readonly MatchedState<S>[] | null {
     if (response.sessionId === null) return this.#handleSessionless(request, response)
     const isMatching =
-      response.sessionId === request.session?.id && response.about.length === response.ends.length
+      response.sessionId === request.session?.id && response.about.length === response.needsNewOffset.length
     if (!isMatching) {
       this.requestFailed(request)
       return null
@@ -171,18 +171,18 @@ export class FetchSessionReader<S> {
       const found = this.#sent.get(key)
       // The broker built this response before it received the newer fetch state.
       if (found === undefined || found.number > request.number) return null
-      if (response.ends[i]) {
+      if (response.needsNewOffset[i]) {
         this.#sent.delete(key)
         this.#due.add(key)
       } else this.#touched.add(key)
-      return { key, statement: found.fetchState }
+      return { key, fetchState: found.fetchState }
     })
   }
 
   /** The broker may or may not have processed a failed request, so the session is reset. */
   requestFailed(request: SessionRequest<S>): void {
     if (request.session !== null && request.number >= this.#firstNumber && this.#epoch > 0) this.reset()
-    else for (const { key } of request.stated) this.#requeue(key, request.number)
+    else for (const { key } of request.updates) this.#requeue(key, request.number)
   }
 
   /** Ends the session, for example when its connection closes. The next session sends every partition again. */
@@ -214,7 +214,7 @@ export class FetchSessionReader<S> {
       if (this.#isKnown(key, fetchState)) continue
       this.#sent.set(key, { fetchState, number: options.number })
       this.#forgotten.delete(key)
-      updates.push({ key, statement: fetchState })
+      updates.push({ key, fetchState })
     }
     return updates
   }
@@ -225,9 +225,12 @@ export class FetchSessionReader<S> {
   }
 
   /** Handles a sessionless response: its partitions are in request order, and the broker retains no fetch state. */
-  #handleSessionless(request: SessionRequest<S>, response: SessionAnswer): readonly Answered<S>[] | null {
+  #handleSessionless(
+    request: SessionRequest<S>,
+    response: SessionResponse,
+  ): readonly MatchedState<S>[] | null {
     const isMidSession = request.session !== null && request.session.epoch > 0 && this.#isOpen
-    if (isMidSession || response.ends.length !== request.stated.length) {
+    if (isMidSession || response.needsNewOffset.length !== request.updates.length) {
       this.requestFailed(request)
       return null
     }
@@ -235,14 +238,14 @@ export class FetchSessionReader<S> {
       this.#epoch = 0
       this.#isOpen = false
     }
-    const matched = request.stated.map(({ key, statement: fetchState }) =>
-      this.#sent.get(key)?.number === request.number ? { key, statement: fetchState } : null,
+    const matched = request.updates.map(({ key, fetchState }) =>
+      this.#sent.get(key)?.number === request.number ? { key, fetchState } : null,
     )
     // Requeue partitions that returned records last, so that they do not starve the others.
-    request.stated.forEach(({ key }, i) => {
-      if (response.ends[i] === false) this.#requeue(key, request.number)
+    request.updates.forEach(({ key }, i) => {
+      if (response.needsNewOffset[i] === false) this.#requeue(key, request.number)
     })
-    for (const { key } of request.stated) this.#requeue(key, request.number)
+    for (const { key } of request.updates) this.#requeue(key, request.number)
     return matched
   }
 

@@ -41,7 +41,7 @@ export const sessionResponseFields = {
  * Whether a partition response (records, an error or a divergence) invalidates the fetch offset that the session holds, so that
  * the fetcher must send it again. Both ends apply this rule.
  */
-export function endsStatement(response: {
+export function needsNewFetchOffset(response: {
   readonly error: unknown
   readonly diverging: unknown
   readonly batchesBytes: number

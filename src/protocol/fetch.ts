@@ -20,7 +20,7 @@ import {
   struct,
   union,
   withFallback,
-  withUnwrittenFallback,
+  withOmittedFallback,
 } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
@@ -50,7 +50,7 @@ export const fetch = defineApi({
         /** The leader epoch of the record before fetchOffset; -1 if unknown. */
         lastFetchedEpoch: withFallback(leaderEpochOrNoneSchema, -1),
         /** Whether a follower or observer may serve the fetch, up to its own high watermark. */
-        fromReplica: withUnwrittenFallback(boolean(), false),
+        fromReplica: withOmittedFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -8,7 +8,7 @@ import {
   nullable,
   struct,
   text,
-  withUnwrittenFallback,
+  withOmittedFallback,
 } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
@@ -41,9 +41,9 @@ export const hello = defineApi({
     clusterId: nullable(clusterIdSchema),
     peer: nullable(peerClaimSchema),
     /** Whether a log-in request follows. The node then serves nothing else until authentication completes. */
-    logsIn: withUnwrittenFallback(boolean(), false),
+    logsIn: withOmittedFallback(boolean(), false),
     /** The application name for quotas, chosen freely by the client. */
-    clientId: withUnwrittenFallback(text(GROUP_NAME_MAX_CHARACTERS), CLIENT_ID_DEFAULT),
+    clientId: withOmittedFallback(text(GROUP_NAME_MAX_CHARACTERS), CLIENT_ID_DEFAULT),
   }),
   response: struct({
     software: text(100),

@@ -8,7 +8,7 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX } from '../model/limits.ts'
-import { boolean, integer, list, struct, withFallback, withUnwrittenFallback } from '../schema/schema.ts'
+import { boolean, integer, list, struct, withFallback, withOmittedFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
@@ -37,7 +37,7 @@ export const produce = defineApi({
         /** Bytes of the batches of this partition in the payload. */
         batchesBytes: integer(0, 2 * BATCH_ABSOLUTE_MAX_BYTES),
         /** An earlier batch is in flight, so a leader without state for this producer must reject this one. */
-        pipelined: withUnwrittenFallback(boolean(), false),
+        pipelined: withOmittedFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
@@ -69,7 +69,7 @@ export const produce = defineApi({
          * With INVALID_PRODUCER_EPOCH: the partition has evicted this producer's state and cannot detect a duplicate. That error
          * makes every client get a new producer id, and resend the batch only if no earlier attempt can have stored it.
          */
-        producerEvicted: withUnwrittenFallback(boolean(), false),
+        producerEvicted: withOmittedFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

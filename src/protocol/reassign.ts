@@ -11,7 +11,7 @@ export const alterPartitionReassignments = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc: 'Starts or cancels reassignments of replicas. Each partition succeeds or fails independently. Forwarded to the active controller.',
   request: struct({

@@ -8,7 +8,7 @@ export const changeReplicaRole = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc:
     'Makes a replica of a partition a voter or an observer; nothing changes if it has that role already. ' +

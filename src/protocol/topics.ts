@@ -14,7 +14,7 @@ export const createTopic = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc: 'Creates a topic. Forwarded to the active controller.',
   request: struct({
@@ -52,7 +52,7 @@ export const createPartitions = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc: 'Adds partitions to a topic. Forwarded to the active controller.',
   request: struct({
@@ -84,7 +84,7 @@ export const deleteTopic = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc: 'Deletes a topic and its data on every replica. Forwarded to the active controller.',
   request: struct({ name: nameFromUser, timeoutMs: integer(0, 300_000) }),
@@ -101,7 +101,7 @@ export const changeTopic = defineApi({
   version: 0,
   caller: 'peer',
   servedBy: 'controller',
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   oneWay: false,
   doc: "Creates, grows or deletes a topic with the options of Kafka's protocol.",
   request: struct({

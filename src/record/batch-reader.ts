@@ -3,7 +3,7 @@ import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
 import type { RecordHeader } from './batch-builder.ts'
-import { expandRecords } from './batch-compression.ts'
+import { decompressRecords } from './batch-compression.ts'
 import {
   attributesOf,
   type BatchFields,
@@ -137,7 +137,7 @@ export function visitRecords(
  * @throws VltavaError as RecordCursor and `decompressRecords` do.
  */
 export function readRecords(batch: Uint8Array, options: ReadRecordsOptions): RecordView[] {
-  const { cpu, decompressed = expandRecords(batch, cpu) } = options
+  const { cpu, decompressed = decompressRecords(batch, cpu) } = options
   const records: RecordView[] = []
   const cursor = new RecordCursor(batch, decompressed)
   while (cursor.next()) {

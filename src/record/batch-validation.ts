@@ -4,7 +4,7 @@ import type { Cpu } from '../base/cpu.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import { COMPRESSED_BATCHES_MAX } from '../model/limits.ts'
-import { DECOMPRESSED_MAX_BYTES, expandRecords } from './batch-compression.ts'
+import { DECOMPRESSED_MAX_BYTES, decompressRecords } from './batch-compression.ts'
 import {
   ATTRIBUTES_POSITION,
   attributesOf,
@@ -101,7 +101,7 @@ export function deepValidateRecords(batch: Uint8Array, decompressed?: Uint8Array
  */
 export function decompressStoredBatch(batch: Uint8Array, cpu: Cpu): Uint8Array | VltavaError | undefined {
   try {
-    const decompressed = expandRecords(batch, cpu)
+    const decompressed = decompressRecords(batch, cpu)
     if (decompressed !== undefined) deepValidateRecords(batch, decompressed)
     return decompressed
   } catch (thrown) {
@@ -127,7 +127,7 @@ export function validateBatches(
     validateBatch(bytes, position, options)
     if (!checkRecords) return
     const batch = bytes.subarray(position, position + sizeBytes)
-    const decompressed = expandRecords(batch, cpu)
+    const decompressed = decompressRecords(batch, cpu)
     if (decompressed !== undefined) {
       decompressedBytes += decompressed.length
       if (decompressedBytes > DECOMPRESSED_MAX_BYTES || ++decompressedCount > COMPRESSED_BATCHES_MAX)

@@ -78,7 +78,7 @@ export function clipEmptyBatch(
  * be an empty one that starts before that offset; it is then clipped.
  * @param bytes whole validated batches.
  */
-export function beginningAt(bytes: Uint8Array, offset: Offset, cpu: Cpu): readonly Uint8Array[] {
+export function alignToOffset(bytes: Uint8Array, offset: Offset, cpu: Cpu): readonly Uint8Array[] {
   if (bytes.length < HEADER_BYTES || !isEmptyBatch(bytes, 0)) return [bytes]
   if (baseOffsetOf(bytes, 0) >= offset || nextOffsetOf(bytes, 0) <= offset) return [bytes]
   const sizeBytes = batchSizeOf(bytes, 0)

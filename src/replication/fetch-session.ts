@@ -12,20 +12,20 @@ export interface SentOffsets {
 /** A read-only view of one partition in a fetch session. */
 export interface SessionPartition<S> {
   readonly key: PartitionKey
-  readonly statement: S
+  readonly request: S
   /** Whether a response has included the partition since its last request. Every request gets one, as a confirmation. */
-  readonly isAnswered: boolean
+  readonly hasResponse: boolean
   /** Null until a response was sent under the current partition leader. */
-  readonly told: SentOffsets | null
+  readonly lastSent: SentOffsets | null
   /** False once a response requires the fetcher to send a new fetch offset for this partition. */
-  readonly isWatched: boolean
+  readonly isActive: boolean
 }
 
 interface Entry<S> extends SessionPartition<S> {
-  statement: S
-  isAnswered: boolean
-  told: SentOffsets | null
-  isWatched: boolean
+  request: S
+  hasResponse: boolean
+  lastSent: SentOffsets | null
+  isActive: boolean
   source: unknown
 }
 
@@ -73,15 +73,15 @@ export class FetchSession<S> {
    * Adds a partition, or replaces its request.
    * @param update `source` identifies the partition leader; a change invalidates the offsets sent so far.
    */
-  state(key: PartitionKey, update: { readonly statement: S; readonly source: unknown }): SessionPartition<S> {
+  upsert(key: PartitionKey, update: { readonly request: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
-    const entry: Entry<S> = before ?? { key, ...update, isAnswered: false, told: null, isWatched: true }
+    const entry: Entry<S> = before ?? { key, ...update, hasResponse: false, lastSent: null, isActive: true }
     if (before === undefined) {
       this.#partitions.set(key, entry)
       assert(this.#partitions.size <= this.#partitionsMax, 'a fetch session must keep to its limit')
     } else {
-      if (before.source !== update.source) before.told = null
-      Object.assign(before, update, { isAnswered: false, isWatched: true } satisfies Partial<Entry<S>>)
+      if (before.source !== update.source) before.lastSent = null
+      Object.assign(before, update, { hasResponse: false, isActive: true } satisfies Partial<Entry<S>>)
       // Move the partition to the back of the queue.
       this.#dirty.delete(before)
       this.#changedSinceRequest.delete(before)
@@ -97,39 +97,39 @@ export class FetchSession<S> {
     this.#partitions.delete(key)
     this.#dirty.delete(entry)
     this.#changedSinceRequest.delete(entry)
-    entry.isWatched = false
+    entry.isActive = false
     return entry
   }
 
   /** Marks a partition as changed (records, offsets, ISR or leader). */
-  moved(key: PartitionKey): void {
+  markDirty(key: PartitionKey): void {
     const entry = this.#partitions.get(key)
-    if (entry?.isWatched !== true) return
+    if (entry?.isActive !== true) return
     this.#dirty.add(entry)
     this.#changedSinceRequest.add(entry)
   }
 
   /** Call on each fetch request. @returns the partitions that changed since the last request and are not listed in this one. */
-  heard(): readonly SessionPartition<S>[] {
-    const changed = [...this.#changedSinceRequest].filter((entry) => entry.isWatched)
+  takeChanged(): readonly SessionPartition<S>[] {
+    const changed = [...this.#changedSinceRequest].filter((entry) => entry.isActive)
     this.#changedSinceRequest.clear()
     return changed
   }
 
   /** Dequeues the dirty partitions in order. Use `requeue` to put one back. */
-  *look(): Generator<SessionPartition<S>> {
+  *takeDirty(): Generator<SessionPartition<S>> {
     for (const entry of this.#dirty) {
       this.#dirty.delete(entry)
-      if (entry.isWatched) yield entry
+      if (entry.isActive) yield entry
     }
   }
 
   /** Requeues partitions that still have data to send. */
-  keep(keys: Iterable<PartitionKey>): void {
+  requeue(keys: Iterable<PartitionKey>): void {
     const requeued: Entry<S>[] = []
     for (const key of keys) {
       const entry = this.#partitions.get(key)
-      if (entry?.isWatched === true) requeued.push(entry)
+      if (entry?.isActive === true) requeued.push(entry)
     }
     // Requeued partitions go first, since they have waited longer.
     const newer = [...this.#dirty]
@@ -139,32 +139,36 @@ export class FetchSession<S> {
   }
 
   /** Records a high watermark that was sent in a notification rather than in a fetch response. */
-  noted(key: PartitionKey, highWatermark: Offset): void {
+  onHighWatermarkSent(key: PartitionKey, highWatermark: Offset): void {
     const entry = this.#partitions.get(key)
-    if (entry !== undefined) entry.told = { highWatermark, logStartOffset: entry.told?.logStartOffset ?? -1 }
+    if (entry !== undefined)
+      entry.lastSent = { highWatermark, logStartOffset: entry.lastSent?.logStartOffset ?? -1 }
   }
 
   /** Records that a response included the partition. With `ends`, the fetcher must send a new fetch offset for it. */
-  answered(key: PartitionKey, sent: { readonly told: SentOffsets | null; readonly ends: boolean }): void {
+  onResponse(
+    key: PartitionKey,
+    sent: { readonly lastSent: SentOffsets | null; readonly ends: boolean },
+  ): void {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return
-    entry.isAnswered = true
-    entry.told = sent.told
+    entry.hasResponse = true
+    entry.lastSent = sent.lastSent
     if (!sent.ends) return
-    entry.isWatched = false
+    entry.isActive = false
     this.#dirty.delete(entry)
     this.#changedSinceRequest.delete(entry)
   }
 }
 
 /** For a partition without new records: whether a response must include it, and whether its high watermark changed. */
-export function newsOf(
-  partition: { readonly isAnswered: boolean; readonly told: SentOffsets | null },
+export function pendingUpdates(
+  partition: { readonly hasResponse: boolean; readonly lastSent: SentOffsets | null },
   bounds: SentOffsets,
-): { readonly isOpen: boolean; readonly isHighWatermarkNew: boolean } {
-  const { told: lastSent, isAnswered: hasResponse } = partition
+): { readonly mustRespond: boolean; readonly isHighWatermarkNew: boolean } {
+  const { lastSent, hasResponse } = partition
   return {
-    isOpen: !hasResponse || lastSent?.logStartOffset !== bounds.logStartOffset,
+    mustRespond: !hasResponse || lastSent?.logStartOffset !== bounds.logStartOffset,
     isHighWatermarkNew: lastSent?.highWatermark !== bounds.highWatermark,
   }
 }

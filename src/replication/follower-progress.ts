@@ -154,7 +154,7 @@ export class FollowerProgress {
 }
 
 /** Per-broker health of followers, derived from their fetches and notifications across all partitions. */
-export interface FollowerSigns {
+export interface FollowerHealth {
   /** A lagging broker that is silent for this long is considered down rather than slow. */
   readonly goneAfterMs: number
   /** Time since the broker's last fetch or notification; Infinity before the first. */
@@ -164,7 +164,7 @@ export interface FollowerSigns {
 }
 
 /** Reports every follower as healthy. */
-export const ALL_HEALTHY: FollowerSigns = {
+export const ALL_HEALTHY: FollowerHealth = {
   goneAfterMs: Number.POSITIVE_INFINITY,
   silentMs: () => 0,
   isFull: () => false,

@@ -2,14 +2,14 @@
 // isr.ts for the state machine and follower-progress.ts for the per-follower state.
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
-import { ALL_HEALTHY, type FollowerProgress, type FollowerSigns, UNKNOWN } from './follower-progress.ts'
+import { ALL_HEALTHY, type FollowerHealth, type FollowerProgress, UNKNOWN } from './follower-progress.ts'
 import {
   applyCommitted,
   applyResponse,
   committedIsr,
-  type IsrAnswer,
   type IsrCommit,
   type IsrProposal,
+  type IsrResponse,
   type IsrState,
   propose,
   type ResponseOutcome,
@@ -37,7 +37,7 @@ export interface IsrManagerOptions {
   readonly brokers: BrokerStates
   readonly lagTimeMaxMs: number
   /** By default all followers are considered healthy. */
-  readonly signs?: FollowerSigns
+  readonly health?: FollowerHealth
   readonly nowMs: number
 }
 
@@ -55,7 +55,7 @@ export class IsrManager {
   readonly #options: IsrManagerOptions
   readonly #followers: readonly FollowerProgress[]
   readonly #eligibility: JoinEligibility
-  readonly #health: FollowerSigns
+  readonly #health: FollowerHealth
   #state: IsrState
   /** See `IsrCommit.synced`. */
   #isSynced: boolean
@@ -68,7 +68,7 @@ export class IsrManager {
     this.#options = options
     this.#followers = followers
     this.#eligibility = new JoinEligibility(options.brokers)
-    this.#health = options.signs ?? ALL_HEALTHY
+    this.#health = options.health ?? ALL_HEALTHY
     this.#state = committedIsr(options.partitionEpoch, options.isr)
     this.#isSynced = options.synced ?? true
     this.#lagTimeMaxMs = options.lagTimeMaxMs
@@ -98,7 +98,7 @@ export class IsrManager {
   }
 
   onResponse(
-    response: { readonly proposal: IsrProposal; readonly result: IsrAnswer },
+    response: { readonly proposal: IsrProposal; readonly result: IsrResponse },
     nowMs: number,
   ): ResponseOutcome {
     const { state, outcome } = applyResponse(this.#state, response)

@@ -33,7 +33,7 @@ export interface IsrCommit {
 }
 
 /** The controller's response, or a request error such as REQUEST_TIMED_OUT. */
-export type IsrAnswer =
+export type IsrResponse =
   | ({ readonly kind: 'committed' } & IsrCommit)
   | { readonly kind: 'error'; readonly code: ErrorName }
 
@@ -111,7 +111,7 @@ export function applyCommitted(state: IsrState, commit: IsrCommit): IsrState {
 
 export function applyResponse(
   state: IsrState,
-  response: { readonly proposal: IsrProposal; readonly result: IsrAnswer },
+  response: { readonly proposal: IsrProposal; readonly result: IsrResponse },
 ): { readonly state: IsrState; readonly outcome: ResponseOutcome } {
   const { proposal, result } = response
   if (state.kind === 'committed' || state.proposal !== proposal) return { state, outcome: 'ignored' }

@@ -3,7 +3,7 @@ import type { EpochView } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
 import type { Diverging } from './fetch-check.ts'
-import type { FollowerSigns } from './follower-progress.ts'
+import type { FollowerHealth } from './follower-progress.ts'
 import type { IsrProposal } from './isr.ts'
 import type { BrokerStates } from './join-eligibility.ts'
 
@@ -37,7 +37,7 @@ export interface PartitionLeaderOptions {
   /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
   /** A live view. By default all followers are considered healthy. */
-  readonly signs?: FollowerSigns
+  readonly health?: FollowerHealth
   readonly nowMs: number
 }
 

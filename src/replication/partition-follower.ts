@@ -178,7 +178,7 @@ export class PartitionFollower {
   }
 
   /** Completes an `append` step whose first batch was rejected (bad checksum or offset gap). All batches are refetched. */
-  appendRefused(): void {
+  appendRejected(): void {
     this.#endStep('appending')
   }
 
@@ -228,7 +228,7 @@ export class PartitionFollower {
    * Handles a high watermark notification from the leader. It is sent only once and can overtake the fetch response that confirms
    * that the logs match, so the value is kept until `matchesLeader` is true.
    */
-  highWatermarkNoted(update: {
+  onHighWatermark(update: {
     readonly leaderEpoch: LeaderEpoch
     readonly highWatermark: Offset
   }): FollowerUpdate {

@@ -16,7 +16,7 @@ import {
 import { FollowerProgress, UNKNOWN } from './follower-progress.ts'
 import { HighWatermark } from './high-watermark.ts'
 import { IsrManager } from './in-sync-set.ts'
-import type { IsrAnswer, IsrCommit, IsrProposal, IsrState } from './isr.ts'
+import type { IsrCommit, IsrProposal, IsrResponse, IsrState } from './isr.ts'
 import type { BrokerStates } from './join-eligibility.ts'
 import type {
   FollowerFetch,
@@ -99,7 +99,7 @@ export class PartitionLeader {
    * Whether the high watermark covers everything that previous leaders may have committed. Until then, results derived from
    * committed records (group state, deduplication, the latest offset) may be incomplete and must not be served (REP-32, REP-46).
    */
-  get isSettled(): boolean {
+  get isHighWatermarkCurrent(): boolean {
     return this.#highWatermark.offset >= this.leaderEpochStartOffset
   }
 
@@ -108,7 +108,7 @@ export class PartitionLeader {
    * truncated to match this log.
    */
   get areOldEpochsFinal(): boolean {
-    if (!this.isSettled || this.isBelowMinIsr) return false
+    if (!this.isHighWatermarkCurrent || this.isBelowMinIsr) return false
     return this.isr.maximalIsr.every((id) => this.#followerOf(id)?.logEndOffset !== UNKNOWN)
   }
 
@@ -182,9 +182,9 @@ export class PartitionLeader {
     return this.#updateThenExpand()
   }
 
-  isrAnswered(response: {
+  onIsrResponse(response: {
     readonly proposal: IsrProposal
-    readonly result: IsrAnswer
+    readonly result: IsrResponse
     readonly nowMs: number
   }): LeaderUpdate {
     this.#advanceTime(response.nowMs)
@@ -244,22 +244,22 @@ export class PartitionLeader {
    * Whether `tick` would be a no-op until the next event: all non-observers are in the ISR and caught up, and no proposal is due
    * or in flight.
    */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#countsWritten })
   }
 
   /** Returns the error for a produce request, or null if it may be appended. acks=all (-1) requires min.insync.replicas. */
-  produceCheck(acks: -1 | 0 | 1): 'NOT_ENOUGH_REPLICAS' | null {
+  checkProduce(acks: -1 | 0 | 1): 'NOT_ENOUGH_REPLICAS' | null {
     return acks === -1 && this.isBelowMinIsr ? 'NOT_ENOUGH_REPLICAS' : null
   }
 
   /** Validates a consumer's fetch position; null means that it may read up to the high watermark. */
-  readCheck(fetchOffset: Offset, lastFetchedEpoch: LeaderEpoch = -1): ReadError | Diverging | null {
+  checkRead(fetchOffset: Offset, lastFetchedEpoch: LeaderEpoch = -1): ReadError | Diverging | null {
     return checkReadPosition({ fetchOffset, lastFetchedEpoch }, this)
   }
 
   /** The followers that block commits: lagging ISR members and, below min.insync.replicas, the replicas that could rejoin. */
-  get awaited(): readonly NodeId[] {
+  get blockingReplicas(): readonly NodeId[] {
     const missing = this.isBelowMinIsr ? this.#isrManager.rejoinCandidates : []
     return [...this.#isrManager.membersBehind(this), ...missing].map(({ replicaId }) => replicaId)
   }
@@ -270,7 +270,7 @@ export class PartitionLeader {
   }
 
   /** The replicas known to have all records below `endOffset`, starting with the leader. */
-  holdersOf(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
+  replicasAtOffset(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
     const replicas = [{ id: this.brokerId, flushed: this.#flushedOffset >= endOffset }]
     for (const { replicaId, logEndOffset, flushedOffset } of this.#followers) {
       if (logEndOffset >= endOffset) replicas.push({ id: replicaId, flushed: flushedOffset >= endOffset })

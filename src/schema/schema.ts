@@ -143,7 +143,7 @@ export function withFallback<T>(inner: Schema<T>, value: T): Schema<T> {
  * Like `withFallback`, but writers omit a trailing field that has the default value, so the encoding of messages that do not use
  * it is unchanged.
  */
-export function withUnwrittenFallback<T extends null | boolean | number | string>(
+export function withOmittedFallback<T extends null | boolean | number | string>(
   inner: Schema<T>,
   value: NoInfer<T>,
 ): Schema<T> {

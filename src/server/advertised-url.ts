@@ -1,5 +1,5 @@
 import { hostInUrl, isLoopbackHost, isWildcardUrl, parseServerUrl } from '../net/server-address.ts'
-import { secureUrlOf } from '../net/tls-transport.ts'
+import { toSecureUrl } from '../net/tls-transport.ts'
 import type { Listener } from '../net/transport.ts'
 import type { NodeConfig } from './config.ts'
 import { readTlsConfig } from './security/tls-config.ts'
@@ -20,7 +20,7 @@ export function resolveAdvertisedUrl(
 ): AdvertisedUrl {
   const found = resolveAddress(config, listener)
   // Advertise ws:// while plaintext is allowed. TLS clients keep using TLS regardless of the scheme.
-  return readTlsConfig(config)?.allowsPlain === false ? { ...found, url: secureUrlOf(found.url) } : found
+  return readTlsConfig(config)?.allowsPlain === false ? { ...found, url: toSecureUrl(found.url) } : found
 }
 
 function resolveAddress(

@@ -35,7 +35,7 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
 }
 
 /** Reads a secret file as a node does, for CLI authentication. @throws VltavaError INVALID_CONFIG */
-export function readSecretOf(path: string, source: string): Uint8Array {
+export function loadSecretFile(path: string, source: string): Uint8Array {
   return checkedSecret(readSecretFile(path, source), `${source}: ${path}`)
 }
 

@@ -1,7 +1,7 @@
 // Resolves a setting from its sources, in order of precedence: command line, environment, file.
 import type { NodeSettingName } from '../metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
-import { environmentNameOf } from './setting-names.ts'
+import { environmentVariable } from './setting-names.ts'
 
 export type ConfigSource = Readonly<Record<string, string | number | boolean | null | undefined>>
 
@@ -96,7 +96,7 @@ function suppliedValues(
   sources: ConfigSources,
 ): (SourcedValue & { readonly rank: number })[] {
   const { flags, environment, file } = sources
-  const variable = environmentNameOf(name)
+  const variable = environmentVariable(name)
   return [
     { value: flags[name], source: name, rank: 0 },
     { value: environment[variable], source: `environment ${variable}`, rank: 1 },

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
-import type { StartSettings } from '../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../metadata/settings/current-settings.ts'
 import {
   type IntegerSetting,
   isNodeSetting,
@@ -10,7 +10,7 @@ import {
   type NodeSettingName,
   type TextSetting,
 } from '../metadata/settings/node-settings.ts'
-import { type RuleSettings, ruleSettingsOf } from '../metadata/settings/rule-settings.ts'
+import { type AuthorizerSettings, parseAuthorizerSettings } from '../metadata/settings/rule-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { hostInUrl } from '../net/server-address.ts'
 import {
@@ -28,13 +28,13 @@ import { type UnknownName, unknownFlags, unknownSetting, unknownVariables } from
 import { type PeerAddress, parseVoters, readSetting } from './setting-readers.ts'
 
 /** The validated configuration of one node. */
-export interface NodeConfig extends StartSettings {
+export interface NodeConfig extends StaticSettings {
   /** Where the cluster secret comes from, for error messages; absent if there is none. */
   readonly secretSource?: string
   /** Flags and environment variables that match no setting, logged as warnings; absent if there are none. */
   readonly unknownNames?: readonly UnknownName[]
   readonly roles: { readonly broker: boolean; readonly controller: boolean }
-  readonly rules: RuleSettings
+  readonly rules: AuthorizerSettings
   /** The controller quorum voters; null for a single-node cluster. */
   readonly peers: readonly PeerAddress[] | null
 }
@@ -110,7 +110,7 @@ function checkRelations(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): No
   const config: NodeConfig = {
     ...read,
     roles: { broker: roles.includes('broker'), controller: roles.includes('controller') },
-    rules: ruleSettingsOf(texts),
+    rules: parseAuthorizerSettings(texts),
     peers: texts['controller.quorum.voters'] === null ? null : parseVoters(texts['controller.quorum.voters']),
   }
   const host = texts['listener.host'] ?? ''

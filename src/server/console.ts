@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import type { HttpAnswer, HttpRequest, ListenOptions } from '../net/transport.ts'
+import type { AnyHttpResponse, HttpRequest, ListenOptions } from '../net/transport.ts'
 import { consoleOriginsOf } from '../net/web-origin.ts'
 import { packageFile } from './package-files.ts'
 
@@ -42,7 +42,7 @@ export function withConsole(
   brokers: () => Iterable<{ readonly url: string }>,
 ): ListenOptions {
   let files: Promise<ReadonlyMap<string, PageFile>> | null = null
-  const serve = async (request: HttpRequest): Promise<HttpAnswer | null> => {
+  const serve = async (request: HttpRequest): Promise<AnyHttpResponse | null> => {
     files ??= readPage().catch((error: unknown) => {
       // A bundled server has no console files, and behaves as with console.enable=false.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Map<string, PageFile>()
@@ -80,7 +80,7 @@ async function readPage(): Promise<ReadonlyMap<string, PageFile>> {
   return files
 }
 
-function fileResponse({ path, encodings = [] }: HttpRequest, file: PageFile): HttpAnswer {
+function fileResponse({ path, encodings = [] }: HttpRequest, file: PageFile): AnyHttpResponse {
   const [encoding, body] = [...file.compressed].find(([name]) => encodings.includes(name)) ?? [
     null,
     file.plain,

@@ -19,7 +19,7 @@ export function decodeMetadataBatch(entry: Uint8Array): readonly MetadataRecord[
 const ONE_RECORD = [0x91, 0x92] as const
 
 /** Whether a record value from any log is a metadata entry that contains SCRAM credentials. */
-export function holdsCredentials(value: Uint8Array | null): boolean {
+export function containsCredentials(value: Uint8Array | null): boolean {
   if (value === null || ONE_RECORD.some((byte, i) => value[i] !== byte)) return false
   try {
     return decodeMetadataBatch(value).some(

@@ -9,7 +9,7 @@ import { shareDescriptors } from '../model/descriptor-shares.ts'
 import { budgetBytes, clientConnectionsMax } from '../model/memory-budgets.ts'
 import type { FrameListenerFactory } from '../net/frame-stream.ts'
 import { TcpListenerFactory } from '../net/node/frame-listener.ts'
-import { type Capacity, capacityOf } from '../net/node/listening.ts'
+import { type Capacity, resolveCapacity } from '../net/node/listening.ts'
 import { WsListenerFactory } from '../net/node/ws-listener.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import type { ListenerFactory, Transport } from '../net/transport.ts'
@@ -52,7 +52,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
     descriptorsMax,
     clientConnectionsMax(memoryMaxBytes),
   )
-  const capacity = capacityOf({
+  const capacity = resolveCapacity({
     clock,
     log,
     connectionsMax: connections,
@@ -82,6 +82,6 @@ export function nodeProcess(): Process {
   return createNodeProcess()
 }
 
-export function processIdentityOf(pid: number): ProcessIdentity {
+export function processIdentity(pid: number): ProcessIdentity {
   return readProcessIdentity(pid)
 }

@@ -1,17 +1,17 @@
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { AuditLog } from '../guard/common/audit-log.ts'
-import { KnownMetadata } from '../guard/common/known-metadata.ts'
+import { MetadataCache } from '../guard/common/known-metadata.ts'
 import type { Guard } from '../guard/guard.ts'
 import { Authenticator } from '../guard/login/authenticator.ts'
-import { QuotaKeeper } from '../guard/quotas/quota-keeper.ts'
+import { QuotaManager } from '../guard/quotas/quota-keeper.ts'
 import { Authorizer } from '../guard/rules/authorizer.ts'
 import { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
 import type { NodeConfig } from './config.ts'
 import type { Environment } from './node-environment.ts'
-import { jwtCheckOf } from './security/jwt-check.ts'
-import { loginConfigOf } from './security/login-config.ts'
+import { createJwtCheck } from './security/jwt-check.ts'
+import { readLoginConfig } from './security/login-config.ts'
 
 export interface GuardOptions {
   readonly environment: Environment
@@ -23,7 +23,7 @@ export interface GuardOptions {
 
 /** Creates a node's authenticator, authorizer, quotas and audit log. */
 export function makeGuard(options: GuardOptions): Guard {
-  const metadata = new KnownMetadata()
+  const metadata = new MetadataCache()
   const audit = new AuditLog(options.environment)
   const authorizer = new Authorizer({ ...options.config.rules, metadata, audit })
   const authenticator = makeAuthenticator(options, { metadata, audit })
@@ -34,23 +34,23 @@ function makeAuthenticator(
   { environment, config, secret, broker }: GuardOptions,
   shared: Pick<Guard, 'metadata' | 'audit'>,
 ): Authenticator {
-  const { provider, ...settings } = loginConfigOf(config)
+  const { provider, ...settings } = readLoginConfig(config)
   return new Authenticator({
     ...settings,
     ...shared,
     environment,
     secret,
-    checkJwt: provider === null ? null : jwtCheckOf(provider, environment),
+    checkJwt: provider === null ? null : createJwtCheck(provider, environment),
     // A controller-only node serves no clients, so it authenticates against its local metadata without catching up.
-    askCommitted: async (timeoutMs) =>
+    fetchCommitOffset: async (timeoutMs) =>
       (await broker()?.flows.forward(describeQuorum, { timeoutMs }))?.committedOffset ?? 0,
   })
 }
 
-function makeQuotaManager({ environment, config }: GuardOptions, metadata: KnownMetadata): QuotaKeeper {
+function makeQuotaManager({ environment, config }: GuardOptions, metadata: MetadataCache): QuotaManager {
   const { clock, log, process } = environment
   const current = new CurrentSettings(config)
-  metadata.onImage((image) => void current.follow(image))
+  metadata.onImage((image) => void current.onImage(image))
   const heldMaxBytes = budgetBytes('throttled_requests', process.memoryMaxBytes)
-  return new QuotaKeeper({ clock, log, metadata, settings: current.of('connections'), heldMaxBytes })
+  return new QuotaManager({ clock, log, metadata, settings: current.of('connections'), heldMaxBytes })
 }

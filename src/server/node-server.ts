@@ -7,9 +7,9 @@ import { BrokerNode } from '../broker/broker-node.ts'
 import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
 import { ControllerNode } from '../controller/controller-node.ts'
 import type { Guard } from '../guard/guard.ts'
-import { NativeLogins } from '../guard/login/native-logins.ts'
+import { NativeAuthentication } from '../guard/login/native-logins.ts'
 import { NativeQuotas } from '../guard/quotas/native-quotas.ts'
-import { nativeGate } from '../guard/rules/native-gate.ts'
+import { nativeAuthorization } from '../guard/rules/native-gate.ts'
 import { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
@@ -35,10 +35,10 @@ import { addSurveyHandlers } from './metrics/surveys.ts'
 import type { Environment } from './node-environment.ts'
 import { makeGuard } from './node-guard.ts'
 import { PeerConnections } from './peer-connections.ts'
-import { brokerSettings, storageSettingsOf } from './role-settings.ts'
+import { brokerSettings, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
 import { guardedMetrics } from './security/metrics-access.ts'
-import { originsIn, type PeerAddress } from './setting-readers.ts'
+import { type PeerAddress, parseOrigins } from './setting-readers.ts'
 
 const SECRET_BYTES = 32
 const THREAD_POOL_SIZE_DEFAULT = 4
@@ -115,7 +115,7 @@ export class NodeServer {
       // Absolute, because processes with other working directories read this path from the lock.
       path: resolve(path),
       nodeId: config.integers['node.id'],
-      settings: storageSettingsOf(current, {
+      settings: storageSettings(current, {
         threadPoolSize: options.threadPoolSize ?? THREAD_POOL_SIZE_DEFAULT,
         descriptorsMax: environment.process.descriptorsMax,
         memoryMaxBytes: environment.process.memoryMaxBytes,
@@ -179,7 +179,7 @@ export class NodeServer {
     this.#parts.guard.authenticator.stop()
     await attempt(() => broker?.stop())
     await attempt(() => controller?.stop())
-    this.#parts.guard.quotas.room.stop()
+    this.#parts.guard.quotas.delayed.stop()
     peers.close()
     for (const listener of listeners) await attempt(() => listener.close())
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
@@ -234,14 +234,14 @@ async function assemble(
   const { clock, log } = environment
   const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
   const guard = makeGuard({ ...options, secret, broker: () => roles.broker })
-  const router = new Router(log, nativeGate(guard.authorizer))
-  router.meterBy(new NativeQuotas(guard.quotas))
-  const logins = new NativeLogins(guard, router)
+  const router = new Router(log, nativeAuthorization(guard.authorizer))
+  router.setQuotas(new NativeQuotas(guard.quotas))
+  const logins = new NativeAuthentication(guard, router)
   const clusterId = (): string | null => directory.clusterId
   const accept = registerHandshake({
     ...environment,
     router,
-    doorkeeper: logins,
+    admission: logins,
     ...identity,
     isBroker: config.roles.broker,
     isController: config.roles.controller,
@@ -281,7 +281,7 @@ async function assemble(
     const kafkaAddress = options.secret === null ? null : (kafka?.address ?? null)
     const broker = { ...identity, url, isUrlGuess, kafkaAddress, rack: config.texts['broker.rack'] }
     Object.assign(roles, makeRoles({ options, directory, current, peers, voters, guard, identity: broker }))
-    addHandlers(logins.around(router), roles)
+    addHandlers(logins.wrap(router), roles)
     kafka?.serve(roles.broker!)
     if (roles.broker !== null)
       addSurveyHandlers(router, { ...options, ...identity, directory, broker: roles.broker })
@@ -307,7 +307,7 @@ function listen(parts: {
   const listening: ListenOptions = {
     host: config.texts['listener.host'] ?? '127.0.0.1',
     port: config.integers['listener.port'],
-    allowedOrigins: originsIn(config.texts['allowed.origins'] ?? ''),
+    allowedOrigins: parseOrigins(config.texts['allowed.origins'] ?? ''),
     httpHandler: healthHandler({
       identity: () => ({
         nodeId: config.integers['node.id'],
@@ -315,7 +315,7 @@ function listen(parts: {
         runId: parts.directory.runId,
       }),
       readiness: () => readiness(parts.roles),
-      metrics: guardedMetrics(parts.roles.guard, config, () => metrics.answer()),
+      metrics: guardedMetrics(parts.roles.guard, config, () => metrics.scrape()),
       warnings: parts.options.network?.warnings,
       isMetadataStale: () => parts.roles.broker?.isMetadataStale ?? false,
       readOnlyReason: () => parts.directory.readOnlyReason,
@@ -354,12 +354,12 @@ function makeRoles(parts: {
         directory,
         connectPeer,
         settings: controllerSettings.of('controller'),
-        rules: config.rules,
+        authorizer: config.rules,
       })
     : null
   // Registered first, so that settings are updated before the controller reacts to the image.
-  controller?.onImage((image) => void controllerSettings.follow(image))
-  if (!config.roles.broker) controller?.onImage((image) => guard.metadata.follow(image))
+  controller?.onImage((image) => void controllerSettings.onImage(image))
+  if (!config.roles.broker) controller?.onImage((image) => guard.metadata.update(image))
   // Try the local controller first: it needs no network round trip.
   const ordered = [...voters].sort((a, b) => Number(b.nodeId === nodeId) - Number(a.nodeId === nodeId))
   const broker = config.roles.broker

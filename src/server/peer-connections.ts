@@ -2,7 +2,7 @@ import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
 import { openConnection } from '../net/open-connection.ts'
-import { RefusedPeers } from '../net/refused-peers.ts'
+import { PeerFailureLog } from '../net/refused-peers.ts'
 import { Relays } from '../net/relay/relays.ts'
 import type { Router } from '../net/router.ts'
 import { StuckWatch } from '../net/stuck-watch.ts'
@@ -31,7 +31,7 @@ export class PeerConnections {
   readonly #options: PeerConnectionsOptions
   readonly #open = new Map<NodeId, Connection>()
   readonly #dialling = new Map<NodeId, Promise<Connection>>()
-  readonly #failures: RefusedPeers
+  readonly #failures: PeerFailureLog
   /** Also aborts pending connection attempts, whose timers would keep a stopped process alive. */
   readonly #closing = new AbortController()
   readonly #stuck: StuckWatch
@@ -41,7 +41,7 @@ export class PeerConnections {
 
   constructor(options: PeerConnectionsOptions) {
     this.#options = options
-    this.#failures = new RefusedPeers(options.environment.log)
+    this.#failures = new PeerFailureLog(options.environment.log)
     this.#stuck = new StuckWatch(options.environment)
     const { environment, router } = options
     this.#relays = new Relays({
@@ -147,7 +147,7 @@ export class PeerConnections {
         `Node ${this.#options.nodeId} has no link to node ${nodeId}.`,
       )
     // An older controller would accept a stale ISR change that a newer one overtook on the direct connection.
-    if (!open.knows(openRelay))
+    if (!open.supports(openRelay))
       throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
     const { signal } = this.#closing
     return await this.#options.environment.transport.connect(url, {

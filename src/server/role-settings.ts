@@ -31,7 +31,7 @@ export interface ProcessLimits {
   readonly memoryMaxBytes: number
 }
 
-export function storageSettingsOf(
+export function storageSettings(
   current: CurrentSettings,
   { threadPoolSize, descriptorsMax, memoryMaxBytes }: ProcessLimits,
 ): LogDirectorySettings {

@@ -1,5 +1,5 @@
 // Wraps a node's listeners and transport with its TLS settings, so that no connection can bypass them.
-import type { KnownMetadata } from '../guard/common/known-metadata.ts'
+import type { MetadataCache } from '../guard/common/known-metadata.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeConfig } from './config.ts'
 import type { Environment } from './node-environment.ts'
@@ -13,7 +13,7 @@ export interface SecuredNetwork {
   /** Security warnings for GET /readyz and `cluster status`. */
   readonly warnings: () => readonly string[]
   /** Must be called before the roles start. */
-  start(metadata: KnownMetadata): void
+  start(metadata: MetadataCache): void
   stop(): void
 }
 

@@ -6,7 +6,7 @@ import {
   type NodeSettingName,
 } from '../metadata/settings/node-settings.ts'
 
-export function environmentNameOf(name: NodeSettingName): string {
+export function environmentVariable(name: NodeSettingName): string {
   return `VLTAVA_${name.toUpperCase().replace(/[.-]/g, '_')}`
 }
 
@@ -101,7 +101,7 @@ export function unknownFlags(flags: object): readonly UnknownName[] {
 export function unknownVariables(
   environment: Readonly<Record<string, string | number | boolean | null | undefined>>,
 ): readonly UnknownName[] {
-  const known = new Set([...NODE_SETTING_NAMES.map(environmentNameOf), ...CLIENT_VARIABLES])
+  const known = new Set([...NODE_SETTING_NAMES.map(environmentVariable), ...CLIENT_VARIABLES])
   return Object.entries(environment)
     .filter(
       ([name, value]) =>
@@ -109,6 +109,6 @@ export function unknownVariables(
     )
     .map(([name]) => {
       const meant = nearestSetting(name.slice('VLTAVA_'.length))
-      return { name, meant: meant === null ? null : environmentNameOf(meant) }
+      return { name, meant: meant === null ? null : environmentVariable(meant) }
     })
 }

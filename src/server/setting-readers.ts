@@ -1,10 +1,10 @@
 // Parses and normalizes settings that are lists, addresses or names.
-import { listEntries } from '../base/text-list.ts'
+import { splitList } from '../base/text-list.ts'
 import type { TextSetting } from '../metadata/settings/node-settings.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import type { NodeId } from '../model/ids.ts'
-import { readServerAddress, withoutBrackets } from '../net/server-address.ts'
-import { readOrigin } from '../net/web-origin.ts'
+import { parseServerAddress, withoutBrackets } from '../net/server-address.ts'
+import { parseOrigin } from '../net/web-origin.ts'
 
 /** The normalized value, or a validation error. */
 type ParseResult = { readonly text: string } | { readonly problem: string }
@@ -22,7 +22,7 @@ export function readSetting(form: TextSetting['form'], text: string): ParseResul
 }
 
 const readUrl: SettingReader = (text) => {
-  const url = readServerAddress(text.trim())
+  const url = parseServerAddress(text.trim())
   return url === null
     ? { problem: `${JSON.stringify(text)} is no address with a port from 1 to 65535` }
     : { text: url }
@@ -31,7 +31,7 @@ const readUrl: SettingReader = (text) => {
 /** Entries are `id@host:port`, optionally with `ws://` or `wss://` before the host. */
 const readVoters: SettingReader = (text) => {
   const peers: PeerAddress[] = []
-  for (const entry of listEntries(text)) {
+  for (const entry of splitList(text)) {
     const peer = parsePeer(entry)
     if (peer === null) {
       const problem = `${JSON.stringify(entry)} is no id@host:port with a port from 1 to 65535 (an IPv6 address in brackets)`
@@ -47,13 +47,13 @@ const readVoters: SettingReader = (text) => {
 
 /** Parses a voter list that was already validated. */
 export function parseVoters(text: string): readonly PeerAddress[] {
-  return listEntries(text).map((entry) => parsePeer(entry)!)
+  return splitList(text).map((entry) => parsePeer(entry)!)
 }
 
 const readOrigins: SettingReader = (text) => {
   const origins = new Set<string>()
-  for (const entry of listEntries(text)) {
-    const origin = readOrigin(entry)
+  for (const entry of splitList(text)) {
+    const origin = parseOrigin(entry)
     if (origin === null) {
       return {
         problem: `${JSON.stringify(entry)} is no origin such as https://console.example.com: the scheme, the host, and its port if it has one`,
@@ -66,12 +66,12 @@ const readOrigins: SettingReader = (text) => {
 
 const READERS: Readonly<Record<NonNullable<TextSetting['form']>, SettingReader>> = {
   name: (text) => ({ text: text.trim().toLowerCase() }),
-  names: (text) => ({ text: listEntries(text.toLowerCase()).join(',') }),
+  names: (text) => ({ text: splitList(text.toLowerCase()).join(',') }),
   host: (text) => ({ text: withoutBrackets(text.trim()) }),
   url: readUrl,
   voters: readVoters,
   origins: readOrigins,
-  mechanisms: (text) => ({ text: listEntries(text.toUpperCase()).join(',') }),
+  mechanisms: (text) => ({ text: splitList(text.toUpperCase()).join(',') }),
   principals: (text) => ({ text: splitAtSeparator(text, ';').join(';') }),
   claims: (text) => ({ text: splitAtSeparator(text, ',').join(',') }),
 }
@@ -86,13 +86,13 @@ function splitAtSeparator(text: string, separator: string): readonly string[] {
 }
 
 /** Parses an origin list that was already validated, into the form that browsers send. */
-export function originsIn(text: string): readonly string[] {
-  return listEntries(text).map((entry) => readOrigin(entry)!)
+export function parseOrigins(text: string): readonly string[] {
+  return splitList(text).map((entry) => parseOrigin(entry)!)
 }
 
 function parsePeer(entry: string): PeerAddress | null {
   const [, id, address] = /^(\d{1,10})@(.+)$/.exec(entry) ?? []
-  const url = address === undefined ? null : readServerAddress(address)
+  const url = address === undefined ? null : parseServerAddress(address)
   // Reject a URL path: it is only for proxies in front of clients, and nodes connect to each other directly.
   if (url === null || !/:\d+$/.test(url) || Number(id) > INT32_MAX) return null
   return { nodeId: Number(id), url }

@@ -243,7 +243,7 @@ export class LogDirectory {
     return this.#diskSpace.space
   }
 
-  get isRoomScarce(): boolean {
+  get isDiskSpaceLow(): boolean {
     return this.#diskSpace.isAboveWarningLevel
   }
 
@@ -275,7 +275,7 @@ export class LogDirectory {
    * Raises the metadata version in meta.json, in the background; older releases then refuse to start. After a failure, such as a
    * full disk, the next call retries.
    */
-  noteMetadataVersion(metadataVersion: number): void {
+  raiseMetadataVersion(metadataVersion: number): void {
     if (metadataVersion <= this.#files.meta.metadataVersion) return
     const persist = async (): Promise<void> => {
       const { meta } = this.#files

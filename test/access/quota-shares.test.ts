@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { QuotaBudgets } from '../../src/access/quota-budgets.ts'
-import { type QuotaShare, shareOf } from '../../src/access/quota-shares.ts'
+import { type QuotaShare, resolveQuota } from '../../src/access/quota-shares.ts'
 import { QUOTA_BUDGETS_MAX } from '../../src/model/limits.ts'
 import { QUOTA_DEFAULT } from '../../src/model/quotas.ts'
 import { quotasOf } from '../guard/quotas/keeper-rig.ts'
@@ -25,7 +25,7 @@ describe('the share of a client', () => {
         ...KAFKA_ORDER.slice(step).map((one, i) => [one, { producer_byte_rate: 1 + i }] as const),
       )
       const shareWith = (change: object): QuotaShare | null =>
-        shareOf(quotas, 'producer_byte_rate', { ...CLIENT, ...change })
+        resolveQuota(quotas, 'producer_byte_rate', { ...CLIENT, ...change })
       const { key, value } = shareWith({})!
       expect(value).toBe(1)
       expect(shareWith({ user: 'bob' })?.key !== key).toBe('user' in entity)
@@ -38,8 +38,8 @@ describe('the share of a client', () => {
       [{ user: 'ann' }, { producer_byte_rate: 1 }],
       [{ clientId: 'app' }, { consumer_byte_rate: 2 }],
     )
-    expect(shareOf(quotas, 'consumer_byte_rate', CLIENT)?.value).toBe(2)
-    expect(shareOf(quotas, 'request_percentage', CLIENT)).toBeNull()
+    expect(resolveQuota(quotas, 'consumer_byte_rate', CLIENT)?.value).toBe(2)
+    expect(resolveQuota(quotas, 'request_percentage', CLIENT)).toBeNull()
   })
 })
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { allowedByScopes, BITS, OPERATIONS_OF } from '../../src/access/operations.ts'
-import { RuleIndex } from '../../src/access/rule-index.ts'
+import { allowedByScopes, BITS, OPERATIONS_BY_RESOURCE } from '../../src/access/operations.ts'
+import { AclIndex } from '../../src/access/rule-index.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import type { Acl } from '../../src/model/acls.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
@@ -16,10 +16,10 @@ const PLAIN: Acl = {
   pattern: 'literal',
 }
 
-const indexOf = (rules: readonly Partial<Acl>[]): RuleIndex =>
-  new RuleIndex(rules.map((rule) => ({ ...PLAIN, ...rule })))
+const indexOf = (rules: readonly Partial<Acl>[]): AclIndex =>
+  new AclIndex(rules.map((rule) => ({ ...PLAIN, ...rule })))
 const allowedOn = (name: string, ...rules: Partial<Acl>[]): string[] =>
-  OPERATIONS_OF.topic.filter((operation) => indexOf(rules).allows(ANN, operation, 'topic', name))
+  OPERATIONS_BY_RESOURCE.topic.filter((operation) => indexOf(rules).allows(ANN, operation, 'topic', name))
 
 describe('RuleIndex', () => {
   it.each([
@@ -30,7 +30,7 @@ describe('RuleIndex', () => {
     ['create', ['create']],
     ['describe-configs', ['describe-configs']],
     ['alter-configs', ['describe-configs', 'alter-configs']],
-    ['all', OPERATIONS_OF.topic],
+    ['all', OPERATIONS_BY_RESOURCE.topic],
   ] as const)('a rule allows %s -> %j', (operation, allowed) => {
     expect(allowedOn('a', { operation })).toEqual(allowed)
   })

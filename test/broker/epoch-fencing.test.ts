@@ -7,7 +7,7 @@ import { DeleteRecordsFlow } from '../../src/broker/requests/delete-records-flow
 import { ListOffsetsFlow } from '../../src/broker/requests/list-offsets-flow.ts'
 import { ProduceFlow } from '../../src/broker/requests/produce-flow.ts'
 import type { Connection } from '../../src/net/connection.ts'
-import { errorOfWire, type WireError } from '../../src/protocol/error-schema.ts'
+import { fromWireError, type WireError } from '../../src/protocol/error-schema.ts'
 import { NO_SESSION } from '../protocol/no-session.ts'
 import { batchOf, TOPIC_ID } from '../storage/fixtures.ts'
 import { type HostedPartition, hostedPartition } from './hosted-partition.ts'
@@ -126,7 +126,7 @@ describe('REP-14: the leader epoch of a request', () => {
       const before = stateOf(hosted)
       const { partitions } = await REQUESTS[request]!(hosted, EPOCHS[epoch]!)
       const { error } = partitions[0]!
-      const code = error === null ? null : errorOfWire(error).code
+      const code = error === null ? null : fromWireError(error).code
       expect(code).toBe(request === 'delete records' ? (expected ?? 'REQUEST_TIMED_OUT') : expected)
       if (expected !== null) expect(stateOf(hosted)).toEqual(before)
     },

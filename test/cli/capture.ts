@@ -16,7 +16,7 @@ export async function capture(
   const code = await run({
     ...{ stdin: Readable.from([]), stdout: sink, stderr: sink, env: {} },
     ...{ isErrorTty: false, isInputTty: false, interrupted: new AbortController().signal },
-    stopInOrder: () => {},
+    requireGracefulStop: () => {},
     isOutputClosed: () => false,
     ...given,
   })

@@ -14,7 +14,7 @@ async function scriptFor(shell: string): Promise<{ readonly code: number; readon
   const code = await runCommand(['completion', shell], {
     ...{ stdin: Readable.from([]), stdout: sink, stderr: sink, env: {} },
     ...{ isErrorTty: false, isInputTty: false, interrupted: new AbortController().signal },
-    stopInOrder: () => {},
+    requireGracefulStop: () => {},
     isOutputClosed: () => false,
   })
   return { code, text }

@@ -27,7 +27,7 @@ async function vltava(
   const stderr = new PassThrough({ encoding: 'utf8' })
   const code = await runCommand([...line.split(' '), '-b', cluster.bootstrap], {
     ...{ stdin: new PassThrough(), stdout, stderr, isErrorTty: false, isInputTty: false, env: {} },
-    ...{ interrupted: stop.signal, stopInOrder: () => {}, isOutputClosed: () => stdout.destroyed },
+    ...{ interrupted: stop.signal, requireGracefulStop: () => {}, isOutputClosed: () => stdout.destroyed },
   })
   return { code, out, said: String(stderr.read() ?? '') }
 }

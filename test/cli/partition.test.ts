@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { parseElection, UNCLEAN_RISK } from '../../src/cli/partition.ts'
 import { UsageError } from '../../src/cli/terminal/terminal.ts'
-import { whyOffline } from '../../src/client/cluster/cluster-view.ts'
+import { offlineReason } from '../../src/client/cluster/cluster-view.ts'
 
 describe('vltava partition elect', () => {
   it.each([
@@ -45,26 +45,26 @@ describe('a partition without a leader, in words', () => {
 
   it('a replica is eligible -> names the brokers that it waits for', () => {
     const elr = [1, 2]
-    expect(whyOffline({ ...state, isr: [], elr, lastKnownElr: [3] })).toBe(
+    expect(offlineReason({ ...state, isr: [], elr, lastKnownElr: [3] })).toBe(
       'offline partition: waiting for brokers [1, 2] (ELR)',
     )
   })
 
   it('the log of one was cut off -> names the others', () => {
-    expect(whyOffline({ ...state, elr: [1, 2], cutOff: [1] })).toBe(
+    expect(offlineReason({ ...state, elr: [1, 2], cutOff: [1] })).toBe(
       'offline partition: waiting for brokers [2] (ELR); the logs of [1] were cut off at an unclean start, and the longest leads ' +
         'once all of the ELR were',
     )
   })
 
   it('the logs of all were -> waits for the longest', () => {
-    expect(whyOffline({ ...state, elr: [1, 2], cutOff: [2, 1] })).toMatch(
+    expect(offlineReason({ ...state, elr: [1, 2], cutOff: [2, 1] })).toMatch(
       /all brokers \[1, 2\] \(ELR\) were cut off .*; waiting for the one with the longest log/,
     )
   })
 
   it('no replica is eligible -> names the last that were, and what an operator can do', () => {
-    const words = whyOffline({ ...state, isr: [], elr: [], lastKnownElr: [3, 1] })
+    const words = offlineReason({ ...state, isr: [], elr: [], lastKnownElr: [3, 1] })
     expect(words).toMatch(/Brokers \[3, 1\] were the last that did; an operator can .* --unclean/)
   })
 })

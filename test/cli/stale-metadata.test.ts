@@ -17,7 +17,7 @@ async function vltava(line: string): Promise<string> {
 }
 
 async function scrape(id: number): Promise<string> {
-  return String((await new MetricsEndpoint(cluster.server(id)).answer()).body)
+  return String((await new MetricsEndpoint(cluster.server(id)).scrape()).body)
 }
 
 beforeAll(async () => {

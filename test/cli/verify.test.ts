@@ -44,7 +44,7 @@ async function run(
     isInputTty: false,
     env: {},
     interrupted: new AbortController().signal,
-    stopInOrder: () => {},
+    requireGracefulStop: () => {},
     isOutputClosed: () => false,
     ...options,
   })

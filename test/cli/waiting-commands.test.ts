@@ -17,7 +17,7 @@ class TestTerminal implements Terminal {
   readonly env = {}
   readonly ctrlC = new AbortController()
   readonly interrupted = this.ctrlC.signal
-  readonly stopInOrder = (): void => {}
+  readonly requireGracefulStop = (): void => {}
   readonly isOutputClosed = (): boolean => false
   isErrorTty = false
   isInputTty = false

@@ -10,7 +10,7 @@ import { type Terminal, wallMs } from '../../src/cli/terminal/terminal.ts'
 import { localCaFileOf, readClientTls, resolveTls } from '../../src/cli/terminal/tls-options.ts'
 import { formatHistory } from '../../src/history/history-file.ts'
 import { readConfig } from '../../src/server/config.ts'
-import { loginConfigOf } from '../../src/server/security/login-config.ts'
+import { readLoginConfig } from '../../src/server/security/login-config.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { capture } from './capture.ts'
 
@@ -52,7 +52,7 @@ describe.each(['utf8', 'utf16le'] as const)('a file in %s with a byte-order mark
       'sasl.oauthbearer.expected.issuer': 'issuer',
       'sasl.oauthbearer.expected.audience': 'logs',
     }
-    expect(loginConfigOf(readConfig({ flags, environment: {}, file: null })).provider).not.toBeNull()
+    expect(readLoginConfig(readConfig({ flags, environment: {}, file: null })).provider).not.toBeNull()
   })
 })
 

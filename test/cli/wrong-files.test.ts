@@ -5,10 +5,10 @@ import { pathToFileURL } from 'node:url'
 import { afterAll, describe, expect, it } from 'vitest'
 import { readLines } from '../../src/cli/demo.ts'
 import { runCommand } from '../../src/cli/main.ts'
-import { readSecretOf } from '../../src/server/cluster-secret.ts'
+import { loadSecretFile } from '../../src/server/cluster-secret.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { readConfigFile } from '../../src/server/config-file.ts'
-import { loginConfigOf } from '../../src/server/security/login-config.ts'
+import { readLoginConfig } from '../../src/server/security/login-config.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { capture } from './capture.ts'
 
@@ -41,7 +41,7 @@ describe.each(WRONG_FILES)('%s', (_name, path, cause) => {
   })
 
   it('as the cluster secret -> refused', () => {
-    expect(() => readSecretOf(path, '--cluster-secret-file')).toThrow(cause)
+    expect(() => loadSecretFile(path, '--cluster-secret-file')).toThrow(cause)
   })
 
   it('as the keys of an identity provider -> refused', () => {
@@ -51,7 +51,7 @@ describe.each(WRONG_FILES)('%s', (_name, path, cause) => {
       'sasl.oauthbearer.expected.issuer': 'issuer',
       'sasl.oauthbearer.expected.audience': 'logs',
     }
-    expect(() => loginConfigOf(readConfig({ flags, environment: {}, file: null }))).toThrow(cause)
+    expect(() => readLoginConfig(readConfig({ flags, environment: {}, file: null }))).toThrow(cause)
   })
 
   it('as a reassignment plan -> refused', async () => {

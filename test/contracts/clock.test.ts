@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { AttendedClock } from '../../src/cli/stories/attended-clock.ts'
+import { StallFreeClock } from '../../src/cli/stories/attended-clock.ts'
 import { createNodeClock } from '../../src/platform/node/node-clock.ts'
 import { createWebClock } from '../../src/platform/web/web-clock.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
@@ -11,7 +11,7 @@ const untilSettled = (promise: Promise<void>): Promise<void> => promise
 clockContract('node', () => ({ clock: createNodeClock(), until: untilSettled }))
 
 clockContract('attended', () => {
-  const clock = new AttendedClock(createNodeClock())
+  const clock = new StallFreeClock(createNodeClock())
   onTestFinished(() => clock.stop())
   return { clock, until: untilSettled }
 })

@@ -139,7 +139,7 @@ export class ControllerCluster {
     const router = new Router(log)
     const listener = await this.#listen({ nodeId, incarnationId, router, clock, directory, log })
     const node = new ControllerNode({
-      rules: { isOn: false, superUsers: [] },
+      authorizer: { isOn: false, superUsers: [] },
       ...environment,
       nodeId,
       incarnationId,

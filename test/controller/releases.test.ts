@@ -37,7 +37,7 @@ it('a new form of metadata waits for a broker of 0.1.0; once it is written, 0.1.
   expect(seen).toEqual(['metadata version 0', 'metadata version 1'])
 
   const earlier = await new TestBroker(cluster, 12).connect()
-  earlier.connection.learnVersions(new Map(APIS.map(({ key }) => [key, 0])))
+  earlier.connection.setRemoteVersions(new Map(APIS.map(({ key }) => [key, 0])))
   const refused = expect.objectContaining({
     code: 'UNSUPPORTED_VERSION',
     message: expect.stringMatching(

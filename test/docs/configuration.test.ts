@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { resolveConsumerOptions } from '../../src/client/consumer/consumer-options.ts'
 import { resolveProducerOptions } from '../../src/client/producer/producer-options.ts'
 import {
-  isLiveSetting,
+  isDynamicSetting,
   NODE_SETTINGS,
   type NodeSetting,
   type NodeSettingName,
@@ -13,7 +13,7 @@ import {
   TOPIC_SETTINGS,
   type TopicSetting,
 } from '../../src/metadata/settings/topic-configs.ts'
-import { environmentNameOf } from '../../src/server/setting-names.ts'
+import { environmentVariable } from '../../src/server/setting-names.ts'
 import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'
 import { readableRange, readableValue } from './readable-values.ts'
@@ -28,7 +28,7 @@ function defaultOf(row: NodeSetting): string {
 }
 
 function changeOf(name: NodeSettingName, row: NodeSetting): string {
-  if (isLiveSetting(name)) return 'live'
+  if (isDynamicSetting(name)) return 'live'
   return row.clusterWide ? 'restart, same on all nodes' : 'restart'
 }
 
@@ -177,6 +177,6 @@ describe('docs/configuration.md', () => {
   })
 
   it('the example of an environment variable: is named as the code names it', () => {
-    expect(readDocument(path)).toContain(environmentNameOf('broker.session.timeout.ms'))
+    expect(readDocument(path)).toContain(environmentVariable('broker.session.timeout.ms'))
   })
 })

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
-import { MACHINE_FOLDERS, UNFINISHED_MARKS } from '../tidy/shape-rules.ts'
+import { MACHINE_DIRECTORIES, UNFINISHED_MARKS } from '../tidy/shape-rules.ts'
 import { documentPaths, readDocument } from './documents.ts'
 import { anchors, codeBlocks, linkTargets, table, withSection } from './markdown.ts'
 
@@ -39,7 +39,7 @@ function missingScripts(text: string): readonly string[] {
 }
 
 const REFUSED = new RegExp(
-  `\\b(?:${UNFINISHED_MARKS.join('|')})\\b|(?<![\\w.*)}/-])/(?:${MACHINE_FOLDERS.join('|')})/`,
+  `\\b(?:${UNFINISHED_MARKS.join('|')})\\b|(?<![\\w.*)}/-])/(?:${MACHINE_DIRECTORIES.join('|')})/`,
 )
 
 /** The findings of a check in all documents, each finding behind the path of its document. */

@@ -56,7 +56,7 @@ async function session(command: string): Promise<string> {
     isInputTty: false,
     env: {},
     interrupted: new AbortController().signal,
-    stopInOrder: () => {},
+    requireGracefulStop: () => {},
     isOutputClosed: () => false,
   })
   return `$ vltava log ${command}\n${text.replaceAll(data, SHOWN_PATH)}`

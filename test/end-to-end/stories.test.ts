@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { clusterStatus } from '../../src/cli/cluster.ts'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
-import { commandsOf } from '../../src/cli/stories/by-hand.ts'
+import { shellCommands } from '../../src/cli/stories/by-hand.ts'
 import { STORIES } from '../../src/cli/stories/catalog.ts'
 import { LAUNCHER, makeDirectory, removeDirectory, startCommand } from './command.ts'
 
@@ -69,7 +69,7 @@ describe('vltava demo <story>', () => {
     }
     for (const story of STORIES) {
       // One cluster serves all stories, so only the last one stops it.
-      const commands = commandsOf(story.name, story.byHand).slice(
+      const commands = shellCommands(story.name, story.byHand).slice(
         0,
         story === STORIES.at(-1) ? undefined : -1,
       )

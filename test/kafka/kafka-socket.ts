@@ -4,7 +4,7 @@ import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
 import type { KafkaApi } from '../../src/kafka-wire/codec/api.ts'
 import { decodeResponse, encodeRequest } from '../../src/kafka-wire/codec/frame.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
-import { FrameCutter } from '../../src/net/node/frame-cutter.ts'
+import { FrameSplitter } from '../../src/net/node/frame-cutter.ts'
 
 export type Sent<A extends KafkaApi> = Parameters<typeof encodeRequest<A>>[3]
 export type Received<A extends KafkaApi> = ReturnType<typeof decodeResponse<A>>['response']
@@ -18,9 +18,9 @@ export class KafkaSocket {
 
   private constructor(socket: Socket) {
     this.socket = socket
-    const cutter = new FrameCutter(2 ** 30)
+    const cutter = new FrameSplitter(2 ** 30)
     const onFrame = (frame: Uint8Array): void => this.#awaited.shift()!.resolve(frame)
-    socket.on('data', (read: Buffer) => cutter.take(read, { onFrame, onBadSize: () => socket.destroy() }))
+    socket.on('data', (read: Buffer) => cutter.push(read, { onFrame, onBadSize: () => socket.destroy() }))
     socket.on('error', () => {})
     this.closed = new Promise<void>((resolve) => socket.on('close', () => resolve())).then(() => {
       for (const awaited of this.#awaited) awaited.reject(new Error('the connection closed'))

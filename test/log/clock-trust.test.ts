@@ -15,20 +15,20 @@ const DAY_MS = 86_400_000
 describe('clock trust', () => {
   it('records are about as new as the clock -> believed', () => {
     const trust = new ClockTrust()
-    expect(trust.look({ wallMs: T0, monotonicMs: 0, newestRecordMs: T0 - 5_000 })).toBeNull()
-    expect(trust.look({ wallMs: T0 + 60_000, monotonicMs: 60_000, newestRecordMs: T0 })).toBeNull()
+    expect(trust.check({ wallMs: T0, monotonicMs: 0, newestRecordMs: T0 - 5_000 })).toBeNull()
+    expect(trust.check({ wallMs: T0 + 60_000, monotonicMs: 60_000, newestRecordMs: T0 })).toBeNull()
   })
 
   it('STO-25: a start in 2100 -> in doubt until a record is that new', () => {
     const trust = new ClockTrust()
     const wallMs = Date.UTC(2100, 0, 1)
-    expect(trust.look({ wallMs, monotonicMs: 0, newestRecordMs: T0 })).toBe('no record is that new')
-    expect(trust.look({ wallMs: wallMs + 1, monotonicMs: 1, newestRecordMs: wallMs })).toBeNull()
+    expect(trust.check({ wallMs, monotonicMs: 0, newestRecordMs: T0 })).toBe('no record is that new')
+    expect(trust.check({ wallMs: wallMs + 1, monotonicMs: 1, newestRecordMs: wallMs })).toBeNull()
   })
 
   it('a broker that was off for less than the bound -> believed; for longer -> in doubt', () => {
     const offFor = (ms: number) =>
-      new ClockTrust().look({ wallMs: T0 + ms, monotonicMs: 0, newestRecordMs: T0 })
+      new ClockTrust().check({ wallMs: T0 + ms, monotonicMs: 0, newestRecordMs: T0 })
     expect(offFor(AHEAD_OF_RECORDS_MAX_MS)).toBeNull()
     expect(offFor(AHEAD_OF_RECORDS_MAX_MS + 1)).toBe('no record is that new')
   })
@@ -40,9 +40,9 @@ describe('clock trust', () => {
     'STO-25: the clock jumps %s by 20 days while it runs -> in doubt until a record confirms it',
     (_, jumpMs) => {
       const trust = new ClockTrust()
-      expect(trust.look({ wallMs: T0, monotonicMs: 0, newestRecordMs: T0 })).toBeNull()
+      expect(trust.check({ wallMs: T0, monotonicMs: 0, newestRecordMs: T0 })).toBeNull()
       const at = (ms: number, newestRecordMs: number) =>
-        trust.look({ wallMs: T0 + jumpMs + ms, monotonicMs: ms, newestRecordMs })
+        trust.check({ wallMs: T0 + jumpMs + ms, monotonicMs: ms, newestRecordMs })
       expect(at(1_000, T0)).toBe('it jumped')
       expect(at(2_000, T0)).toBe('it jumped')
       expect(at(3_000, T0 + jumpMs)).toBeNull()
@@ -53,13 +53,13 @@ describe('clock trust', () => {
   it('STO-39: small steps back and forth -> believed', () => {
     const trust = new ClockTrust()
     const newestRecordMs = T0 - DAY_MS
-    trust.look({ wallMs: T0, monotonicMs: 0, newestRecordMs })
-    expect(trust.look({ wallMs: T0 - JUMP_MAX_MS, monotonicMs: 0, newestRecordMs })).toBeNull()
-    expect(trust.look({ wallMs: T0, monotonicMs: 10, newestRecordMs })).toBeNull()
+    trust.check({ wallMs: T0, monotonicMs: 0, newestRecordMs })
+    expect(trust.check({ wallMs: T0 - JUMP_MAX_MS, monotonicMs: 0, newestRecordMs })).toBeNull()
+    expect(trust.check({ wallMs: T0, monotonicMs: 10, newestRecordMs })).toBeNull()
   })
 
   it('no record at all -> in doubt, and there is nothing to delete', () => {
-    expect(new ClockTrust().look({ wallMs: T0, monotonicMs: 0, newestRecordMs: -1 })).not.toBeNull()
+    expect(new ClockTrust().check({ wallMs: T0, monotonicMs: 0, newestRecordMs: -1 })).not.toBeNull()
   })
 })
 
@@ -67,18 +67,18 @@ const HOUR_MS = 3_600_000
 const NOW = { wallMs: T0, monotonicMs: 1_000_000, newestRecordMs: T0 - 5_000 }
 const [ANOTHER, TOO_FEW] = ['controllers show another time', 'too few controllers tell the time']
 
-/** How far the clock of each voter is ahead of this broker's; 'old': its release tells no time; 'silent': no answer. */
+/** How far the clock of each voter is ahead of this broker's; 'old': its release tells no time; 'silent': no response. */
 function votersOf(aheads: readonly (number | 'old' | 'silent')[], tookMs = 2): VoterTime[] {
-  const answeredMs = NOW.monotonicMs - 500
+  const respondedAtMs = NOW.monotonicMs - 500
   return aheads.map((ahead, i) => ({
     nodeId: i + 1,
-    answer:
+    response:
       ahead === 'silent'
         ? null
         : {
             wallMs: ahead === 'old' ? null : T0 - 500 + ahead,
-            askedMs: answeredMs - tookMs,
-            answeredMs,
+            requestedAtMs: respondedAtMs - tookMs,
+            respondedAtMs,
           },
   }))
 }
@@ -105,20 +105,20 @@ describe('clock trust: the voters of the quorum', () => {
     ['an upgrade, and one of three is gone', [0, 'old', 'silent'], null],
     ['an upgrade, and two of three are gone', ['old', 'silent', 'silent'], TOO_FEW],
   ] as const)('%s', (_, aheads, doubt) => {
-    expect(new ClockTrust().look(NOW, votersOf(aheads))).toBe(doubt)
+    expect(new ClockTrust().check(NOW, votersOf(aheads))).toBe(doubt)
   })
 
   it('within a minute -> agrees; an exchange that took long proves less', () => {
     const agrees = (aheadMs: number, tookMs: number) => isConfirmed(NOW, votersOf([aheadMs], tookMs))
     expect([agrees(CLOCK_SKEW_MAX_MS, 0), agrees(-CLOCK_SKEW_MAX_MS, 0)]).toEqual([true, true])
     expect([agrees(CLOCK_SKEW_MAX_MS + 1, 0), agrees(-CLOCK_SKEW_MAX_MS - 1, 0)]).toEqual([false, false])
-    // The clock was read at any time between question and answer, so by now it may show 10 s more.
+    // The clock was read at any time between question and response, so by now it may show 10 s more.
     expect([agrees(CLOCK_SKEW_MAX_MS - 10_000, 10_000), agrees(CLOCK_SKEW_MAX_MS - 9_999, 10_000)]).toEqual([
       true,
       false,
     ])
     expect(agrees(0, CLOCK_SKEW_MAX_MS + 1)).toBe(false)
-    expect(new ClockTrust().look(NOW, votersOf([0], CLOCK_SKEW_MAX_MS + 1))).toBe(TOO_FEW)
+    expect(new ClockTrust().check(NOW, votersOf([0], CLOCK_SKEW_MAX_MS + 1))).toBe(TOO_FEW)
   })
 
   it('the clock becomes wrong and is set right -> believed again by itself, also without new records', () => {
@@ -126,11 +126,11 @@ describe('clock trust: the voters of the quorum', () => {
     const newestRecordMs = T0 - DAY_MS
     const at = (aheadMs: number, monotonicMs: number, isSilent = false) => {
       const wallMs = T0 + monotonicMs
-      const answer: VoterTime['answer'] = isSilent
+      const response: VoterTime['response'] = isSilent
         ? null
-        : { wallMs, askedMs: monotonicMs, answeredMs: monotonicMs }
-      const voters = [1, 2, 3].map((nodeId) => ({ nodeId, answer }))
-      return trust.look({ wallMs: wallMs + aheadMs, monotonicMs, newestRecordMs }, voters)
+        : { wallMs, requestedAtMs: monotonicMs, respondedAtMs: monotonicMs }
+      const voters = [1, 2, 3].map((nodeId) => ({ nodeId, response }))
+      return trust.check({ wallMs: wallMs + aheadMs, monotonicMs, newestRecordMs }, voters)
     }
     expect(at(0, 0)).toBeNull()
     expect(at(HOUR_MS, 1_000)).toBe(ANOTHER)
@@ -142,9 +142,13 @@ describe('clock trust: the voters of the quorum', () => {
   it('all jump together, as on one machine -> in doubt until a record confirms it', () => {
     const trust = new ClockTrust()
     const at = (wallMs: number, monotonicMs: number, newestRecordMs: number) => {
-      const answer: VoterTime['answer'] = { wallMs, askedMs: monotonicMs, answeredMs: monotonicMs }
-      const voters = [1, 2, 3].map((nodeId) => ({ nodeId, answer }))
-      return trust.look({ wallMs, monotonicMs, newestRecordMs }, voters)
+      const response: VoterTime['response'] = {
+        wallMs,
+        requestedAtMs: monotonicMs,
+        respondedAtMs: monotonicMs,
+      }
+      const voters = [1, 2, 3].map((nodeId) => ({ nodeId, response }))
+      return trust.check({ wallMs, monotonicMs, newestRecordMs }, voters)
     }
     expect(at(T0, 0, T0)).toBeNull()
     expect(at(T0 + 20 * DAY_MS, 1_000, T0)).toBe('it jumped')
@@ -153,9 +157,9 @@ describe('clock trust: the voters of the quorum', () => {
 
   it('all machines start in 2100 -> the controllers agree, and the records do not', () => {
     const wallMs = Date.UTC(2100, 0, 1)
-    const answer: VoterTime['answer'] = { wallMs, askedMs: 0, answeredMs: 0 }
-    const voters = [1, 2, 3].map((nodeId) => ({ nodeId, answer }))
-    expect(new ClockTrust().look({ wallMs, monotonicMs: 0, newestRecordMs: T0 }, voters)).toBe(
+    const response: VoterTime['response'] = { wallMs, requestedAtMs: 0, respondedAtMs: 0 }
+    const voters = [1, 2, 3].map((nodeId) => ({ nodeId, response }))
+    expect(new ClockTrust().check({ wallMs, monotonicMs: 0, newestRecordMs: T0 }, voters)).toBe(
       'no record is that new',
     )
   })
@@ -170,12 +174,16 @@ describe('clock trust: the voters of the quorum', () => {
     })
     fc.assert(
       fc.property(fc.array(voter, { minLength: 1, maxLength: 9 }), (drawn) => {
-        const answeredMs = NOW.monotonicMs - 100
+        const respondedAtMs = NOW.monotonicMs - 100
         const voters = drawn.map(({ aheadMs, tookMs, readAt, isSilent }, i): VoterTime => {
-          const readMs = answeredMs - Math.floor(tookMs * readAt)
+          const readMs = respondedAtMs - Math.floor(tookMs * readAt)
           const wallMs = T0 + aheadMs - (NOW.monotonicMs - readMs)
-          const answer: VoterTime['answer'] = { wallMs, askedMs: answeredMs - tookMs, answeredMs }
-          return { nodeId: i + 1, answer: isSilent ? null : answer }
+          const response: VoterTime['response'] = {
+            wallMs,
+            requestedAtMs: respondedAtMs - tookMs,
+            respondedAtMs: respondedAtMs,
+          }
+          return { nodeId: i + 1, response: isSilent ? null : response }
         })
         const near = drawn.filter(
           ({ aheadMs, isSilent }) => !isSilent && Math.abs(aheadMs) <= CLOCK_SKEW_MAX_MS,

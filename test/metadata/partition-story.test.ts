@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'
-import { PartitionStory } from '../../src/metadata/partition-story.ts'
+import { PartitionHistory } from '../../src/metadata/partition-story.ts'
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA'
 const OTHER = 'BBBBBBBBBBBBBBBBBBBBBB'
@@ -81,7 +81,7 @@ function changed(
 }
 
 function tell(batches: readonly (readonly MetadataRecord[])[]): readonly string[] {
-  const story = new PartitionStory({ topicId: TOPIC, partition: 0 }, null)
+  const story = new PartitionHistory({ topicId: TOPIC, partition: 0 }, null)
   batches.forEach((records, i) => {
     story.addBatch(i + 1, records)
   })
@@ -124,7 +124,7 @@ describe('PartitionStory', () => {
   })
 
   it('other partitions, other topics, brokers without a replica -> not told', () => {
-    const story = new PartitionStory({ topicId: TOPIC, partition: 0 }, null)
+    const story = new PartitionHistory({ topicId: TOPIC, partition: 0 }, null)
     story.addBatch(1, CREATED)
     story.addBatch(2, [
       changed({ isr: [1], leader: 1, leaderEpoch: 1 }, 1),
@@ -136,7 +136,7 @@ describe('PartitionStory', () => {
   })
 
   it('the cause -> who saw what, and when', () => {
-    const story = new PartitionStory({ topicId: TOPIC, partition: 0 }, null)
+    const story = new PartitionHistory({ topicId: TOPIC, partition: 0 }, null)
     story.addBatch(1, CREATED)
     story.addBatch(2, [fencing(3, { fenced: true })])
     expect(story.events[1]).toEqual({
@@ -151,7 +151,7 @@ describe('PartitionStory', () => {
   })
 
   it('a log whose beginning is gone -> goes on from what was known before', () => {
-    const story = new PartitionStory(
+    const story = new PartitionHistory(
       { topicId: TOPIC, partition: 0 },
       { topicName: 'orders', replicas: [1, 2] },
     )

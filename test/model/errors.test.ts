@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ERRORS, type ErrorName, errorNameOf } from '../../src/model/error-codes.ts'
+import { ERRORS, type ErrorName, errorNameForCode } from '../../src/model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../src/model/errors.ts'
 
 const NAMES = Object.keys(ERRORS) as ErrorName[]
@@ -7,7 +7,7 @@ const NAMES = Object.keys(ERRORS) as ErrorName[]
 describe('error table', () => {
   it('every row -> a number of its own, so that it can be found again', () => {
     expect(new Set(NAMES.map((name) => ERRORS[name].code)).size).toBe(NAMES.length)
-    for (const name of NAMES) expect(errorNameOf(ERRORS[name].code)).toBe(name)
+    for (const name of NAMES) expect(errorNameForCode(ERRORS[name].code)).toBe(name)
   })
 
   it('every row -> a 16-bit number, a whole sentence', () => {
@@ -19,7 +19,7 @@ describe('error table', () => {
   })
 
   it('a number that a newer server may send -> UNKNOWN_SERVER_ERROR', () => {
-    expect(errorNameOf(9999)).toBe('UNKNOWN_SERVER_ERROR')
+    expect(errorNameForCode(9999)).toBe('UNKNOWN_SERVER_ERROR')
   })
 
   // The numbers are those of org.apache.kafka.common.protocol.Errors.

@@ -233,7 +233,7 @@ describe('connection', () => {
   })
 
   it('versions: what the other end does not know is not asked, older versions are spoken', async () => {
-    connection.learnVersions(new Map([[fetch.key, 5]]))
+    connection.setRemoteVersions(new Map([[fetch.key, 5]]))
     const unknown = connection.request(createTopic, topic, { timeoutMs: 1_000 })
     await expect(unknown).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION', definite: true })
     await expect(unknown).rejects.toThrow('create-topic')
@@ -253,7 +253,7 @@ describe('connection', () => {
     dial('accepted')
     connection.awaitAuthentication()
     expect(channel.messageMaxBytes).toBe(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
-    connection.proveIdentity({ nodeId: 2, incarnationId: 'I'.repeat(22) })
+    connection.admitPeer({ nodeId: 2, incarnationId: 'I'.repeat(22) })
     expect(channel.messageMaxBytes).toBe(MESSAGE_MAX_BYTES)
     channel.deliver({ kind: 1, body: 'x'.repeat(HEADER_UNAUTHENTICATED_MAX_BYTES) })
     expect(connection.lateResponses).toBe(1)
@@ -264,12 +264,12 @@ describe('connection', () => {
   it('SEC-30: a proven identity -> cannot be proved again or changed, and not before the hello', () => {
     dial('accepted')
     const identity = { nodeId: 2, incarnationId: 'I'.repeat(22) }
-    expect(() => connection.proveIdentity(identity)).toThrow('after the hello')
+    expect(() => connection.admitPeer(identity)).toThrow('after the hello')
     connection.admit()
     expect(() => connection.admit()).toThrow('once')
-    connection.proveIdentity(identity)
+    connection.admitPeer(identity)
     expect([connection.session, connection.identity]).toEqual(['peer', identity])
-    expect(() => connection.proveIdentity({ ...identity, nodeId: 3 })).toThrow()
+    expect(() => connection.admitPeer({ ...identity, nodeId: 3 })).toThrow()
     expect(connection.identity).toEqual(identity)
   })
 

@@ -36,7 +36,7 @@ describe('router', () => {
     channel = new FakeChannel()
     connection = new Connection({ channel, router, clock, log, side: 'accepted' })
     if (session !== 'new') connection.admit()
-    if (session === 'peer') connection.proveIdentity(IDENTITY)
+    if (session === 'peer') connection.admitPeer(IDENTITY)
   }
 
   /** Number, error code and body of what was answered since the last call. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { hostInUrl, isWildcardUrl, readServerAddress } from '../../src/net/server-address.ts'
+import { hostInUrl, isWildcardUrl, parseServerAddress } from '../../src/net/server-address.ts'
 
 describe('addresses of servers', () => {
   it.each([
@@ -12,7 +12,7 @@ describe('addresses of servers', () => {
     ['wss://host', 'wss://host:443'],
     ['wss://host/broker/1', 'wss://host:443/broker/1'],
   ])('%s -> %s', (text, url) => {
-    expect(readServerAddress(text)).toBe(url)
+    expect(parseServerAddress(text)).toBe(url)
   })
 
   it.each([
@@ -30,7 +30,7 @@ describe('addresses of servers', () => {
     'a:1,b:2',
     'a:1 b:2',
   ])('%j is none', (text) => {
-    expect(readServerAddress(text)).toBeNull()
+    expect(parseServerAddress(text)).toBeNull()
   })
 })
 

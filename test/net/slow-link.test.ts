@@ -20,7 +20,8 @@ const UNSUPPORTED_VERSION = 35
 function setUp(platform: 'Node' | 'a browser' = 'Node') {
   const clock = new TestClock()
   const pulse = { receivedBytes: 0, sentBytes: 0, pongs: 0, ping: () => {} }
-  const features: Partial<Channel> = platform === 'Node' ? { pulse } : { hidesPartialMessages: true }
+  const features: Partial<Channel> =
+    platform === 'Node' ? { liveness: pulse } : { hidesPartialMessages: true }
   const channel = Object.assign(new FakeChannel(), features)
   const log = new RecordingLog()
   const connection = new Connection({ channel, router: new Router(log), clock, log, side: 'dialed' })

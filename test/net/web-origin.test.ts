@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { readOrigin } from '../../src/net/web-origin.ts'
+import { parseOrigin } from '../../src/net/web-origin.ts'
 
 describe('web origins', () => {
   it.each([
@@ -13,7 +13,7 @@ describe('web origins', () => {
     ['chrome-extension://abcdef/', 'chrome-extension://abcdef'],
     ['null', 'null'],
   ])('%s -> %s', (text, origin) => {
-    expect(readOrigin(text)).toBe(origin)
+    expect(parseOrigin(text)).toBe(origin)
   })
 
   it.each([
@@ -28,6 +28,6 @@ describe('web origins', () => {
     'https://a:99999',
     'wss://console.example.com',
   ])('%s is none', (text) => {
-    expect(readOrigin(text)).toBeNull()
+    expect(parseOrigin(text)).toBeNull()
   })
 })

@@ -20,7 +20,7 @@ describe('APIs that brokers forward to the controller', () => {
 
   it('each: has the fields that the broker needs', () => {
     const without = forwarded.filter(
-      ({ request, response, answersOnceApplied }) =>
+      ({ request, response, respondsAfterApply: answersOnceApplied }) =>
         !fieldsOf(request.describe()).includes('timeoutMs') ||
         (answersOnceApplied && !fieldsOf(response.describe()).includes('metadataOffset')),
     )
@@ -30,6 +30,8 @@ describe('APIs that brokers forward to the controller', () => {
 
   it('all others: answer on their own', () => {
     const others = APIS.filter((api) => !forwarded.includes(api))
-    expect(namesOf(others.filter(({ answersOnceApplied }) => answersOnceApplied))).toEqual([])
+    expect(
+      namesOf(others.filter(({ respondsAfterApply: answersOnceApplied }) => answersOnceApplied)),
+    ).toEqual([])
   })
 })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { partitionKey, partitionOfKey } from '../../src/model/ids.ts'
-import { endsStatement } from '../../src/protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../src/protocol/fetch-session.ts'
 import { FetchSessionReader, type SessionRequest } from '../../src/protocol/fetch-session-reader.ts'
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA'
@@ -23,22 +23,30 @@ function reading(
   return { reader, positions, next: () => reader.nextRequest((key) => positions.get(key) ?? null) }
 }
 
-const stated = (request: SessionRequest<number>): readonly string[] => request.stated.map(({ key }) => key)
+const stated = (request: SessionRequest<number>): readonly string[] => request.updates.map(({ key }) => key)
 
 /** The answer of a broker that keeps sessions: about these partitions, of which some got records. */
-function about(keys: readonly string[], ends: readonly string[] = []) {
-  return { sessionId: 1, about: keys.map(partitionOfKey), ends: keys.map((key) => ends.includes(key)) }
+function about(keys: readonly string[], needsNewOffset: readonly string[] = []) {
+  return {
+    sessionId: 1,
+    about: keys.map(partitionOfKey),
+    needsNewOffset: keys.map((key) => ends.includes(key)),
+  }
 }
 
 function plain(request: SessionRequest<number>, served: readonly string[] = []) {
-  return { sessionId: null, about: [], ends: request.stated.map(({ key }) => served.includes(key)) }
+  return {
+    sessionId: null,
+    about: [],
+    needsNewOffset: request.updates.map(({ key }) => served.includes(key)),
+  }
 }
 
 /** The session of A, B and C is open, and the broker has answered about all of them. */
 function opened(): Reading {
   const of = reading([A, B, C])
   const first = of.next()
-  of.reader.takeAnswer(first, about([A, B, C]))
+  of.reader.handleResponse(first, about([A, B, C]))
   return of
 }
 
@@ -47,7 +55,7 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     const { reader, next } = reading([A, B, C])
     const first = next()
     expect([first.session, stated(first)]).toEqual([{ id: 1, epoch: 0 }, [A, B, C]])
-    reader.takeAnswer(first, about([]))
+    reader.handleResponse(first, about([]))
     const second = next()
     expect([second.session, stated(second), second.forgotten]).toEqual([{ id: 1, epoch: 1 }, [], []])
   })
@@ -55,17 +63,17 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
   it('a partition got records -> stated again where it is now', () => {
     const { reader, positions, next } = opened()
     const request = next()
-    expect(reader.takeAnswer(request, about([B], [B]))).toEqual([{ key: B, statement: 0 }])
+    expect(reader.handleResponse(request, about([B], [B]))).toEqual([{ key: B, statement: 0 }])
     positions.set(B, null)
     expect(reader.pruneDue((key) => positions.get(key) ?? null)).toBe(false)
     expect(stated(next())).toEqual([])
     positions.set(B, 7)
-    expect(next().stated).toEqual([{ key: B, statement: 7 }])
+    expect(next().updates).toEqual([{ key: B, statement: 7 }])
   })
 
   it('an answer without records, and nothing changed -> not stated again', () => {
     const { reader, next } = opened()
-    reader.takeAnswer(next(), about([A, C]))
+    reader.handleResponse(next(), about([A, C]))
     expect(stated(next())).toEqual([])
   })
 
@@ -75,7 +83,7 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     reader.markTouched(B)
     positions.set(A, 1)
     expect(reader.pruneDue((key) => positions.get(key) ?? null)).toBe(false)
-    expect(next().stated).toEqual([{ key: A, statement: 1 }])
+    expect(next().updates).toEqual([{ key: A, statement: 1 }])
   })
 
   it('REP-41: stated anew while an answer is under way -> that answer is about what was said before, and dropped', () => {
@@ -85,22 +93,22 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     reader.markDue(A)
     const after = next()
     expect(stated(after)).toEqual([A])
-    expect(reader.takeAnswer(before, about([A, B], [A]))).toEqual([null, { key: B, statement: 0 }])
-    expect(reader.takeAnswer(after, about([A], [A]))).toEqual([{ key: A, statement: 4 }])
+    expect(reader.handleResponse(before, about([A, B], [A]))).toEqual([null, { key: B, statement: 0 }])
+    expect(reader.handleResponse(after, about([A], [A]))).toEqual([{ key: A, statement: 4 }])
   })
 
   it('removed while an answer is under way -> dropped, and forgotten with the next request', () => {
     const { reader, next } = opened()
     const request = next()
     reader.remove(B)
-    expect(reader.takeAnswer(request, about([B], [B]))).toEqual([null])
+    expect(reader.handleResponse(request, about([B], [B]))).toEqual([null])
     expect(next().forgotten).toEqual([partitionOfKey(B)])
     expect(next().forgotten).toEqual([])
   })
 
   it('removed after its statement had ended -> forgotten as well: the broker remembers it', () => {
     const { reader, next } = opened()
-    reader.takeAnswer(next(), about([B], [B]))
+    reader.handleResponse(next(), about([B], [B]))
     reader.remove(B)
     expect(next().forgotten).toEqual([partitionOfKey(B)])
     expect(next().forgotten).toEqual([])
@@ -120,21 +128,21 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     reader.requestFailed(lost)
     const again = next()
     expect([again.session, stated(again)]).toEqual([{ id: 1, epoch: 0 }, [A, B, C]])
-    expect(reader.takeAnswer(late, about([A], [A]))).toEqual([null])
+    expect(reader.handleResponse(late, about([A], [A]))).toEqual([null])
     reader.requestFailed(late)
-    expect(reader.takeAnswer(again, about([A]))).toEqual([{ key: A, statement: 0 }])
+    expect(reader.handleResponse(again, about([A]))).toEqual([{ key: A, statement: 0 }])
     expect(next().session).toEqual({ id: 1, epoch: 1 })
   })
 
   it('an answer that does not fit -> nothing of it is used, and the session begins anew', () => {
     for (const answer of [
-      { sessionId: 2, about: [], ends: [] },
-      { sessionId: 1, about: [partitionOfKey(A)], ends: [] },
-      { sessionId: null, about: [], ends: [] },
+      { sessionId: 2, about: [], needsNewOffset: [] },
+      { sessionId: 1, about: [partitionOfKey(A)], needsNewOffset: [] },
+      { sessionId: null, about: [], needsNewOffset: [] },
     ]) {
       const { reader, next } = opened()
       const request = next()
-      expect(reader.takeAnswer(request, answer)).toBeNull()
+      expect(reader.handleResponse(request, answer)).toBeNull()
       expect(next().session?.epoch).toBe(0)
     }
   })
@@ -146,9 +154,9 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     positions.set(B, 0)
     const beside = next()
     expect([beside.session, stated(beside)]).toEqual([null, [B]])
-    reader.takeAnswer(first, about([A]))
+    reader.handleResponse(first, about([A]))
     expect(reader.isOpen).toBe(true)
-    reader.takeAnswer(beside, plain(beside))
+    reader.handleResponse(beside, plain(beside))
     const joined = next()
     expect([joined.session, stated(joined)]).toEqual([{ id: 1, epoch: 1 }, [B]])
   })
@@ -157,7 +165,7 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     const { reader, next } = reading([A, B, C], { sessionPartitionsMax: 2, requestPartitionsMax: 2 })
     const first = next()
     expect([first.session, stated(first)]).toEqual([null, [A, B]])
-    reader.takeAnswer(first, plain(first))
+    reader.handleResponse(first, plain(first))
     const second = next()
     expect(stated(second)).toEqual([C, A])
   })
@@ -167,7 +175,7 @@ describe('FetchSessionReader with a broker that keeps no sessions', () => {
   it('each request is about all partitions, and those that got records come last', () => {
     const { reader, next } = reading([A, B, C])
     const first = next()
-    expect(reader.takeAnswer(first, plain(first, [A]))).toHaveLength(3)
+    expect(reader.handleResponse(first, plain(first, [A]))).toHaveLength(3)
     const second = next()
     expect([second.session, stated(second)]).toEqual([{ id: 1, epoch: 0 }, [B, C, A]])
   })
@@ -178,8 +186,8 @@ describe('FetchSessionReader with a broker that keeps no sessions', () => {
     reader.add(B)
     positions.set(B, 0)
     const second = next()
-    expect(reader.takeAnswer(second, plain(second))).toEqual([{ key: B, statement: 0 }])
-    expect(reader.takeAnswer(first, plain(first))).toEqual([{ key: A, statement: 0 }])
+    expect(reader.handleResponse(second, plain(second))).toEqual([{ key: B, statement: 0 }])
+    expect(reader.handleResponse(first, plain(first))).toEqual([{ key: A, statement: 0 }])
     expect(stated(next())).toEqual([B, A])
   })
 })
@@ -192,6 +200,6 @@ describe('endsStatement', () => {
     ['an error', { ...nothing, error: {} }, true],
     ['a divergence', { ...nothing, diverging: {} }, true],
   ] as const)('%s', (_, answer, ends) => {
-    expect(endsStatement(answer)).toBe(ends)
+    expect(needsNewFetchOffset(answer)).toBe(ends)
   })
 })

@@ -5,7 +5,7 @@ import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
 import { baseOffsetOf, leaderEpochOf, maxTimestampOf, nextOffsetOf } from '../../src/record/batch-format.ts'
 import { deepValidateRecords, validateBatches } from '../../src/record/batch-validation.ts'
 import {
-  beginningAt,
+  alignToOffset,
   clipEmptyBatch,
   EMPTY_BATCH_OFFSETS_MAX,
   emptyBatch,
@@ -73,11 +73,11 @@ describe('beginningAt', () => {
   it('an empty batch that spans the offset -> a shorter one and the rest, and what came stays as it is', () => {
     const bytes = concatBytes([empty(10, 20), next])
     const before = bytes.slice()
-    const [first, rest] = beginningAt(bytes, 14, cpu)
+    const [first, rest] = alignToOffset(bytes, 14, cpu)
     expect(shown(first!)).toEqual([14, 20, 3])
     expect(rest).toEqual(next)
     expect(bytes).toEqual(before)
-    expect(beginningAt(empty(10, 20), 19, cpu).map(shown)).toEqual([[19, 20, 3]])
+    expect(alignToOffset(empty(10, 20), 19, cpu).map(shown)).toEqual([[19, 20, 3]])
   })
 
   it('anything else -> the bytes as they came', () => {
@@ -89,7 +89,7 @@ describe('beginningAt', () => {
       [whole, 14],
       [new Uint8Array(0), 14],
     ] as const) {
-      const begun = beginningAt(bytes, offset, cpu)
+      const begun = alignToOffset(bytes, offset, cpu)
       expect(begun).toHaveLength(1)
       expect(begun[0]).toBe(bytes)
     }

@@ -100,7 +100,7 @@ describe('high watermark and restart', () => {
     a.crash({ highWatermark: 2 })
     model.controller.elect(2, [2])
     model.apply(2)
-    expect(b.leader.readCheck(2)).toBeNull()
+    expect(b.leader.checkRead(2)).toBeNull()
     expect(b.log.values()).toHaveLength(2)
 
     model.restart(1)

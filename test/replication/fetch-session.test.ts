@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   FetchSession,
-  newsOf,
+  pendingUpdates,
   type SentOffsets,
   type SessionPartition,
 } from '../../src/replication/fetch-session.ts'
@@ -12,11 +12,12 @@ const source = {}
 
 function sessionOf(keys: readonly string[]): FetchSession<string> {
   const session = new FetchSession<string>({ partitionsMax: 10 })
-  for (const key of keys) session.state(key, { statement: `of ${key}`, source })
+  for (const key of keys) session.upsert(key, { request: `of ${key}`, source })
   return session
 }
 
-const look = (session: FetchSession<string>): readonly string[] => [...session.look()].map(({ key }) => key)
+const look = (session: FetchSession<string>): readonly string[] =>
+  [...session.takeDirty()].map(({ key }) => key)
 
 describe('FetchSession', () => {
   it('advance: the epochs in their order -> taken; a repeated or skipped one -> refused', () => {
@@ -30,39 +31,39 @@ describe('FetchSession', () => {
     const session = sessionOf(['a', 'b', 'c'])
     expect(look(session)).toEqual(['a', 'b', 'c'])
     expect(look(session)).toEqual([])
-    session.moved('b')
-    session.moved('b')
+    session.markDirty('b')
+    session.markDirty('b')
     expect(look(session)).toEqual(['b'])
   })
 
   it('keep: what could not be told yet -> again before those that moved meanwhile', () => {
     const session = sessionOf(['a', 'b'])
     look(session)
-    session.moved('b')
-    session.keep(['a'])
+    session.markDirty('b')
+    session.requeue(['a'])
     expect(look(session)).toEqual(['a', 'b'])
   })
 
   it('look: given up half way -> the others keep their turn', () => {
     const session = sessionOf(['a', 'b', 'c'])
-    for (const { key } of session.look()) if (key === 'a') break
+    for (const { key } of session.takeDirty()) if (key === 'a') break
     expect(look(session)).toEqual(['b', 'c'])
   })
 
   it('state: a partition that got records and is stated again -> behind those that did not', () => {
     const session = sessionOf(['a', 'b'])
-    session.answered('a', { told: null, ends: true })
-    session.state('a', { statement: 'further', source })
+    session.onResponse('a', { lastSent: null, ends: true })
+    session.upsert('a', { request: 'further', source })
     expect(look(session)).toEqual(['b', 'a'])
   })
 
   it('answered: the statement ended -> no move is noticed before the next statement', () => {
     const session = sessionOf(['a'])
     look(session)
-    session.answered('a', { told: null, ends: true })
-    session.moved('a')
-    expect([look(session), session.heard()]).toEqual([[], []])
-    session.state('a', { statement: 'again', source })
+    session.onResponse('a', { lastSent: null, ends: true })
+    session.markDirty('a')
+    expect([look(session), session.takeChanged()]).toEqual([[], []])
+    session.upsert('a', { request: 'again', source })
     expect(look(session)).toEqual(['a'])
   })
 
@@ -70,41 +71,45 @@ describe('FetchSession', () => {
     const session = sessionOf(['a'])
     look(session)
     const told = { highWatermark: 3, logStartOffset: 1 }
-    session.answered('a', { told, ends: false })
-    expect(session.get('a')).toMatchObject({ isWatched: true, isAnswered: true, told } satisfies Expected)
-    session.moved('a')
+    session.onResponse('a', { lastSent: told, ends: false })
+    expect(session.get('a')).toMatchObject({
+      isActive: true,
+      hasResponse: true,
+      lastSent: told,
+    } satisfies Expected)
+    session.markDirty('a')
     expect(look(session)).toEqual(['a'])
   })
 
   it('state: under the same leader -> what was told stays; under another one -> it counts no more', () => {
     const session = sessionOf(['a'])
     const told = { highWatermark: 3, logStartOffset: 1 }
-    session.answered('a', { told, ends: true })
-    session.state('a', { statement: 'further', source })
-    expect(session.get('a')).toMatchObject({ told, isAnswered: false } satisfies Expected)
-    session.state('a', { statement: 'further', source: {} })
-    expect(session.get('a')!.told).toBeNull()
+    session.onResponse('a', { lastSent: told, ends: true })
+    session.upsert('a', { request: 'further', source })
+    expect(session.get('a')).toMatchObject({ lastSent: told, hasResponse: false } satisfies Expected)
+    session.upsert('a', { request: 'further', source: {} })
+    expect(session.get('a')!.lastSent).toBeNull()
   })
 
   it('REP-39: a partition moved since the reader was heard of -> told by its next request, once', () => {
     const session = sessionOf(['a', 'b', 'c'])
     look(session)
-    session.moved('a')
-    session.moved('b')
-    session.moved('c')
+    session.markDirty('a')
+    session.markDirty('b')
+    session.markDirty('c')
     look(session)
     // Stated anew and forgotten: there is nothing to hear of what was said before.
-    session.state('b', { statement: 'b', source })
+    session.upsert('b', { request: 'b', source })
     session.forget('c')
-    expect(session.heard().map(({ key }) => key)).toEqual(['a'])
-    expect(session.heard()).toEqual([])
+    expect(session.takeChanged().map(({ key }) => key)).toEqual(['a'])
+    expect(session.takeChanged()).toEqual([])
   })
 
   it('forget: it is not in the session any more, and no move of it is noticed', () => {
     const session = sessionOf(['a', 'b'])
-    expect(session.forget('a')?.isWatched).toBe(false)
+    expect(session.forget('a')?.isActive).toBe(false)
     expect(session.forget('a')).toBeNull()
-    session.moved('a')
+    session.markDirty('a')
     expect([look(session), session.size]).toEqual([['b'], 1])
   })
 
@@ -115,15 +120,22 @@ describe('FetchSession', () => {
 
 describe('newsOf', () => {
   const told = { highWatermark: 5, logStartOffset: 2 }
-  it.each<[string, Parameters<typeof newsOf>[0], SentOffsets, boolean, boolean]>([
-    ['never answered', { isAnswered: false, told }, told, true, false],
-    ['nothing told by this leader', { isAnswered: true, told: null }, told, true, true],
-    ['nothing new', { isAnswered: true, told }, told, false, false],
-    ['a new high watermark', { isAnswered: true, told }, { ...told, highWatermark: 6 }, false, true],
-    ['a new log start', { isAnswered: true, told }, { ...told, logStartOffset: 3 }, true, false],
+  it.each<[string, Parameters<typeof pendingUpdates>[0], SentOffsets, boolean, boolean]>([
+    ['never answered', { hasResponse: false, lastSent: told }, told, true, false],
+    ['nothing told by this leader', { hasResponse: true, lastSent: null }, told, true, true],
+    ['nothing new', { hasResponse: true, lastSent: told }, told, false, false],
+    [
+      'a new high watermark',
+      { hasResponse: true, lastSent: told },
+      { ...told, highWatermark: 6 },
+      false,
+      true,
+    ],
+    ['a new log start', { hasResponse: true, lastSent: told }, { ...told, logStartOffset: 3 }, true, false],
   ])('%s -> told in an answer, noted or neither', (_, partition, bounds, isOpen, isHighWatermarkNew) => {
-    expect(newsOf(partition, bounds)).toEqual({ isOpen, isHighWatermarkNew } satisfies ReturnType<
-      typeof newsOf
-    >)
+    expect(pendingUpdates(partition, bounds)).toEqual({
+      mustRespond: isOpen,
+      isHighWatermarkNew,
+    } satisfies ReturnType<typeof pendingUpdates>)
   })
 })

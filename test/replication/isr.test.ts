@@ -5,8 +5,8 @@ import {
   applyCommitted,
   applyResponse,
   committedIsr,
-  type IsrAnswer,
   type IsrProposal,
+  type IsrResponse,
   type IsrState,
   propose,
   type ResponseOutcome,
@@ -32,7 +32,7 @@ const states: Record<string, { readonly state: IsrState; readonly proposal: IsrP
   'pending-sync': { state: syncing, proposal: synchronisation },
 }
 
-const success = (leaderEpoch: number, partitionEpoch: number): IsrAnswer => ({
+const success = (leaderEpoch: number, partitionEpoch: number): IsrResponse => ({
   kind: 'committed',
   leaderEpoch,
   partitionEpoch,
@@ -58,7 +58,7 @@ describe('answers to a pending proposal', () => {
   ]
   type After = 'same' | 'before the proposal' | 'as answered'
   interface Row {
-    readonly answer: IsrAnswer
+    readonly answer: IsrResponse
     readonly outcome: ResponseOutcome
     readonly after: After
     readonly name: string

@@ -2,7 +2,7 @@
 // of AlterPartition in the order of the rule. Each change is one metadata version that brokers apply when they get it.
 import { assert } from '../../src/base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch } from '../../src/model/ids.ts'
-import type { IsrAnswer, IsrProposal } from '../../src/replication/isr.ts'
+import type { IsrProposal, IsrResponse } from '../../src/replication/isr.ts'
 import type { BrokerState } from '../../src/replication/join-eligibility.ts'
 
 export interface PartitionState {
@@ -90,11 +90,11 @@ export class ModelController {
     this.#publish()
   }
 
-  alterPartition(request: AlterPartition): IsrAnswer {
+  alterPartition(request: AlterPartition): IsrResponse {
     const { brokerId, proposal } = request
     const { isr, leader, leaderEpoch, partitionEpoch, replicas } = this.#partition
     const wanted = proposal.isr.map((member) => member.replicaId)
-    const error = (code: Extract<IsrAnswer, { kind: 'error' }>['code']): IsrAnswer => ({
+    const error = (code: Extract<IsrResponse, { kind: 'error' }>['code']): IsrResponse => ({
       kind: 'error',
       code,
     })

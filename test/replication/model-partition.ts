@@ -1,7 +1,7 @@
 // One partition with its replicas and controller, for scenarios: every message is delivered by hand, and the helpers
 // do the dull rest. Replicas are numbered from 1 on.
 import type { NodeId, Offset } from '../../src/model/ids.ts'
-import type { IsrAnswer, IsrProposal } from '../../src/replication/isr.ts'
+import type { IsrProposal, IsrResponse } from '../../src/replication/isr.ts'
 import type { FollowerStep } from '../../src/replication/partition-follower.ts'
 import type { ModelRecord } from './memory-log.ts'
 import { ModelController } from './model-controller.ts'
@@ -99,11 +99,11 @@ export class ModelPartition {
   }
 
   /** The controller decides on a proposal. The leader does not hear of it yet. */
-  decide(leaderId: NodeId, proposal: IsrProposal): IsrAnswer {
+  decide(leaderId: NodeId, proposal: IsrProposal): IsrResponse {
     return this.controller.alterPartition({ brokerId: leaderId, proposal })
   }
 
-  tell(leaderId: NodeId, proposal: IsrProposal, result: IsrAnswer): void {
+  tell(leaderId: NodeId, proposal: IsrProposal, result: IsrResponse): void {
     this.replica(leaderId).answerProposal(proposal, { result, nowMs: this.nowMs })
   }
 

@@ -2,7 +2,7 @@
 // call, so that a test decides what happens in between.
 import { assert } from '../../src/base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../src/model/ids.ts'
-import type { IsrAnswer, IsrProposal } from '../../src/replication/isr.ts'
+import type { IsrProposal, IsrResponse } from '../../src/replication/isr.ts'
 import type { LeaderUpdate } from '../../src/replication/leader-messages.ts'
 import {
   type FetchRequest,
@@ -94,7 +94,7 @@ export class ModelReplica {
   /** Appends as leader with acks=all (-1) or 1. @returns whether it was let in. */
   produce(values: readonly string[], options: { readonly nowMs: number; readonly acks?: -1 | 1 }): boolean {
     const leader = this.leader
-    if (leader.produceCheck(options.acks ?? -1) !== null) return false
+    if (leader.checkProduce(options.acks ?? -1) !== null) return false
     this.log.append(values.map((value) => ({ epoch: leader.leaderEpoch, value })))
     this.#take(leader.written(this.log.logEndOffset, options.nowMs))
     return true
@@ -137,7 +137,7 @@ export class ModelReplica {
   }
 
   noteHighWatermark(note: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {
-    if (this.role.kind === 'follower') this.#follow(this.role.core.highWatermarkNoted(note))
+    if (this.role.kind === 'follower') this.#follow(this.role.core.onHighWatermark(note))
   }
 
   /** Takes an answer and carries out the step that follows from it. */
@@ -172,9 +172,9 @@ export class ModelReplica {
 
   answerProposal(
     proposal: IsrProposal,
-    answer: { readonly result: IsrAnswer; readonly nowMs: number },
+    answer: { readonly result: IsrResponse; readonly nowMs: number },
   ): void {
-    if (this.role.kind === 'leader') this.#take(this.role.core.isrAnswered({ proposal, ...answer }))
+    if (this.role.kind === 'leader') this.#take(this.role.core.onIsrResponse({ proposal, ...answer }))
   }
 
   tick(nowMs: number): void {

@@ -60,34 +60,34 @@ describe('high watermark', () => {
   it('a note before the leader found the logs equal -> waits: it could commit what is truncated next', () => {
     const follower = followerOf(logOf(5))
     const note = { leaderEpoch: 4, highWatermark: 5 }
-    expect(follower.highWatermarkNoted(note)).toMatchObject({
+    expect(follower.onHighWatermark(note)).toMatchObject({
       highWatermark: 0,
       highWatermarkAdvanced: false,
     })
     const diverging = { kind: 'diverging', epoch: 2, endOffset: 3, logStartOffset: 0 } as const
     expect(deliver(follower, diverging)).toMatchObject({ kind: 'truncate', offset: 3 })
     follower.truncated(3)
-    expect(follower.highWatermarkNoted(note)).toMatchObject({ highWatermark: 0 })
+    expect(follower.onHighWatermark(note)).toMatchObject({ highWatermark: 0 })
     expect(deliver(follower, records(5, 2)).kind).toBe('append')
     expect(follower.appended(4)).toMatchObject({ highWatermark: 4 })
   })
 
   it('a note that is heard before an answer that was sent before it -> counts with that answer', () => {
     const follower = followerOf(logOf(5))
-    follower.highWatermarkNoted({ leaderEpoch: 4, highWatermark: 4 })
+    follower.onHighWatermark({ leaderEpoch: 4, highWatermark: 4 })
     expect(deliver(follower, records(1, 0))).toMatchObject({ highWatermark: 4, highWatermarkAdvanced: true })
   })
 
   it('a note of another epoch, or a lower one -> ignored', () => {
     const follower = followerOf(logOf(5))
-    follower.highWatermarkNoted({ leaderEpoch: 3, highWatermark: 4 })
+    follower.onHighWatermark({ leaderEpoch: 3, highWatermark: 4 })
     expect(deliver(follower, records(1, 0))).toMatchObject({ highWatermark: 1 })
-    expect(follower.highWatermarkNoted({ leaderEpoch: 3, highWatermark: 4 })).toMatchObject({
+    expect(follower.onHighWatermark({ leaderEpoch: 3, highWatermark: 4 })).toMatchObject({
       highWatermark: 1,
     })
     const note = { leaderEpoch: 4, highWatermark: 5 }
-    expect(follower.highWatermarkNoted(note)).toMatchObject({ highWatermark: 5, highWatermarkAdvanced: true })
-    expect(follower.highWatermarkNoted({ ...note, highWatermark: 2 })).toMatchObject({ highWatermark: 5 })
+    expect(follower.onHighWatermark(note)).toMatchObject({ highWatermark: 5, highWatermarkAdvanced: true })
+    expect(follower.onHighWatermark({ ...note, highWatermark: 2 })).toMatchObject({ highWatermark: 5 })
   })
 
   it('checkpointed beyond the log end -> moved to it', () => {
@@ -143,7 +143,7 @@ describe('steps', () => {
     const follower = followerOf(logOf(5))
     const before = follower.nextFetch()
     deliver(follower, records(9, 1))
-    follower.appendRefused()
+    follower.appendRejected()
     expect(follower.nextFetch()).toEqual(before)
     expect(follower.highWatermark).toBe(0)
   })
@@ -205,7 +205,7 @@ describe('contract with the shell', () => {
   it('the end of a step that was not given -> assertion', () => {
     const follower = followerOf(logOf(5))
     expect(() => follower.appended(6)).toThrow(AssertionError)
-    expect(() => follower.appendRefused()).toThrow(AssertionError)
+    expect(() => follower.appendRejected()).toThrow(AssertionError)
     expect(() => follower.truncated(3)).toThrow(AssertionError)
     expect(() => follower.restarted()).toThrow(AssertionError)
     deliver(follower, records(0, 1))

@@ -38,7 +38,7 @@ describe('records that counted when they were written are fsynced at last', () =
     expect(isrProposal).toMatchObject({ change: 'sync', isr: members, partitionEpoch: 7 })
     expect(leader.isr).toMatchObject({ kind: 'pending-sync', maximalIsr: [1, 2, 3] })
     const committed = { kind: 'committed', leaderEpoch: 4, partitionEpoch: 8, isr: [1, 2, 3] } as const
-    leader.isrAnswered({ proposal: isrProposal!, result: { ...committed, synced: true }, nowMs: 600 })
+    leader.onIsrResponse({ proposal: isrProposal!, result: { ...committed, synced: true }, nowMs: 600 })
     expect(leader.tick(700).isrProposal).toBeNull()
   })
 
@@ -69,7 +69,7 @@ describe('records that counted when they were written are fsynced at last', () =
     const leader = leaderWith({ synced: false, replicas: [1], isr: [1] })
     const { isrProposal } = leader.tick(500)
     const result = { kind: 'error', code: 'OPERATION_NOT_ATTEMPTED' } as const
-    leader.isrAnswered({ proposal: isrProposal!, result, nowMs: 600 })
+    leader.onIsrResponse({ proposal: isrProposal!, result, nowMs: 600 })
     expect(leader.tick(599 + ISR_BACKOFF_MS).isrProposal).toBeNull()
     expect(leader.tick(600 + ISR_BACKOFF_MS).isrProposal).toMatchObject({ change: 'sync' })
   })
@@ -118,7 +118,7 @@ describe('observers', () => {
     const leader = observed({ replicas: [1, 3], isr: [1], minInsyncReplicas: 2 })
     append(leader, 10, 1)
     expect(leader.highWatermark).toBe(10)
-    expect(leader.produceCheck(-1)).toBeNull()
+    expect(leader.checkProduce(-1)).toBeNull()
   })
 
   it('promoted -> proposed once it has what is committed; until then it is not waited for longer than others', () => {
@@ -143,7 +143,7 @@ describe('observers', () => {
     leader.isrCommitted({ leaderEpoch: 4, partitionEpoch: 8, isr: [1], observers: [] })
     append(leader, 20, 2)
     expect(leader.highWatermark).toBe(10)
-    expect(leader.produceCheck(-1)).toBe('NOT_ENOUGH_REPLICAS')
+    expect(leader.checkProduce(-1)).toBe('NOT_ENOUGH_REPLICAS')
   })
 
   it('demoted with the commit that takes it out of the ISR -> what waited for it is committed', () => {

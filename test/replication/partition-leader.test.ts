@@ -16,9 +16,9 @@ describe('high watermark', () => {
       highWatermark: 3,
     })
     expect(leader.highWatermark).toBe(6)
-    expect(leader.isSettled).toBe(false)
+    expect(leader.isHighWatermarkCurrent).toBe(false)
     expect(leader.flushed(8)).toEqual({ highWatermark: 8, highWatermarkAdvanced: true, isrProposal: null })
-    expect(leader.isSettled).toBe(true)
+    expect(leader.isHighWatermarkCurrent).toBe(true)
     expect(leader.written(10, 1)).toMatchObject({ highWatermark: 8, highWatermarkAdvanced: false })
     expect(leader.flushed(9)).toMatchObject({ highWatermark: 9, highWatermarkAdvanced: true })
   })
@@ -83,12 +83,12 @@ describe('high watermark', () => {
     const leader = leaderWith({ isr: [1], minInsyncReplicas: 2 })
     append(leader, 5)
     expect(leader.highWatermark).toBe(0)
-    expect(leader.produceCheck(-1)).toBe('NOT_ENOUGH_REPLICAS')
+    expect(leader.checkProduce(-1)).toBe('NOT_ENOUGH_REPLICAS')
     expect(leader.minInsyncReplicasChanged(1)).toMatchObject({
       highWatermark: 5,
       highWatermarkAdvanced: true,
     })
-    expect(leader.produceCheck(-1)).toBeNull()
+    expect(leader.checkProduce(-1)).toBeNull()
     leader.minInsyncReplicasChanged(3)
     append(leader, 6)
     expect(leader.highWatermark).toBe(5)
@@ -124,7 +124,7 @@ describe('waiting for a replica that is about to join', () => {
     const result = fetch(leader, 2, { offset: 10 })
     if (result.kind !== 'accepted') throw new Error(result.kind)
     const refusal = { kind: 'error', code: 'INELIGIBLE_REPLICA' } as const
-    leader.isrAnswered({ proposal: result.isrProposal!, result: refusal, nowMs: 0 })
+    leader.onIsrResponse({ proposal: result.isrProposal!, result: refusal, nowMs: 0 })
     append(leader, 20)
     expect(leader.highWatermark).toBe(20)
   })
@@ -199,34 +199,34 @@ describe('a follower that has deleted less than its leader', () => {
 describe('at rest', () => {
   it('all in sync have all -> at rest; until they have new records it is not', () => {
     const leader = leaderWith()
-    expect(leader.isAtRest).toBe(false)
+    expect(leader.isIdle).toBe(false)
     for (const replica of [2, 3]) fetch(leader, replica, { offset: 0 })
-    expect(leader.isAtRest).toBe(true)
+    expect(leader.isIdle).toBe(true)
     append(leader, 5)
     fetch(leader, 2, { offset: 5 })
     fetch(leader, 3, { offset: 5, flushed: 4 })
-    expect(leader.isAtRest).toBe(false)
+    expect(leader.isIdle).toBe(false)
     leader.followerFlushed({ replicaId: 3, brokerEpoch: 13, leaderEpoch: 4, flushedOffset: 5, nowMs: 1 })
-    expect(leader.isAtRest).toBe(true)
+    expect(leader.isIdle).toBe(true)
   })
 
   it('a replica is not in sync -> not at rest; an observer is not waited for', () => {
     const outside = leaderWith({ isr: [1, 2] })
     fetch(outside, 2, { offset: 0 })
-    expect(outside.isAtRest).toBe(false)
+    expect(outside.isIdle).toBe(false)
     const observed = leaderWith({ isr: [1, 2], observers: [3] })
     fetch(observed, 2, { offset: 0 })
-    expect(observed.isAtRest).toBe(true)
+    expect(observed.isIdle).toBe(true)
   })
 
   it('a proposal is under way, or records are to be noted as fsynced -> not at rest', () => {
     const joining = leaderWith({ isr: [1, 2] })
     fetch(joining, 2, { offset: 0 })
     expect(fetch(joining, 3, { offset: 0 })).toMatchObject({ isrProposal: { change: 'expand' } })
-    expect(joining.isAtRest).toBe(false)
+    expect(joining.isIdle).toBe(false)
     const unsynced = { isr: [1], replicas: [1], synced: false }
-    expect(leaderWith(unsynced).isAtRest).toBe(false)
-    expect(leaderWith({ ...unsynced, flushMessages: 10 }).isAtRest).toBe(true)
+    expect(leaderWith(unsynced).isIdle).toBe(false)
+    expect(leaderWith({ ...unsynced, flushMessages: 10 }).isIdle).toBe(true)
   })
 })
 
@@ -266,7 +266,7 @@ describe('shrinking', () => {
       silentMs: (id: number) => (id === 2 ? silentMs : 0),
       isFull: (id: number) => id === 2 && isFull,
     }
-    const leader = leaderWith({ signs, minInsyncReplicas: 2 })
+    const leader = leaderWith({ health: signs, minInsyncReplicas: 2 })
     fetch(leader, 2, { offset: 0, nowMs: 10_000 })
     expect(leader.tick(10_000).isrProposal).toBeNull()
     append(leader, 5)
@@ -274,7 +274,7 @@ describe('shrinking', () => {
     const { isrProposal } = leader.tick(10_000)
     expect(isrProposal?.isr.map(({ replicaId }) => replicaId) ?? null).toEqual(isr)
     expect(isrProposal?.reason ?? '').toContain(reason)
-    const strict = leaderWith({ signs, minInsyncReplicas: 3 })
+    const strict = leaderWith({ health: signs, minInsyncReplicas: 3 })
     append(strict, 5, 10_000)
     fetch(strict, 3, { offset: 5 })
     expect(strict.tick(10_000).isrProposal).toBeNull()
@@ -282,7 +282,7 @@ describe('shrinking', () => {
 
   it('a leadership that is younger than the silence -> no follower is gone yet', () => {
     const signs = { goneAfterMs: 2_000, silentMs: () => Number.POSITIVE_INFINITY, isFull: () => false }
-    const leader = leaderWith({ signs })
+    const leader = leaderWith({ health: signs })
     append(leader, 5)
     expect(leader.tick(2_000).isrProposal).toBeNull()
     expect(leader.tick(2_001).isrProposal).toMatchObject({ change: 'shrink' })
@@ -301,13 +301,13 @@ describe('shrinking', () => {
   ])('awaited: %s -> the followers without which no record is committed', (_, options, awaited) => {
     const leader = leaderWith({ isr: [1, 2], ...options })
     append(leader, 5)
-    expect(leader.awaited).toEqual(awaited)
+    expect(leader.blockingReplicas).toEqual(awaited)
   })
 
   it('the disk of a follower is full -> it does not join, and holds up no commit, until it has room', () => {
     let isFull = true
     const signs = { goneAfterMs: 2_000, silentMs: () => 0, isFull: (id: number) => id === 3 && isFull }
-    const leader = leaderWith({ signs, isr: [1, 2] })
+    const leader = leaderWith({ health: signs, isr: [1, 2] })
     fetch(leader, 2, { offset: 0 })
     expect(fetch(leader, 3, { offset: 0 })).toMatchObject({ isrProposal: null })
     append(leader, 5)
@@ -341,11 +341,11 @@ describe('shrinking', () => {
     const nowMs = LAG_MS + 1
     const proposal = leader.tick(nowMs).isrProposal!
     const result = { kind: 'error', code: 'INELIGIBLE_REPLICA' } as const
-    expect(leader.isrAnswered({ proposal, result, nowMs }).isrProposal).toBeNull()
+    expect(leader.onIsrResponse({ proposal, result, nowMs }).isrProposal).toBeNull()
     expect(leader.tick(nowMs + ISR_BACKOFF_MS - 1).isrProposal).toBeNull()
     const second = leader.tick(nowMs + ISR_BACKOFF_MS).isrProposal!
     expect(second).not.toBe(proposal)
-    leader.isrAnswered({ proposal: second, result, nowMs: nowMs + ISR_BACKOFF_MS })
+    leader.onIsrResponse({ proposal: second, result, nowMs: nowMs + ISR_BACKOFF_MS })
     leader.isrCommitted({ leaderEpoch: 4, partitionEpoch: 9, isr: [1, 2, 3] })
     expect(leader.tick(nowMs + ISR_BACKOFF_MS).isrProposal).toMatchObject({ partitionEpoch: 9 })
   })
@@ -356,7 +356,7 @@ describe('shrinking', () => {
     const result = fetch(leader, 2, { offset: 1, nowMs: 60_000 })
     if (result.kind !== 'accepted') throw new Error(result.kind)
     const committed = { kind: 'committed', leaderEpoch: 4, partitionEpoch: 8, isr: [1, 2] } as const
-    leader.isrAnswered({ proposal: result.isrProposal!, result: committed, nowMs: 60_000 })
+    leader.onIsrResponse({ proposal: result.isrProposal!, result: committed, nowMs: 60_000 })
     expect(leader.tick(60_000 + LAG_MS).isrProposal).toBeNull()
     expect(leader.tick(60_001 + LAG_MS).isrProposal).toMatchObject({ change: 'shrink' })
   })
@@ -411,7 +411,7 @@ describe('metadata and answers', () => {
     if (first.kind !== 'accepted' || second.kind !== 'accepted') throw new Error('both should be accepted')
     expect(second.isrProposal).toBeNull()
     const result = { kind: 'committed', leaderEpoch: 4, partitionEpoch: 8, isr: [1, 2] } as const
-    const { isrProposal } = leader.isrAnswered({ proposal: first.isrProposal!, result, nowMs: 1 })
+    const { isrProposal } = leader.onIsrResponse({ proposal: first.isrProposal!, result, nowMs: 1 })
     expect(isrProposal).toMatchObject({ partitionEpoch: 8, change: 'expand' })
     expect(isrProposal?.isr).toContainEqual({ replicaId: 3, brokerEpoch: 13 })
   })
@@ -506,7 +506,7 @@ describe('contract with the shell', () => {
     expect(() => leader.logStartMoved(6)).toThrow(AssertionError)
     expect(() => leader.minInsyncReplicasChanged(0)).toThrow(AssertionError)
     leader.logStartMoved(3)
-    expect(leader.readCheck(2)).toBe('OFFSET_OUT_OF_RANGE')
+    expect(leader.checkRead(2)).toBe('OFFSET_OUT_OF_RANGE')
     expect(() => leader.logStartMoved(2)).toThrow(AssertionError)
   })
 

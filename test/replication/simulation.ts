@@ -2,7 +2,7 @@
 // metadata that arrives late, wrong guesses of the controller. After each step the invariants of the catalogue hold.
 import { type Random, seededRandom } from '../../src/base/random.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../src/model/ids.ts'
-import type { IsrAnswer, IsrProposal } from '../../src/replication/isr.ts'
+import type { IsrProposal, IsrResponse } from '../../src/replication/isr.ts'
 import type { FetchRequest, FetchResponse } from '../../src/replication/partition-follower.ts'
 import type { PartitionLeader } from '../../src/replication/partition-leader.ts'
 import { Invariants } from './invariants.ts'
@@ -32,7 +32,7 @@ interface Alteration {
   readonly brokerId: NodeId
   readonly core: PartitionLeader
   readonly proposal: IsrProposal
-  result: IsrAnswer | null
+  result: IsrResponse | null
 }
 
 interface WaitingProduce {
@@ -274,7 +274,7 @@ export class Simulation {
     }
     this.#alterations.splice(this.#alterations.indexOf(alteration), 1)
     const isLost = alteration.result === null || this.#happens(20)
-    const lost: IsrAnswer = { kind: 'error', code: 'REQUEST_TIMED_OUT' }
+    const lost: IsrResponse = { kind: 'error', code: 'REQUEST_TIMED_OUT' }
     const result = isLost ? lost : alteration.result!
     const replica = this.#model.replica(alteration.brokerId)
     this.#note(`${replica.id} has the answer ${JSON.stringify(result)}`)
@@ -282,7 +282,7 @@ export class Simulation {
     if (isSameLeadership) this.#model.tell(replica.id, alteration.proposal, result)
   }
 
-  #decide({ brokerId, proposal }: Alteration): IsrAnswer {
+  #decide({ brokerId, proposal }: Alteration): IsrResponse {
     const result = this.#model.decide(brokerId, proposal)
     this.#note(`${brokerId} proposed ${JSON.stringify(proposal.isr)}: ${JSON.stringify(result)}`)
     if (result.kind === 'error') this.counts.refusals++

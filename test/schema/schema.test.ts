@@ -14,7 +14,7 @@ import {
   text,
   union,
   withFallback,
-  withUnwrittenFallback,
+  withOmittedFallback,
 } from '../../src/schema/schema.ts'
 
 function problem(schema: Schema<unknown>, wire: unknown): SchemaError {
@@ -137,8 +137,8 @@ describe('schema', () => {
     const grown = struct({
       index: integer(0, 100),
       since: withFallback(integer(0, 9), 0),
-      rack: withUnwrittenFallback(nullable(text(5)), null),
-      room: withUnwrittenFallback(text(5), ''),
+      rack: withOmittedFallback(nullable(text(5)), null),
+      room: withOmittedFallback(text(5), ''),
     })
     const value = { index: 1, since: 0, rack: null, room: '' }
     expect(grown.encode(value)).toEqual([1, 0])
@@ -151,7 +151,7 @@ describe('schema', () => {
 
   it('encode: an appended field that is written behind one that is not -> both are', () => {
     const grown = struct({
-      rack: withUnwrittenFallback(nullable(text(5)), null),
+      rack: withOmittedFallback(nullable(text(5)), null),
       since: withFallback(integer(0, 9), 0),
     })
     expect(grown.encode({ rack: null, since: 0 })).toEqual([null, 0])

@@ -6,7 +6,7 @@ import {
 } from '../../src/metadata/settings/node-settings.ts'
 import { readConfig } from '../../src/server/config.ts'
 import type { ConfigSources } from '../../src/server/config-sources.ts'
-import { environmentNameOf } from '../../src/server/setting-names.ts'
+import { environmentVariable } from '../../src/server/setting-names.ts'
 
 const NONE: ConfigSources = { flags: {}, environment: {}, file: null }
 
@@ -33,15 +33,15 @@ describe('readConfig', () => {
   it.each(Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][])(
     '%s: default within its own rule, environment name known',
     (name, row) => {
-      expect(environmentNameOf(name)).toMatch(/^VLTAVA_[A-Z_]+$/)
+      expect(environmentVariable(name)).toMatch(/^VLTAVA_[A-Z_]+$/)
       if (row.type === 'integer') {
         expect(row.fallback).toBeGreaterThanOrEqual(row.min)
         expect(row.fallback).toBeLessThanOrEqual(row.max)
         expect(() => readConfig({ ...NONE, flags: { [name]: String(row.max + 1) } })).toThrow(
           `${name}: must be an integer from ${row.min} to ${row.max}`,
         )
-        expect(() => readConfig({ ...NONE, environment: { [environmentNameOf(name)]: 'x' } })).toThrow(
-          environmentNameOf(name),
+        expect(() => readConfig({ ...NONE, environment: { [environmentVariable(name)]: 'x' } })).toThrow(
+          environmentVariable(name),
         )
       } else if (row.pattern !== undefined && row.fallback !== null) {
         expect(row.fallback).toMatch(row.pattern.regex)
@@ -112,7 +112,7 @@ describe('an empty value', () => {
       for (const empty of ['', '  ', '\r']) {
         const config = readConfig({
           flags: { [name]: empty },
-          environment: { [environmentNameOf(name)]: empty },
+          environment: { [environmentVariable(name)]: empty },
           file: { path: 'f.yaml', values: { [name]: empty } },
         })
         expect({ ...config.integers, ...config.texts }[name]).toBe(row.fallback)
@@ -128,7 +128,7 @@ describe('an empty value', () => {
   })
 
   it.each(refused)('%s: refused, or the node would form a cluster of its own', (name) => {
-    const variable = environmentNameOf(name as NodeSettingName)
+    const variable = environmentVariable(name as NodeSettingName)
     expect(() => readConfig({ ...NONE, environment: { [variable]: '' } })).toThrow(
       `environment ${variable}: is empty`,
     )

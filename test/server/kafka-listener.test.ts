@@ -3,7 +3,7 @@ import { metadataApi } from '../../src/kafka-wire/apis/metadata.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
 import type { FrameListenerFactory } from '../../src/net/frame-stream.ts'
 import { TcpListenerFactory } from '../../src/net/node/frame-listener.ts'
-import { capacityOf } from '../../src/net/node/listening.ts'
+import { resolveCapacity } from '../../src/net/node/listening.ts'
 import { WsListenerFactory } from '../../src/net/node/ws-listener.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { FOR_EVER_MS, fetch, produce, startCalmCluster } from '../kafka/data/calls.ts'
@@ -60,7 +60,7 @@ describe('the Kafka port of a node', () => {
   )
 
   it('shares places and memory with the native port -> clients take turns, and other nodes still get in', async () => {
-    const capacity = capacityOf({
+    const capacity = resolveCapacity({
       ...nodes.environment,
       connectionsMax: 5,
       peerConnectionsMin: 3,
@@ -82,7 +82,7 @@ describe('the Kafka port of a node', () => {
     const large = batchOf([record('x'.repeat(200_000))])
     const answers = await Promise.all([...admitted, ...admitted].map((kafka) => produce(kafka, 't', large)))
     expect(new Set(answers.map(({ baseOffset }) => baseOffset))).toEqual(new Set([0, 1, 2, 3]))
-    expect(capacity.intake.bytes).toBe(0)
+    expect(capacity.memoryPool.bytes).toBe(0)
     await nodes.start({
       'node.id': 2,
       'process.roles': 'broker',

@@ -264,7 +264,7 @@ describe('the memory of connections', () => {
 
   it('a produce request -> its partitions count against the memory of requests until it is answered', async () => {
     const node = await LimitedNode.start(64)
-    const { intake } = node.capacity
+    const { memoryPool: intake } = node.capacity
     await node.client.admin.createTopic({ name: 'orders', partitions: 1 })
     const hold = vi.spyOn(intake, 'hold')
     await node.client.producer().send({ topic: 'orders', value: 'apples' })

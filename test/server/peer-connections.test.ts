@@ -103,7 +103,7 @@ describe('a connection through another node', () => {
     'the %s link leads to an older release -> refused',
     async (link) => {
       const nodes = await threeNodes()
-      nodes[link].learnVersions(new Map())
+      nodes[link].setRemoteVersions(new Map())
       expect(await nodes.refusalOf(nodes.caller.peers.connectVia(3, 2))).toMatch(
         /^CONNECTION_FAILED .*without relays/,
       )

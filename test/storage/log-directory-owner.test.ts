@@ -199,13 +199,13 @@ describe('log directory: whose it is', () => {
       version: 1,
     })
     expect(await asFirstRelease.read()).toMatchObject({ status: 'ok' })
-    for (const version of [METADATA_VERSION, 0]) directory.noteMetadataVersion(version)
+    for (const version of [METADATA_VERSION, 0]) directory.raiseMetadataVersion(version)
     await directory.adoptClusterId('cluster-a')
     expect(await asFirstRelease.read()).toEqual({ status: 'newer', version: 2 })
     const next = disk.afterPowerLoss()
     const { directory: again } = await open(next)
     expect(again.directoryId).toBe(directory.directoryId)
-    again.noteMetadataVersion(METADATA_VERSION + 1)
+    again.raiseMetadataVersion(METADATA_VERSION + 1)
     await again.adoptClusterId('cluster-a')
     await expect(open(next.afterPowerLoss())).rejects.toMatchObject({
       code: 'UNSUPPORTED_VERSION',

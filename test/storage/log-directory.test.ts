@@ -152,7 +152,7 @@ describe('log directory: checkpoints', () => {
     await writeFile(killed, `${PATH}/topics/${TOPIC_ID}/0/00000000000000000000.log`, new Uint8Array(0))
     const { directory: damaged } = await open(killed)
     const { health, logEndOffset } = await damaged.openPartition(P0, EXISTING)
-    expect(health.damagedRanges).toMatchObject([{ offset: 0, endOffset: 1, position: 0, endPosition: 0 }])
+    expect(health.corruptRanges).toMatchObject([{ offset: 0, endOffset: 1, position: 0, endPosition: 0 }])
     expect({ logEndOffset, isEndLost: health.isEndLost }).toEqual({ logEndOffset: 1, isEndLost: true })
   })
 

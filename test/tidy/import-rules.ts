@@ -1,14 +1,14 @@
 // Import rules: layering, allowed packages, real adapters, cycles, and browser compatibility.
 import {
   COMPOSITION_ROOTS,
-  folderOf,
+  directoryOf,
   IMPORT_TABLE,
-  isAmong,
-  NARROWER_IMPORTS,
+  matchesAnyPath,
   PACKAGE_TABLE,
   REAL_ADAPTERS,
-  ROOMS,
-  roomOf,
+  RESTRICTED_IMPORTS,
+  SUBDIRECTORY_ORDER,
+  subdirectoryOf,
 } from './layers.ts'
 import { importGraph, isRelative, loadsOf, type ModuleLoad, resolveSpecifier } from './module-loads.ts'
 import { type Finding, globalReferences, lineOf, type SourceTree } from './source-tree.ts'
@@ -43,10 +43,10 @@ export function importTable(tree: SourceTree): readonly Finding[] {
 export function subdirectoryOrder(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const { path, target, load } of relativeLoads(tree)) {
-    const directory = folderOf(path)
-    const order = ROOMS.get(directory)
-    if (order === undefined || folderOf(target) !== directory) continue
-    const [from, to] = [roomOf(path), roomOf(target)]
+    const directory = directoryOf(path)
+    const order = SUBDIRECTORY_ORDER.get(directory)
+    if (order === undefined || directoryOf(target) !== directory) continue
+    const [from, to] = [subdirectoryOf(path), subdirectoryOf(target)]
     const unknown = [from, to].find((subdirectory) => !order.includes(subdirectory))
     const message =
       unknown === undefined
@@ -63,17 +63,17 @@ function importViolation(
   tree: SourceTree,
   { path, target, load }: { path: string; target: string; load: ModuleLoad },
 ): string | null {
-  if (target === 'package.json' && isAmong(path, PACKAGE_JSON_READERS)) return null
+  if (target === 'package.json' && matchesAnyPath(path, PACKAGE_JSON_READERS)) return null
   if (!target.startsWith('src/')) return `'${load.specifier}' lies outside of src`
   if (!tree.modules.has(target)) return `'${load.specifier}' is no TypeScript file of src`
-  const from = folderOf(path)
-  const to = folderOf(target)
+  const from = directoryOf(path)
+  const to = directoryOf(target)
   if (from === to) return null
   const allowed = IMPORT_TABLE.get(from) ?? []
   if (!allowed.includes(to)) {
     return `${from} may import ${allowed.join(', ') || 'nothing'}; not ${to}`
   }
-  const narrower = NARROWER_IMPORTS.find((row) => row.from === from && row.to === to)
+  const narrower = RESTRICTED_IMPORTS.find((row) => row.from === from && row.to === to)
   if (narrower === undefined) return null
   const fits = narrower.files?.test(path) ?? load.typeOnly
   return fits ? null : `${from} may not import ${to} here: ${narrower.reason}`
@@ -82,12 +82,12 @@ function importViolation(
 /** Every directory of src must have a row in IMPORT_TABLE; the only top-level file is the package entry. */
 export function knownDirectories({ files }: SourceTree): readonly Finding[] {
   return files
-    .filter(({ path }) => path.startsWith('src/') && !IMPORT_TABLE.has(folderOf(path)))
+    .filter(({ path }) => path.startsWith('src/') && !IMPORT_TABLE.has(directoryOf(path)))
     .map(({ path }) => ({
       path,
       line: 1,
       rule: 'known-directories',
-      message: `'${folderOf(path)}' has no row in the import table (test/tidy/layers.ts)`,
+      message: `'${directoryOf(path)}' has no row in the import table (test/tidy/layers.ts)`,
     }))
 }
 
@@ -111,7 +111,7 @@ function packageViolation(path: string, specifier: string | null): string | null
   const name = packageNameOf(specifier)
   const allowedPaths = PACKAGE_TABLE.get(name)
   if (specifier === 'node:vm' || allowedPaths === undefined) return `'${specifier}' may not be imported`
-  return isAmong(path, allowedPaths)
+  return matchesAnyPath(path, allowedPaths)
     ? null
     : `'${specifier}' may be imported only by ${allowedPaths.join(', ')}`
 }
@@ -126,8 +126,8 @@ export function packageNameOf(specifier: string): string {
 export function realAdapters(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const { path, target, load } of relativeLoads(tree)) {
-    if (!isAmong(target, REAL_ADAPTERS) || isAmong(path, REAL_ADAPTERS)) continue
-    if (isAmong(path, COMPOSITION_ROOTS)) continue
+    if (!matchesAnyPath(target, REAL_ADAPTERS) || matchesAnyPath(path, REAL_ADAPTERS)) continue
+    if (matchesAnyPath(path, COMPOSITION_ROOTS)) continue
     const message = `${target} is a real adapter: inject its interface instead`
     findings.push({ path, line: load.line, rule: 'real-adapters', message })
   }

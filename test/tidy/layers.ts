@@ -1,11 +1,11 @@
 // The import table of the design: which folder of src may import which. Everything else in test/tidy reads it here.
 
-const WORDS = ['base', 'schema', 'model'] as const
-const LANGUAGE = ['protocol', 'record'] as const
+const FOUNDATION = ['base', 'schema', 'model'] as const
+const FORMATS = ['protocol', 'record'] as const
 const CORES = ['log', 'raft', 'replication', 'metadata', 'groups', 'history', 'access'] as const
 const ADAPTERS = ['storage', 'net', 'platform'] as const
 const SHELLS = ['broker', 'controller', 'client'] as const
-const BELOW_SHELLS = [...WORDS, ...LANGUAGE, ...CORES, ...ADAPTERS, 'guard'] as const
+const BELOW_SHELLS = [...FOUNDATION, ...FORMATS, ...CORES, ...ADAPTERS, 'guard'] as const
 
 /** A folder may always import itself. `index` is src/index.ts. */
 export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<string, readonly string[]>([
@@ -28,7 +28,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['storage', ['base', 'base/async', 'model', 'record', 'log']],
   ['net', ['base', 'base/async', 'schema', 'model', 'protocol', 'platform']],
   ['platform', ['base', 'base/async', 'compression']],
-  ['guard', ['base/async', ...WORDS, 'protocol', 'metadata', 'access', 'net']],
+  ['guard', ['base/async', ...FOUNDATION, 'protocol', 'metadata', 'access', 'net']],
   ['client', ['base', 'base/async', 'schema', 'model', 'record', 'protocol', 'access', 'net', 'platform']],
   ['broker', ['base/async', ...BELOW_SHELLS]],
   ['controller', ['base/async', ...BELOW_SHELLS]],
@@ -57,7 +57,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * The rooms inside a folder of src, the lowest first: a room may import the ones before it. `.` stands for the files beside the
  * rooms. A folder that is not here has no rooms.
  */
-export const ROOMS: ReadonlyMap<string, readonly string[]> = new Map([
+export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
   ['protocol', ['.', 'groups', 'security', 'surveys', 'wire']],
@@ -77,7 +77,7 @@ export const ROOMS: ReadonlyMap<string, readonly string[]> = new Map([
 ])
 
 /** Cells of the table that hold for some files or for types only. */
-export const NARROWER_IMPORTS: readonly {
+export const RESTRICTED_IMPORTS: readonly {
   readonly from: string
   readonly to: string
   /** Which files of `from` may; all of them when absent. */
@@ -106,8 +106,8 @@ export const NARROWER_IMPORTS: readonly {
 ]
 
 const BELOW_PURITY_LINE: ReadonlySet<string> = new Set([
-  ...WORDS,
-  ...LANGUAGE,
+  ...FOUNDATION,
+  ...FORMATS,
   ...CORES,
   'compression',
   'kafka-wire',
@@ -115,7 +115,7 @@ const BELOW_PURITY_LINE: ReadonlySet<string> = new Set([
 
 /** Whether code of this file must be a function of its arguments. `base/async` is a row of its own, above the line. */
 export function isBelowPurityLine(path: string): boolean {
-  return path.startsWith('src/') && BELOW_PURITY_LINE.has(folderOf(path))
+  return path.startsWith('src/') && BELOW_PURITY_LINE.has(directoryOf(path))
 }
 
 /** Which files may load a package. Everything that is not listed is refused. `node:` stands for all built-in modules. */
@@ -179,19 +179,19 @@ export const PACKAGE_ENTRIES: readonly string[] = [
 ]
 
 /** The row of the import table a file of src belongs to; a folder without a row is named as it is. */
-export function folderOf(path: string): string {
+export function directoryOf(path: string): string {
   if (path === 'src/index.ts') return 'index'
   if (path.startsWith('src/base/async/')) return 'base/async'
   return path.slice('src/'.length).split('/', 1)[0]!
 }
 
 /** The room of a file inside its folder of src; `.` for a file beside the rooms. */
-export function roomOf(path: string): string {
-  const [, , room, file] = path.split('/')
-  return file === undefined ? '.' : room!
+export function subdirectoryOf(path: string): string {
+  const [, , subdirectory, file] = path.split('/')
+  return file === undefined ? '.' : subdirectory!
 }
 
 /** Whether a path is one of the files, or inside one of the folders, that end in '/'. */
-export function isAmong(path: string, places: readonly string[]): boolean {
-  return places.some((place) => (place.endsWith('/') ? path.startsWith(place) : path === place))
+export function matchesAnyPath(path: string, patterns: readonly string[]): boolean {
+  return patterns.some((pattern) => (pattern.endsWith('/') ? path.startsWith(pattern) : path === pattern))
 }

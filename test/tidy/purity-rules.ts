@@ -1,7 +1,7 @@
 // Restricts the use of platform APIs. Below the purity line: no asynchrony, clocks or randomness. Above it: only through injected
 // interfaces, so that simulations are deterministic (SIM-1).
 import ts from 'typescript'
-import { folderOf, isAmong, isBelowPurityLine } from './layers.ts'
+import { directoryOf, isBelowPurityLine, matchesAnyPath } from './layers.ts'
 import { loadsOf } from './module-loads.ts'
 import { type Finding, globalReferences, lineOf, type SourceTree, walk } from './source-tree.ts'
 
@@ -133,7 +133,7 @@ function findImpurities(tree: SourceTree, path: string, module: ts.SourceFile): 
     if (syntax !== null) report(node, syntax)
   })
   // Only base may mention the Promise type, because it declares the asynchronous platform interfaces.
-  if (folderOf(path) !== 'base') {
+  if (directoryOf(path) !== 'base') {
     for (const reference of promiseTypes(tree, module)) report(reference, 'the type Promise')
   }
   return findings.sort((a, b) => a.line - b.line)
@@ -162,7 +162,8 @@ export function abovePurityLine(tree: SourceTree): readonly Finding[] {
   const rule = 'above-purity-line'
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
-    if (!path.startsWith('src/') || isBelowPurityLine(path) || isAmong(path, PLATFORM_ADAPTERS)) continue
+    if (!path.startsWith('src/') || isBelowPurityLine(path) || matchesAnyPath(path, PLATFORM_ADAPTERS))
+      continue
     for (const reference of globalReferences({ tree, module, names: FORBIDDEN_ABOVE, inTypes: false })) {
       if (isAllowedAbove(path, reference)) continue
       const message = `${referenceName(reference)} is not allowed here: use an injected interface`
@@ -184,12 +185,12 @@ export function abovePurityLine(tree: SourceTree): readonly Finding[] {
 
 function isAllowedAbove(path: string, reference: ts.Identifier): boolean {
   if (FORBIDDEN_MEMBERS.has(reference.text)) return !isForbiddenMember(reference)
-  if (reference.text === 'Date') return isAmong(path, MAY_FORMAT_DATES) && hasExplicitTime(reference)
+  if (reference.text === 'Date') return matchesAnyPath(path, MAY_FORMAT_DATES) && hasExplicitTime(reference)
   return isExempt(path, reference.text)
 }
 
 function isExempt(path: string, name: string): boolean {
-  return EXEMPTIONS.some(({ names, paths }) => names.includes(name) && isAmong(path, paths))
+  return EXEMPTIONS.some(({ names, paths }) => names.includes(name) && matchesAnyPath(path, paths))
 }
 
 /** Whether the forbidden member is or might be used: `Math.random`, `Math[name]`, `const { random } = Math`. */

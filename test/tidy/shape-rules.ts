@@ -1,7 +1,7 @@
 // Structural rules: size limits, file names, exports and forbidden strings.
 import { posix } from 'node:path'
 import ts from 'typescript'
-import { isAmong, PACKAGE_ENTRIES, WIRING } from './layers.ts'
+import { matchesAnyPath, PACKAGE_ENTRIES, WIRING } from './layers.ts'
 import { type Finding, isTypeScript, lineCountOf, lineOf, type SourceTree, walk } from './source-tree.ts'
 
 const FILE_LINES_MAX = 600
@@ -59,7 +59,7 @@ const TEST_BLOCKS: ReadonlySet<string> = new Set([
 export function functionLength(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
-    if (isAmong(path, WIRING)) continue
+    if (matchesAnyPath(path, WIRING)) continue
     walk(module, (node) => {
       const body = ts.isFunctionLike(node) ? (node as ts.FunctionLikeDeclaration).body : undefined
       if (body === undefined) return
@@ -129,7 +129,7 @@ export function declarations(tree: SourceTree): readonly Finding[] {
       if (message !== null) findings.push({ path, line: lineOf(node), rule: 'declarations', message })
     })
     const isBarrel = module.statements.length > 0 && module.statements.every(isReExport)
-    if (isBarrel && !isAmong(path, PACKAGE_ENTRIES)) {
+    if (isBarrel && !matchesAnyPath(path, PACKAGE_ENTRIES)) {
       const message = 'the file only passes on the exports of others'
       findings.push({ path, line: 1, rule: 'declarations', message })
     }
@@ -183,7 +183,7 @@ export const COVERAGE_PRAGMAS: readonly string[] = [
   word('istanbul ', 'ignore'),
 ]
 /** Root directories that indicate a machine-specific absolute path. */
-export const MACHINE_FOLDERS: readonly string[] = ['home', 'Users', 'root', 'work', 'tmp']
+export const MACHINE_DIRECTORIES: readonly string[] = ['home', 'Users', 'root', 'work', 'tmp']
 
 const REFUSED_TEXTS: readonly RefusedText[] = [
   { what: 'unfinished work', pattern: new RegExp(`\\b(?:${UNFINISHED_MARKS.join('|')})\\b`) },
@@ -196,7 +196,7 @@ const REFUSED_TEXTS: readonly RefusedText[] = [
   },
   {
     what: 'a path of one machine',
-    pattern: new RegExp(`(?<![\\w.*)}/-])/(?:${MACHINE_FOLDERS.join('|')})/|[A-Z]:\\\\{1,2}Users`),
+    pattern: new RegExp(`(?<![\\w.*)}/-])/(?:${MACHINE_DIRECTORIES.join('|')})/|[A-Z]:\\\\{1,2}Users`),
   },
 ]
 

@@ -1,6 +1,6 @@
 // Searches a topic up to the high watermarks at the start of the search, one page of matches at a time.
 import type { Offset, PartitionIndex, PartitionOffsets } from '../../../src/client/browser.ts'
-import { startOffsetOf } from '../../../src/client/cluster/start-position.ts'
+import { resolveStartOffset } from '../../../src/client/cluster/start-position.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { BUFFER_MAX_BYTES, PAGE_ROWS, READ_MAX_BYTES } from './limits.ts'
 import type { LogSource } from './partition-cursor.ts'
@@ -87,7 +87,7 @@ export class Search implements RecordReader {
     const isBackward = this.#start === 'end'
     const ranges = [...(await this.#listOffsets())].map(([partition, log]) => ({
       partition,
-      start: Math.max(log.logStartOffset, isBackward ? 0 : startOffsetOf(this.#start, log)),
+      start: Math.max(log.logStartOffset, isBackward ? 0 : resolveStartOffset(this.#start, log)),
       end: log.highWatermark,
     }))
     const source: LogSource = {

@@ -49,7 +49,7 @@ export class FreezeWatch {
 }
 
 /** Runs `call` with a deadline that is extended by any time the process is frozen. `call` must re-read it on each use. */
-export async function excusingFreezes<T>(
+export async function withFreezeAwareDeadline<T>(
   clock: Clock,
   deadlineMs: number,
   call: (deadlineMs: () => number) => Promise<T>,

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { FollowerSigns } from '../../replication/follower-progress.ts'
+import type { FollowerHealth } from '../../replication/follower-progress.ts'
 
 /** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
 const TICK_GAP_MAX_MS = 1_000
@@ -27,7 +27,7 @@ export interface FollowerContactsOptions {
  * Tracks when each follower last sent a fetch or notification, and whether its disk is full. A fetch for any partition shows that
  * the follower is alive for all of them.
  */
-export class FollowerContacts implements FollowerSigns {
+export class FollowerContacts implements FollowerHealth {
   readonly #options: FollowerContactsOptions
   readonly #contacts = new Map<NodeId, Contact>()
   /** The time at the last tick, on a clock that excludes stalls of this process. */

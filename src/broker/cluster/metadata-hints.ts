@@ -29,7 +29,7 @@ export class MetadataNotifier {
 
   publish(nodeId: number, images: { readonly before: ClusterImage; readonly after: ClusterImage }): void {
     if (this.#connections.size === 0) return
-    const { changed, configuredTopics } = deltaFor(nodeId, images.before, images.after)
+    const { changed, reconfiguredTopics } = deltaFor(nodeId, images.before, images.after)
     const partitions = changed
       .filter(
         ({ before, after }) => before?.leader !== after.leader || before.leaderEpoch !== after.leaderEpoch,
@@ -41,11 +41,11 @@ export class MetadataNotifier {
         leader: after.leader,
         leaderEpoch: after.leaderEpoch,
       }))
-    const topics = configuredTopics.slice(0, TOPICS_PER_REQUEST_MAX).map(({ topicId }) => topicId)
+    const topics = reconfiguredTopics.slice(0, TOPICS_PER_REQUEST_MAX).map(({ topicId }) => topicId)
     if (partitions.length === 0 && topics.length === 0) return
     const unfiltered = { metadataOffset: images.after.metadataOffset, partitions, configuredTopics: topics }
     for (const connection of this.#connections) {
-      const message = this.#authorizer.binds(connection.login)
+      const message = this.#authorizer.restricts(connection.login)
         ? this.#visibleTo(connection, unfiltered, images.after)
         : unfiltered
       if (message.partitions.length > 0 || message.configuredTopics.length > 0)
@@ -55,10 +55,10 @@ export class MetadataNotifier {
 
   /** Omits the topics that the client is not authorized to see (SEC-37). */
   #visibleTo(connection: Connection, message: Notification, { topics }: ClusterImage): Notification {
-    const permissions = this.#authorizer.rightsOf(connection, 'native', metadataChanged.name)
+    const permissions = this.#authorizer.permissionsFor(connection, 'native', metadataChanged.name)
     const known = new Map<TopicId, boolean>()
     const isVisible = (topicId: TopicId): boolean => {
-      if (!known.has(topicId)) known.set(topicId, permissions.mayKnowLeaders(topics.get(topicId)!.name))
+      if (!known.has(topicId)) known.set(topicId, permissions.maySeeLeaders(topics.get(topicId)!.name))
       return known.get(topicId)!
     }
     const partitions = message.partitions.filter(({ topicId }) => isVisible(topicId))

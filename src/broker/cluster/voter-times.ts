@@ -31,9 +31,9 @@ export class VoterTimes {
   query(isEnough: (voters: readonly VoterTime[]) => boolean): Promise<readonly VoterTime[]> {
     const { clock, controllers } = this.#options
     const voters = controllers().filter(({ isVoter }) => isVoter)
-    const responses = new Map<NodeId, VoterTime['answer']>()
+    const responses = new Map<NodeId, VoterTime['response']>()
     const times = (): VoterTime[] =>
-      voters.map(({ nodeId }) => ({ nodeId, answer: responses.get(nodeId) ?? null }))
+      voters.map(({ nodeId }) => ({ nodeId, response: responses.get(nodeId) ?? null }))
     if (this.#isStopped || voters.length === 0) return Promise.resolve(times())
     return new Promise((resolve) => {
       const end = (): void => {
@@ -44,8 +44,8 @@ export class VoterTimes {
       const timer = clock.setTimer(TIMEOUT_MS, end)
       this.#aborts.add(end)
       for (const voter of voters) {
-        this.#queryVoter(voter).then((answer) => {
-          responses.set(voter.nodeId, answer)
+        this.#queryVoter(voter).then((response) => {
+          responses.set(voter.nodeId, response)
           if (responses.size === voters.length || isEnough(times())) end()
         }, end)
       }
@@ -57,13 +57,13 @@ export class VoterTimes {
     for (const abort of [...this.#aborts]) abort()
   }
 
-  async #queryVoter({ nodeId, url }: ControllerAddress): Promise<VoterTime['answer']> {
+  async #queryVoter({ nodeId, url }: ControllerAddress): Promise<VoterTime['response']> {
     const { clock, connectPeer } = this.#options
     try {
       const connection = await connectPeer(nodeId, url)
-      const askedMs = clock.monotonicMs()
+      const requestedAtMs = clock.monotonicMs()
       const { body } = await connection.request(findController, {}, { timeoutMs: TIMEOUT_MS })
-      return { wallMs: body.wallMs, askedMs, answeredMs: clock.monotonicMs() }
+      return { wallMs: body.wallMs, requestedAtMs: requestedAtMs, respondedAtMs: clock.monotonicMs() }
     } catch {
       return null
     }

@@ -19,7 +19,7 @@ export interface BrokerEnvironment {
   readonly log: Log
   readonly process: Process
   /** The memory budget for requests; absent without real sockets. */
-  readonly listenerCapacity?: { readonly intake: RequestBytes }
+  readonly listenerCapacity?: { readonly memoryPool: RequestBytes }
 }
 
 /** The settings from node-settings.ts, plus derived ones. Some are dynamic, so read them at each use. */

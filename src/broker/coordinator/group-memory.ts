@@ -1,7 +1,7 @@
 // The coordinator's two memory budgets. They only reject growth: stored groups always load, members are never evicted, and
 // overwriting an offset succeeds unless its metadata grows a lot.
 
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Group } from '../../groups/group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryBudgetName, type MemoryUse } from '../../model/memory-budgets.ts'
@@ -23,13 +23,13 @@ export class GroupMemory {
   readonly #groups: { usedBytes: number; readonly limitBytes: number }
   readonly #members: { usedBytes: number; readonly limitBytes: number }
   readonly #charges = new Map<Group, Charge>()
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
 
   constructor(environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>) {
     const { memoryMaxBytes } = environment.process
     this.#groups = { usedBytes: 0, limitBytes: budgetBytes('groups', memoryMaxBytes) }
     this.#members = { usedBytes: 0, limitBytes: budgetBytes('group_members', memoryMaxBytes) }
-    this.#warnings = new LimitedLog(environment)
+    this.#warnings = new RateLimitedLog(environment)
   }
 
   get groups(): MemoryUse {

@@ -117,7 +117,7 @@ export class GroupShard {
         'COORDINATOR_NOT_AVAILABLE',
         `The coordinator cannot read ${location}: ${this.#loadError.message}`,
       )
-    const state = role.core.isSettled ? 'try again' : role.describeMissing(role.log.logEndOffset)
+    const state = role.core.isHighWatermarkCurrent ? 'try again' : role.describeMissing(role.log.logEndOffset)
     throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${location}; ${state}.`)
   }
 

@@ -3,10 +3,10 @@ import type { Timer } from '../../base/clock.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import {
   countsForLag,
-  type GroupPlace,
+  type GroupOffset,
+  groupOffsets,
   isFormerTopicOf,
   type LagTrend,
-  placesOfGroup,
 } from '../../model/group-lag.ts'
 import { type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import {
@@ -15,7 +15,7 @@ import {
   lagGrowthPerSecond,
   withSample,
 } from '../../model/lag-trend.ts'
-import { METERED_POSITIONS_MAX, SURVEYED_POSITIONS_MAX } from '../../model/limits.ts'
+import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { LagMeter } from '../requests/lag-meter.ts'
@@ -28,13 +28,13 @@ export interface LagTrendsOptions {
 }
 
 interface History {
-  readonly place: GroupPlace
+  readonly place: GroupOffset
   readonly samples: readonly LagSample[]
 }
 
 interface SampledGroup {
   readonly groupId: string
-  readonly places: readonly GroupPlace[]
+  readonly places: readonly GroupOffset[]
 }
 
 export class LagTrends {
@@ -61,7 +61,7 @@ export class LagTrends {
   }
 
   /** Covers the partitions that have lagged for at least two samples. */
-  of(groupId: string): readonly LagTrend[] {
+  forGroup(groupId: string): readonly LagTrend[] {
     return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ place, samples }) => {
       const { topic, topicId, partition } = place
       const growthPerSecond = lagGrowthPerSecond(samples)
@@ -102,10 +102,10 @@ export class LagTrends {
     const { topics } = this.#options.registry.applied
     const partitionsCount = (topicId: TopicId): number => topics.get(topicId)?.partitions.length ?? 0
     const chosen: SampledGroup[] = []
-    let left = METERED_POSITIONS_MAX
+    let left = LAG_METRIC_PARTITIONS_MAX
     let seen = 0
     for (const view of this.#options.groups()) {
-      const all = placesOfGroup(view, partitionsCount)
+      const all = groupOffsets(view, partitionsCount)
       const isFormer = isFormerTopicOf(view)
       const places = all.filter((place) => countsForLag(view.kind, place) && !isFormer(place.topic))
       if (places.length <= left) {
@@ -113,7 +113,7 @@ export class LagTrends {
         left -= places.length
       }
       seen += Math.max(1, all.length)
-      if (left === 0 || seen >= SURVEYED_POSITIONS_MAX) break
+      if (left === 0 || seen >= LAG_SCAN_PARTITIONS_MAX) break
     }
     return chosen
   }

@@ -46,7 +46,7 @@ export function addGroupHandlers(
   }))
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
   router.handle(describeGroup, async ({ body }) => ({
-    body: { ...(await groups.describe(body.groupId)), lagTrends: lagTrends.of(body.groupId) },
+    body: { ...(await groups.describe(body.groupId)), lagTrends: lagTrends.forGroup(body.groupId) },
   }))
   router.handle(deleteGroup, async ({ body }) => {
     await groups.delete(body.groupId)

@@ -1,4 +1,4 @@
-import type { GuardedPosition } from '../../guard/rules/native-table.ts'
+import type { AuthorizedPartition } from '../../guard/rules/native-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
@@ -8,7 +8,7 @@ import type { fetch } from '../../protocol/fetch.ts'
 import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import { partitionErrorOf } from '../common/partition-error.ts'
+import { toPartitionError } from '../common/partition-error.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
@@ -23,7 +23,7 @@ import { WaitingFetches } from './waiting-fetches.ts'
 type Request = RequestOf<typeof fetch>
 
 export type ConsumerPosition = Request['partitions'][number] &
-  GuardedPosition & {
+  AuthorizedPartition & {
     /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
     readonly awaitsCommit?: boolean
   }
@@ -89,9 +89,9 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { fetchOffset: offset } = position
     let bounds = NO_BOUNDS
-    const failed = (thrown: unknown): PartitionData => rejected({ error: partitionErrorOf(thrown) }, bounds)
+    const failed = (thrown: unknown): PartitionData => rejected({ error: toPartitionError(thrown) }, bounds)
     try {
-      const error = position.refusal?.() ?? null
+      const error = position.authorize?.() ?? null
       if (error !== null) return rejected({ error })
       const partition = this.#registry.require(partitionKey(position.topicId, position.partition))
       const replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()

@@ -11,8 +11,8 @@ import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
-import { endsStatement } from '../../protocol/fetch-session.ts'
-import { newsOf, type SessionPartition } from '../../replication/fetch-session.ts'
+import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
+import { pendingUpdates, type SessionPartition } from '../../replication/fetch-session.ts'
 import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
 import { type FetchContext, FetchSessions, SessionlessContext } from './fetch-sessions.ts'
@@ -84,7 +84,7 @@ export class FetchHandler<
         const key = partitionKey(partition.topicId, partition.partition)
         session.update(key, position, strategy.servingRole(position), strategy.parkOn(position))
       }
-      for (const { statement } of session.takeUnconfirmed()) strategy.confirm?.(statement)
+      for (const { request: statement } of session.takeUnconfirmed()) strategy.confirm?.(statement)
       return new Fetch(this.#options, { request, connection, response, context: session }).run()
     })
   }
@@ -158,9 +158,9 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     let isPartial = false
     for (const partition of context.takePartitions()) {
       const leaseLeft = lease.maxBytes - cacheBytes - fileBytes
-      const maxBytes = Math.min(bytesLeft, leaseLeft, partition.statement.maxBytes)
+      const maxBytes = Math.min(bytesLeft, leaseLeft, partition.request.maxBytes)
       const atLeastOneBatch = bytesLeft === request.maxBytes
-      const read = strategy.read(partition.statement, { maxBytes, atLeastOneBatch })
+      const read = strategy.read(partition.request, { maxBytes, atLeastOneBatch })
       partitions.push(partition)
       reads.push(read)
       // The size of a file read is not known yet, so assume its limit.
@@ -208,11 +208,11 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     for (let i = 0; i < read.length; i++) {
       const partition = read[i]!
       const result = results[i]!
-      if (!partition.isWatched) continue
-      const position = partition.statement
-      const { isOpen, isHighWatermarkNew } = newsOf(partition, result.bounds)
-      const needsNewPosition = endsStatement(result)
-      const mustReport = needsNewPosition || isOpen
+      if (!partition.isActive) continue
+      const position = partition.request
+      const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
+      const needsNewPosition = needsNewFetchOffset(result)
+      const mustReport = needsNewPosition || mustRespond
       const canPush = strategy.sendHighWatermarks !== undefined
       if (result.isUrgent && mustReport) isSatisfied = true
       if (mustReport || isHighWatermarkNew) {
@@ -308,7 +308,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     if (isBehind && payload.length > 0) context.priority.stayedBehind()
     for (let i = 0; i < partitions.length; i++) {
       context.responded(partitions[i]!, data[i]!)
-      this.#options.strategy.onResponse(partitions[i]!.statement, data[i]!)
+      this.#options.strategy.onResponse(partitions[i]!.request, data[i]!)
     }
     const about = context.id === null ? [] : partitions.map(({ key }) => partitionOfKey(key))
     return {

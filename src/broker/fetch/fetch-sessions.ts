@@ -7,7 +7,7 @@ import {
   FETCH_SESSIONS_PER_CONNECTION_MAX,
 } from '../../model/limits.ts'
 import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
-import { endsStatement } from '../../protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { FetchSession, type SessionPartition } from '../../replication/fetch-session.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { FetchRequest } from './fetch-strategy.ts'
@@ -132,7 +132,7 @@ export class SessionlessContext<Position> implements FetchContext<Position> {
   }
 
   add(key: PartitionKey, position: Position, parkOn: readonly ParkedFetches[]): void {
-    this.#partitions.push({ key, statement: position, isAnswered: false, told: null, isWatched: true })
+    this.#partitions.push({ key, request: position, hasResponse: false, lastSent: null, isActive: true })
     this.parkOn.push(...parkOn)
   }
 
@@ -143,7 +143,7 @@ export class SessionlessContext<Position> implements FetchContext<Position> {
   requeue(): void {}
 
   highWatermarkSent(partition: Mutable<SessionPartition<Position>>, highWatermark: number): void {
-    partition.told = { highWatermark, logStartOffset: -1 }
+    partition.lastSent = { highWatermark, logStartOffset: -1 }
   }
 
   responded(): void {}
@@ -231,10 +231,10 @@ export class ServedSession<Position> implements FetchContext<Position> {
   /** Adds a partition to the session, or replaces its position. */
   update(key: PartitionKey, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
     this.#unwatch(key)
-    this.#core.state(key, { statement: position, source: role })
+    this.#core.upsert(key, { request: position, source: role })
     const watcher = {
       onChange: (): void => {
-        this.#core.moved(key)
+        this.#core.markDirty(key)
         this.#parked.wakeAll()
       },
     }
@@ -245,25 +245,28 @@ export class ServedSession<Position> implements FetchContext<Position> {
 
   /** The partitions that changed since the previous request, and whose position the current request does not replace. */
   takeUnconfirmed(): readonly SessionPartition<Position>[] {
-    return this.#core.heard()
+    return this.#core.takeChanged()
   }
 
   takePartitions(): Iterable<SessionPartition<Position>> {
-    return this.#isEnded ? [] : this.#core.look()
+    return this.#isEnded ? [] : this.#core.takeDirty()
   }
 
   requeue(keys: readonly PartitionKey[]): void {
-    this.#core.keep(keys)
+    this.#core.requeue(keys)
   }
 
   highWatermarkSent({ key }: SessionPartition<Position>, highWatermark: number): void {
-    this.#core.noted(key, highWatermark)
+    this.#core.onHighWatermarkSent(key, highWatermark)
   }
 
   responded({ key }: SessionPartition<Position>, data: PartitionData): void {
     const { highWatermark, logStartOffset } = data.bounds
-    const ends = endsStatement(data)
-    this.#core.answered(key, { told: data.error === null ? { highWatermark, logStartOffset } : null, ends })
+    const ends = needsNewFetchOffset(data)
+    this.#core.onResponse(key, {
+      lastSent: data.error === null ? { highWatermark, logStartOffset } : null,
+      ends,
+    })
     if (ends) this.#unwatch(key)
   }
 

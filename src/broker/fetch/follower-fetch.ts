@@ -6,7 +6,7 @@ import type { RequestOf } from '../../protocol/api.ts'
 import { type flushedNote, highWatermarkNote, type replicaFetch } from '../../protocol/replica-fetch.ts'
 import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { FollowerContacts } from '../cluster/follower-contacts.ts'
-import { partitionErrorOf } from '../common/partition-error.ts'
+import { toPartitionError } from '../common/partition-error.ts'
 import type { ReassignmentThrottle } from '../following/reassignment-throttle.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -112,7 +112,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
         rejection = rejected({ diverging }, leader.bounds, leader.log.compaction.compactedBelow)
       }
     } catch (thrown) {
-      rejection = rejected({ error: partitionErrorOf(thrown) })
+      rejection = rejected({ error: toPartitionError(thrown) })
     }
     return { topicId, partition, maxBytes, replicaId, brokerEpoch, request, role, rejection, isFirst }
   }
@@ -134,7 +134,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   read(position: FollowerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { role, rejection, request } = position
     if (role === null) return rejection!
-    if (role.hasEnded) return rejected({ error: partitionErrorOf(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
+    if (role.hasEnded) return rejected({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
     const found = ({ batches }: ReadResult): PartitionData => {
       // The bounds after the read, because retention or compaction may have removed records during it.
       const { bounds, log } = role
@@ -199,5 +199,5 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
 
 /** Includes the bounds, because after OFFSET_OUT_OF_RANGE the follower needs the leader's log start offset. */
 function readFailed({ bounds, log }: LeaderRole, thrown: unknown): PartitionData {
-  return rejected({ error: partitionErrorOf(thrown) }, bounds, log.compaction.compactedBelow)
+  return rejected({ error: toPartitionError(thrown) }, bounds, log.compaction.compactedBelow)
 }

@@ -127,7 +127,7 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
       ? 'It waits for its leader.'
       : `It leads, and ${partition.leader.describeIsr()}.`
   // The high watermark of a new leader may still be below acknowledged records (REP-32).
-  if (leader?.isSettled === false && (from.type === 'last' || from.type === 'timestamp'))
+  if (leader?.isHighWatermarkCurrent === false && (from.type === 'last' || from.type === 'timestamp'))
     return 'It is a new leader, and has yet to learn how much is committed.'
   const check = replica.checkPosition({ fetchOffset: start.offset, lastFetchedEpoch: start.leaderEpoch })
   if (check === null) return ready

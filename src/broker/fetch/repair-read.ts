@@ -3,7 +3,7 @@ import { partitionKey } from '../../model/ids.ts'
 import type { Call } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { replicaRead } from '../../protocol/replica-read.ts'
-import { partitionErrorOf } from '../common/partition-error.ts'
+import { toPartitionError } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { readWithinBudget } from './budgeted-read.ts'
 import { totalBytes } from './partition-data.ts'
@@ -45,7 +45,7 @@ export class RepairRead {
       const { compactedBelow } = log.compaction
       return { body: { error: null, batchesBytes: totalBytes(batches), compactedBelow }, payload: batches }
     } catch (thrown) {
-      return { body: { error: partitionErrorOf(thrown), batchesBytes: 0, compactedBelow: 0 }, payload: [] }
+      return { body: { error: toPartitionError(thrown), batchesBytes: 0, compactedBelow: 0 }, payload: [] }
     }
   }
 }

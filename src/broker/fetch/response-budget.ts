@@ -8,7 +8,7 @@
 // - Consumers that hold much memory and do not read are disconnected once others need it (slow-readers.ts).
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
 import { ResponseLease } from './response-lease.ts'
@@ -64,7 +64,7 @@ export interface ResponseBudgetOptions {
 export class ResponseBudget {
   readonly limitBytes: number
   readonly #clock: Clock
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
   /** Sorted by descending priority. */
   readonly #pools: readonly Pool[]
   #waiting = 0
@@ -78,7 +78,7 @@ export class ResponseBudget {
   constructor({ clock, log, maxBytes }: ResponseBudgetOptions) {
     this.limitBytes = maxBytes
     this.#clock = clock
-    this.#warnings = new LimitedLog({ clock, log })
+    this.#warnings = new RateLimitedLog({ clock, log })
     this.#pools = [
       newPool('follower', maxBytes / 4),
       newPool('tailing', maxBytes / 4),

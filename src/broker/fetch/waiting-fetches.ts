@@ -1,7 +1,7 @@
 // The memory budget for parked sessionless consumer fetches, which include all Kafka fetches. Each holds a few objects per
 // partition, so their memory grows with consumers times partitions.
 
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { FetchConnection } from './response-budget.ts'
@@ -19,13 +19,13 @@ interface WaitingFetch {
 
 export class WaitingFetches {
   readonly #limitBytes: number
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
   readonly #waitingByConnection = new WeakMap<FetchConnection, number>()
   #usedBytes = 0
 
   constructor(environment: BrokerEnvironment) {
     this.#limitBytes = budgetBytes('waiting_fetches', environment.process.memoryMaxBytes)
-    this.#warnings = new LimitedLog(environment)
+    this.#warnings = new RateLimitedLog(environment)
   }
 
   get memory(): MemoryUse {

@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
-import { isMovingIn } from '../../metadata/reassignment.ts'
+import { isBeingAdded } from '../../metadata/reassignment.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
 
 export interface ReassignmentThrottleOptions {
@@ -80,7 +80,7 @@ export class ReassignmentThrottle {
     this.#budget.setRate(bytesPerSecond, this.#nowMs)
     if (bytesPerSecond === null) return false
     const partition = partitionOf(this.#options.image(), replica)
-    return partition !== null && isMovingIn(partition, replica.replicaId)
+    return partition !== null && isBeingAdded(partition, replica.replicaId)
   }
 
   get #nowMs(): number {

@@ -2,12 +2,12 @@ import { AssertionError } from '../../base/assert.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import type { Timer } from '../../base/clock.ts'
-import { errorNameOf } from '../../model/error-codes.ts'
+import { errorNameForCode } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { endsStatement } from '../../protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { FetchSessionReader, type SessionRequest } from '../../protocol/fetch-session-reader.ts'
 import { flushedNote, replicaFetch } from '../../protocol/replica-fetch.ts'
 import type { FetchRequest, FetchResponse } from '../../replication/partition-follower.ts'
@@ -161,7 +161,7 @@ export class ReplicaFetcher {
     this.markChanged(partition)
     const followed = this.#followed.get(partition.key)
     const session = this.#session
-    if (followed === undefined || session === null || !this.#reader.isStated(partition.key)) return
+    if (followed === undefined || session === null || !this.#reader.isSent(partition.key)) return
     const { connection, brokerEpoch } = session
     if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
     const { topicId, partition: index } = partition
@@ -253,7 +253,7 @@ export class ReplicaFetcher {
     }
     const request = this.#reader.nextRequest(this.#fetchState)
     // An empty fetch outside a session would return at once and cause a busy loop.
-    if (request.stated.length === 0 && (request.session === null || request.session.epoch === 0)) {
+    if (request.updates.length === 0 && (request.session === null || request.session.epoch === 0)) {
       this.#reader.requestFailed(request)
       return null
     }
@@ -278,7 +278,7 @@ export class ReplicaFetcher {
     const { clock } = this.#options.environment
     this.#lastSentAtMs = prepared.sentAtMs
     try {
-      const partitions = request.stated.map(({ statement }) => statement.body)
+      const partitions = request.updates.map(({ fetchState }) => fetchState.body)
       const { body, payload } = await connection.request(
         replicaFetch,
         { brokerEpoch, maxWaitMs, maxBytes, partitions, session, forgotten, diskFull },
@@ -312,10 +312,10 @@ export class ReplicaFetcher {
     payload: Uint8Array,
   ): readonly Promise<void>[] {
     const { sessionId, about, partitions } = body
-    const states = this.#reader.takeAnswer(request, {
+    const states = this.#reader.handleResponse(request, {
       sessionId,
       about,
-      ends: partitions.map(endsStatement),
+      needsNewOffset: partitions.map(needsNewFetchOffset),
     })
     const steps: Promise<void>[] = []
     let position = 0
@@ -324,13 +324,13 @@ export class ReplicaFetcher {
       position += response.batchesBytes
       const matched = states?.[i] ?? null
       if (matched === null) return
-      const { key, statement } = matched
-      const { role } = statement
+      const { key, fetchState } = matched
+      const { role } = fetchState
       if (batches.length > 0) {
         this.#options.counters.topic(role.topicId).replicationBytesIn += batches.length
         this.#options.throttle.charge(this.#replica(role), batches.length)
       }
-      const step = role.handleResponse(statement.request, toFetchResponse(response, batches))
+      const step = role.handleResponse(fetchState.request, toFetchResponse(response, batches))
       if (step !== null) steps.push(this.#finishStep(key, role, step))
     })
     return steps
@@ -369,7 +369,7 @@ function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | nul
   if (request === null) return null
   const { topicId, partition, log } = role
   const { logStartOffset } = log
-  const damaged = log.health.damagedRanges.length > 0
+  const damaged = log.health.corruptRanges.length > 0
   const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
   const position = { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch }
   // Object.assign instead of a spread, which would give each of up to ten thousand objects its own hidden class.
@@ -395,7 +395,7 @@ function toFetchResponse(
 ): FetchResponse<LeaderBatches> {
   const { error, diverging, highWatermark, logStartOffset, compactedBelow } = response
   if (error !== null) {
-    const code = errorNameOf(error.code)
+    const code = errorNameForCode(error.code)
     return { kind: 'error', code, logStartOffset: code === 'OFFSET_OUT_OF_RANGE' ? logStartOffset : null }
   }
   if (diverging !== null) return { kind: 'diverging', ...diverging, logStartOffset }

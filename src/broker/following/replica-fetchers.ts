@@ -46,7 +46,7 @@ export class ReplicaFetchers implements LeaderFetchers {
   }
 
   /** The number of fetchers that have the partition: 1 while it follows a leader, else 0 (INV-14). */
-  countOf(partition: Partition): number {
+  fetcherCount(partition: Partition): number {
     let count = 0
     for (const fetcher of this.#fetchers.values()) if (fetcher.fetches(partition)) count++
     return count

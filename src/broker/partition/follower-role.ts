@@ -7,7 +7,7 @@ import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartiti
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { baseOffsetOf, HEADER_BYTES, nextOffsetOf } from '../../record/batch-format.ts'
 import { validateBatches } from '../../record/batch-validation.ts'
-import { beginningAt } from '../../record/empty-batch.ts'
+import { alignToOffset } from '../../record/empty-batch.ts'
 import type {
   FetchRequest,
   FetchResponse,
@@ -124,7 +124,7 @@ export class FollowerRole implements TopicPartition {
     }
     if (this.#trimOffset !== null) {
       this.#freezeHighWatermark(highWatermarkBefore)
-      this.log.producers.distrust(this.highWatermark, this.#trimOffset)
+      this.log.producers.forgetUncommitted(this.highWatermark, this.#trimOffset)
     }
     const done = this.#thenTrim(this.#applyStep(step))
     this.replica.wakeIfChanged()
@@ -155,7 +155,7 @@ export class FollowerRole implements TopicPartition {
 
   onLeaderHighWatermark(update: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {
     if (this.#hasEnded) return
-    this.core.highWatermarkNoted(update)
+    this.core.onHighWatermark(update)
     this.replica.wakeIfChanged()
   }
 
@@ -242,17 +242,17 @@ export class FollowerRole implements TopicPartition {
     if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
       // Emptying the log has reset its `compactedBelow`.
       await (this.#recordCompaction(batches) ?? this.#appendNow(batches))
-    } else core.appendRefused()
+    } else core.appendRejected()
     // The next role inherits this log, whose end must not be below its start.
     if (log.logEndOffset < startOffset)
       await this.#retryUntilDone(() => log.truncateFullyAndStartAt(startOffset), fields)
   }
 
-  /** Aligns the first batch with this log's end, around which the leader may have compacted; see `beginningAt`. */
+  /** Aligns the first batch with this log's end, around which the leader may have compacted; see `alignToOffset`. */
   #alignToLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
     const [first, ...rest] = batches
     if (first === undefined) return batches
-    const parts = beginningAt(first.bytes, this.log.logEndOffset, this.#environment.cpu)
+    const parts = alignToOffset(first.bytes, this.log.logEndOffset, this.#environment.cpu)
     return parts.length === 1 && parts[0] === first.bytes
       ? batches
       : [...parts.map((bytes) => ({ ...first, bytes })), ...rest]
@@ -263,9 +263,9 @@ export class FollowerRole implements TopicPartition {
     const { compaction } = this.log
     const compactedBelow = Math.max(...batches.map((batch) => batch.compactedBelow))
     if (compactedBelow <= compaction.compactedBelow) return null
-    return compaction.noteCompactedBelow(compactedBelow).then(
+    return compaction.raiseCompactedBelow(compactedBelow).then(
       async () => {
-        if (this.#hasEnded) this.core.appendRefused()
+        if (this.#hasEnded) this.core.appendRejected()
         else await this.#appendNow(batches)
       },
       (error: unknown) => this.#appendFailed(error),
@@ -314,7 +314,7 @@ export class FollowerRole implements TopicPartition {
     if (thrown instanceof AssertionError) throw thrown
     const { code, message } = toVltavaError(thrown)
     this.#appendingTo = null
-    this.core.appendRefused()
+    this.core.appendRejected()
     this.#backOff(code, message)
   }
 

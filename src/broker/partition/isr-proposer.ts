@@ -4,8 +4,8 @@ import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { alterPartition } from '../../protocol/alter-partition.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
-import type { IsrAnswer, IsrProposal } from '../../replication/isr.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import type { IsrProposal, IsrResponse } from '../../replication/isr.ts'
 import type { ControllerLink } from '../cluster/controller-link.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -17,7 +17,7 @@ const REQUEST_TIMEOUT_MS = 2_000
 export interface ProposingLeader extends TopicPartition {
   /** Queued proposals are dropped once the leadership has ended. */
   readonly hasEnded: boolean
-  onIsrResult(proposal: IsrProposal, result: IsrAnswer): void
+  onIsrResult(proposal: IsrProposal, result: IsrResponse): void
 }
 
 interface QueuedProposal {
@@ -81,14 +81,14 @@ export class IsrProposer {
     this.#sending = false
   }
 
-  #countResult({ change }: IsrProposal, result: IsrAnswer): void {
+  #countResult({ change }: IsrProposal, result: IsrResponse): void {
     const { counters } = this.#options
     if (result.kind === 'error') counters.failedIsrUpdates++
     else if (change === 'shrink') counters.isrShrinks++
     else if (change === 'expand') counters.isrExpands++
   }
 
-  async #send(sent: readonly QueuedProposal[]): Promise<readonly IsrAnswer[]> {
+  async #send(sent: readonly QueuedProposal[]): Promise<readonly IsrResponse[]> {
     const { environment, link, brokerEpoch } = this.#options
     const epoch = brokerEpoch()
     if (sent.length === 0 || epoch === null)
@@ -109,10 +109,10 @@ export class IsrProposer {
         { brokerEpoch: epoch, partitions, sequence: ++this.#sequence },
         { timeoutMs: REQUEST_TIMEOUT_MS },
       )
-      return sent.map((_, i): IsrAnswer => {
+      return sent.map((_, i): IsrResponse => {
         const result = response.partitions[i]
         if (result === undefined) return { kind: 'error', code: 'UNKNOWN_SERVER_ERROR' }
-        if (result.error !== null) return { kind: 'error', code: errorOfWire(result.error).code }
+        if (result.error !== null) return { kind: 'error', code: fromWireError(result.error).code }
         return {
           kind: 'committed',
           leaderEpoch: result.leaderEpoch,
@@ -130,6 +130,6 @@ export class IsrProposer {
 }
 
 /** Whether the leader will retry the proposal at once. Delaying such a result prevents a busy loop. */
-function isRetried(result: IsrAnswer): boolean {
+function isRetried(result: IsrResponse): boolean {
   return result.kind === 'error' && result.code !== 'INELIGIBLE_REPLICA'
 }

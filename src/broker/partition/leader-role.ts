@@ -4,7 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import { validateBatches } from '../../record/batch-validation.ts'
 import type { Diverging, FetchPosition, ReadError } from '../../replication/fetch-check.ts'
-import type { IsrAnswer, IsrProposal } from '../../replication/isr.ts'
+import type { IsrProposal, IsrResponse } from '../../replication/isr.ts'
 import type {
   FollowerFetch,
   FollowerFetchResult,
@@ -96,7 +96,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | Diverging | null {
-    return this.core.readCheck(fetchOffset, lastFetchedEpoch)
+    return this.core.checkRead(fetchOffset, lastFetchedEpoch)
   }
 
   read(request: ReadRequest): ReadResult | Promise<ReadResult> {
@@ -128,7 +128,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR, all definite.
    */
   append(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined = false): LeaderAppended {
-    const errorCode = this.core.produceCheck(acks)
+    const errorCode = this.core.checkProduce(acks)
     if (errorCode !== null) throw new VltavaError(errorCode, this.describeIsr())
     if (batches.length === 0)
       throw new VltavaError('INVALID_RECORD', 'There is no record batch for the partition.')
@@ -169,8 +169,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (!this.#hasEnded) this.core.logStartMoved(logStartOffset)
   }
 
-  onIsrResult(proposal: IsrProposal, result: IsrAnswer): void {
-    if (!this.#hasEnded) this.apply(this.core.isrAnswered({ proposal, result, nowMs: this.#nowMs() }))
+  onIsrResult(proposal: IsrProposal, result: IsrResponse): void {
+    if (!this.#hasEnded) this.apply(this.core.onIsrResponse({ proposal, result, nowMs: this.#nowMs() }))
   }
 
   apply(update: LeaderUpdate): void {
@@ -187,11 +187,11 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   get isIdle(): boolean {
-    return this.core.isAtRest
+    return this.core.isIdle
   }
 
   tick(): void {
-    this.#options.contacts.checkSilence(this.core.awaited)
+    this.#options.contacts.checkSilence(this.core.blockingReplicas)
     this.apply(this.core.tick(this.#nowMs()))
   }
 

@@ -48,7 +48,7 @@ export class LocalLogs {
 
   /** Open logs with a corrupt range. */
   get damagedLogs(): readonly TopicPartition[] {
-    return this.#unhealthyLogs(({ log }) => log.health.damagedRanges.length > 0)
+    return this.#unhealthyLogs(({ log }) => log.health.corruptRanges.length > 0)
   }
 
   isOffline(key: PartitionKey): boolean {
@@ -94,8 +94,8 @@ export class LocalLogs {
         observer: {
           onWritten: (endOffset) => partition?.written(endOffset),
           onFlushed: (flushedOffset) => partition?.flushed(flushedOffset),
-          onStartMoved: (startOffset) => partition?.logStartMoved(startOffset),
-          onDamaged: () => {
+          onLogStartAdvanced: (startOffset) => partition?.logStartMoved(startOffset),
+          onCorruptionChanged: () => {
             if (partition !== null && !partition.isClosed) {
               this.#unhealthy.add(partition)
               partition.corruptionChanged()
@@ -108,7 +108,7 @@ export class LocalLogs {
       // Records may have been deleted since the checkpoint, and only committed records are deleted.
       const highWatermark = Math.max(stored, log.logStartOffset)
       partition = new Partition(log, highWatermark, this.#options)
-      if (log.health.isEndLost || log.health.damagedRanges.length > 0) this.#unhealthy.add(partition)
+      if (log.health.isEndLost || log.health.corruptRanges.length > 0) this.#unhealthy.add(partition)
       return partition
     } catch (thrown) {
       if (!(thrown instanceof CorruptLogError)) throw thrown

@@ -19,7 +19,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import { isMendable } from '../../storage/files/storage-failure.ts'
+import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import { type Assignment, LocalLogs, type LocalLogsOptions, toLogSettings } from './local-logs.ts'
 import type { Partition } from './partition.ts'
@@ -249,7 +249,7 @@ export class PartitionRegistry {
   #markChanged(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const changed = new Set<PartitionKey>()
     // Partition order, not leaders first, so that all brokers create the replicas of a partition at about the same time.
-    for (const { topic, after } of [...delta.changed, ...delta.configured])
+    for (const { topic, after } of [...delta.changed, ...delta.reconfigured])
       if (after.replicas.includes(this.#options.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
     // Broker changes affect which replicas may join the ISR. This includes partitions that are still becoming leader.
@@ -294,7 +294,7 @@ export class PartitionRegistry {
     if (this.#outdated.has(key)) return step('role', () => this.#update(hosted, assignment))
     const { health } = hosted.log
     return health.isTailDropped && this.#areTailsReported
-      ? step('cleanup', () => health.tailReported())
+      ? step('cleanup', () => health.clearTailDropped())
       : null
   }
 
@@ -306,7 +306,7 @@ export class PartitionRegistry {
       this.#failed.delete(key)
       return true
     } catch (error) {
-      if (!isMendable(error)) throw error
+      if (!isOperatorFixable(error)) throw error
       if (!this.#failed.has(key)) {
         const advice =
           'free space, raise the limit of open files, or correct the permissions; it goes on by itself'
@@ -325,7 +325,7 @@ export class PartitionRegistry {
     if (partition === null) this.#endPending(key)
     else {
       this.#hosted.set(key, partition)
-      if (partition.log.health.damagedRanges.length > 0) this.#options.onCorruption()
+      if (partition.log.health.corruptRanges.length > 0) this.#options.onCorruption()
     }
     if (!this.#unopened.delete(key)) return
     const total = this.#logsAtStartup
@@ -347,7 +347,7 @@ export class PartitionRegistry {
     // Clear the flag first, so that an image that arrives during this step sets it again.
     this.#outdated.delete(key)
     try {
-      if (log.health.isEndLost && !image.isr.includes(nodeId)) await log.health.endLossReported()
+      if (log.health.isEndLost && !image.isr.includes(nodeId)) await log.health.clearEndLost()
       log.updateSettings(toLogSettings(config))
       await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits })
     } catch (error) {

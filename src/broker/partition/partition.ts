@@ -213,7 +213,7 @@ export class Partition implements TopicPartition, Tickable {
     if (role === null || role.highWatermark > 0 || this.log.logEndOffset === 0) return
     const { topicId, partition } = this
     const { core, leaderEpoch } = role
-    for (const followerId of core.awaited)
+    for (const followerId of core.blockingReplicas)
       if (core.logStartOf(followerId) === UNKNOWN)
         this.#services.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
   }
@@ -285,7 +285,7 @@ export class Partition implements TopicPartition, Tickable {
       highWatermark: this.#highWatermark,
       epochs: log.epochs,
       lagTimeMaxMs: settings.replicaLagTimeMaxMs,
-      signs: contacts,
+      health: contacts,
       nowMs: environment.clock.monotonicMs(),
     })
     this.#role = new LeaderRole({

@@ -12,14 +12,14 @@ export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][numbe
 const ATTEMPTS = 3
 
 /** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */
-export function replicaPlaces(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
+export function replicaOffsets(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
   return role.core.describe().map((replica) => offsetLag(role, replica))
 }
 
 /** The lag of all replicas, leader first. @throws VltavaError STORAGE_ERROR */
 export async function replicaLags(role: LeaderRole): Promise<readonly ReplicaLag[]> {
   return Promise.all(
-    replicaPlaces(role).map(async (lag) => ({ ...lag, lagBytes: await lagBytes(role, lag) })),
+    replicaOffsets(role).map(async (lag) => ({ ...lag, lagBytes: await lagBytes(role, lag) })),
   )
 }
 

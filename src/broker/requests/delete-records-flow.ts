@@ -3,7 +3,7 @@ import { type Offset, partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { deleteRecords } from '../../protocol/delete-records.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import { partitionErrorOf } from '../common/partition-error.ts'
+import { toPartitionError } from '../common/partition-error.ts'
 import type { PendingDeletion } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -56,7 +56,7 @@ export class DeleteRecordsFlow {
       await this.#whenDeleted(role, offset, deadlineMs)
       return { error: null, logStartOffset: log.logStartOffset }
     } catch (thrown) {
-      return { error: partitionErrorOf(thrown), logStartOffset: 0 }
+      return { error: toPartitionError(thrown), logStartOffset: 0 }
     }
   }
 
@@ -93,10 +93,10 @@ export class DeleteRecordsFlow {
 function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const { bounds, core } = role
   const { highWatermark, logEndOffset } = bounds
-  const isCommitted = beforeOffset === null ? core.isSettled : beforeOffset <= highWatermark
+  const isCommitted = beforeOffset === null ? core.isHighWatermarkCurrent : beforeOffset <= highWatermark
   if (isCommitted) return beforeOffset ?? highWatermark
   const range = describeBounds(bounds)
-  if (beforeOffset === null || (!core.isSettled && beforeOffset <= logEndOffset)) {
+  if (beforeOffset === null || (!core.isHighWatermarkCurrent && beforeOffset <= logEndOffset)) {
     const detail = `The new leader does not know yet what is committed (${range}); try again.`
     throw new VltavaError('OFFSET_NOT_AVAILABLE', detail)
   }

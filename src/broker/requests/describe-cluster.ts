@@ -1,7 +1,7 @@
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { secureUrlOf } from '../../net/tls-transport.ts'
+import { toSecureUrl } from '../../net/tls-transport.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { wireError } from '../../protocol/error-schema.ts'
@@ -98,6 +98,6 @@ export function withDialedUrl(response: Response, brokerId: NodeId, url: string 
 export function withTlsUrls(response: Response): Response {
   return {
     ...response,
-    brokers: response.brokers.map((broker) => ({ ...broker, url: secureUrlOf(broker.url) })),
+    brokers: response.brokers.map((broker) => ({ ...broker, url: toSecureUrl(broker.url) })),
   }
 }

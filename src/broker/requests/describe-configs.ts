@@ -2,12 +2,12 @@ import { type ClusterImage, topicNamed } from '../../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../metadata/settings/current-settings.ts'
 import {
   allowedNodeValues,
-  isLiveSetting,
-  LIVE_SETTING_NAMES,
+  DYNAMIC_SETTING_NAMES,
+  isDynamicSetting,
   NODE_SETTING_NAMES,
   NODE_SETTINGS,
   type NodeSettingName,
-  numberWithin,
+  parseBoundedInteger,
 } from '../../metadata/settings/node-settings.ts'
 import {
   allowedValues,
@@ -45,12 +45,12 @@ export function describeResourceConfigs(node: DescribedNode, { resource, name }:
 function describeTopicConfigs(image: ClusterImage, name: string): Response {
   return {
     metadataOffset: image.metadataOffset,
-    configs: shownTopicSettings(topicNamed(image, name).configs),
+    configs: topicConfigEntries(topicNamed(image, name).configs),
   }
 }
 
 /** Describes every topic config, given the topic's overrides. */
-export function shownTopicSettings(configs: ReadonlyMap<string, string>): Response['configs'] {
+export function topicConfigEntries(configs: ReadonlyMap<string, string>): Response['configs'] {
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
   return names.toSorted().map((setting) => {
     const row = TOPIC_SETTINGS[setting]
@@ -85,7 +85,7 @@ function nodeConfigEntry(
     allowed: allowedNodeValues(row),
     doc: row.doc,
     source,
-    dynamic: isLiveSetting(name),
+    dynamic: isDynamicSetting(name),
   }
 }
 
@@ -93,9 +93,9 @@ function describeForAllBrokers(image: ClusterImage): Response {
   const configs = image.brokerConfigs.get(null)
   return {
     metadataOffset: image.metadataOffset,
-    configs: LIVE_SETTING_NAMES.toSorted().map((name) => {
+    configs: DYNAMIC_SETTING_NAMES.toSorted().map((name) => {
       const row = NODE_SETTINGS[name]
-      const value = numberWithin(row, configs?.get(name) ?? '')
+      const value = parseBoundedInteger(row, configs?.get(name) ?? '')
       return nodeConfigEntry(
         name,
         value === null ? { value: row.fallback, source: 'default' } : { value, source: 'all-brokers' },

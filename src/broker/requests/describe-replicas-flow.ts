@@ -2,7 +2,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { describeReplicas } from '../../protocol/describe-replicas.ts'
-import { partitionErrorOf } from '../common/partition-error.ts'
+import { toPartitionError } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { replicaLags } from '../partition/replica-lag.ts'
 
@@ -29,7 +29,7 @@ export class DescribeReplicasFlow {
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       return { error: null, leaderEpoch: role.leaderEpoch, replicas: [...replicas] }
     } catch (thrown) {
-      return { error: partitionErrorOf(thrown), leaderEpoch: 0, replicas: [] }
+      return { error: toPartitionError(thrown), leaderEpoch: 0, replicas: [] }
     }
   }
 }

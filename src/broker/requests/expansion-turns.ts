@@ -2,7 +2,7 @@
 // socket read could otherwise block heartbeats and all other clients for seconds.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { EXPANSIONS_WAITING_MAX, EXPANSIONS_WAITING_MAX_BYTES } from '../../model/limits.ts'
+import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../model/limits.ts'
 import { hasCompressedBatch } from '../../record/batch-compression.ts'
 
 /** The time budget for these appends in one event loop iteration. Simulated time does not advance during an append. */
@@ -33,7 +33,10 @@ export class DecompressionScheduler {
       if (!hasCompressedBatch(batches)) return append()
       if (this.#spentMs < TIME_SLICE_MS) return this.#timed(append)
     }
-    if (this.#waitingCount >= EXPANSIONS_WAITING_MAX || this.#waitingBytes >= EXPANSIONS_WAITING_MAX_BYTES) {
+    if (
+      this.#waitingCount >= DECOMPRESSION_QUEUE_MAX ||
+      this.#waitingBytes >= DECOMPRESSION_QUEUE_MAX_BYTES
+    ) {
       throw new VltavaError(
         'SERVER_BUSY',
         'Compressed batches arrive faster than this broker expands them. Send them again later.',

@@ -22,7 +22,7 @@ export async function forwardToController<A extends AnyApi>(
   const { timeoutMs } = request
   const deadlineMs = clock.monotonicMs() + timeoutMs
   const body = await link.request(api, request, { timeoutMs })
-  if (api.answersOnceApplied) {
+  if (api.respondsAfterApply) {
     await whenApplied(body.metadataOffset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }
   return body

@@ -4,7 +4,7 @@ import { type LeaderEpoch, partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { listOffsets } from '../../protocol/list-offsets.ts'
 import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
-import { partitionErrorOf } from '../common/partition-error.ts'
+import { toPartitionError } from '../common/partition-error.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
@@ -66,7 +66,7 @@ export class ListOffsetsFlow {
         logEndOffset,
       }
     } catch (thrown) {
-      const error = partitionErrorOf(thrown)
+      const error = toPartitionError(thrown)
       return { error, offset: null, leaderEpoch: 0, logStartOffset: 0, highWatermark: 0, logEndOffset: 0 }
     }
   }

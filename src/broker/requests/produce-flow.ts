@@ -9,7 +9,7 @@ import type { produce } from '../../protocol/produce.ts'
 import type { LeaderAppended } from '../../storage/append/append-queue.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import { partitionErrorOf } from '../common/partition-error.ts'
+import { toPartitionError } from '../common/partition-error.ts'
 import type { PendingAck } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -83,14 +83,14 @@ export class ProduceFlow {
     const deadline = new ProduceDeadline(this.#options.environment, timeoutMs)
     const responses = appends.map((target) => this.#append(target, acks, deadline))
     // The listener accounts only for the batch bytes. For small batches, the request objects take many times as much memory.
-    const intake = this.#options.environment.listenerCapacity?.intake
+    const memoryPool = this.#options.environment.listenerCapacity?.memoryPool
     const objectsBytes = appends.length * ITEM_BYTES.append
-    intake?.hold(objectsBytes)
+    memoryPool?.hold(objectsBytes)
     return Promise.all(responses)
       .then((partitions) => ({ partitions }))
       .finally(() => {
         deadline.cancel()
-        intake?.free(objectsBytes)
+        memoryPool?.free(objectsBytes)
       })
   }
 
@@ -120,7 +120,7 @@ export class ProduceFlow {
         if (role.isInternal)
           throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
         role.checkEpoch(currentLeaderEpoch)
-        if (target.expectsMore === true) role.log.gatherAppends()
+        if (target.expectsMore === true) role.log.coalesceAppends()
         // No await since the checks, so the role that was checked is the one that appends.
         const appended = role.append(batches, acks, target.pipelined)
         if (!appended.isDuplicate) topicCounters.messagesIn += appended.endOffset - appended.baseOffset
@@ -132,7 +132,7 @@ export class ProduceFlow {
           baseOffset: appended.baseOffset,
           leaderEpoch: appended.leaderEpoch,
           logStartOffset: role.log.logStartOffset,
-          replicas: role.core.holdersOf(appended.endOffset),
+          replicas: role.core.replicasAtOffset(appended.endOffset),
           producerEvicted: false,
         }
       })
@@ -183,7 +183,7 @@ function failedResponse(thrown: unknown): PartitionResponse {
   // 0.2.0 clients would keep their producer id after UNKNOWN_PRODUCER_ID, and be rejected forever.
   const error = producerEvicted
     ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
-    : partitionErrorOf(thrown)
+    : toPartitionError(thrown)
   return { error, baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted }
 }
 

@@ -3,7 +3,7 @@ import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { RECORD_TIMES_MAX } from '../../model/limits.ts'
-import { expandRecords } from '../../record/batch-compression.ts'
+import { decompressRecords } from '../../record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf, lastOffsetDeltaOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -51,7 +51,7 @@ export class RecordTimes {
         const [bytes] = read.batches
         if (bytes === undefined) break
         const batch = bytes.subarray(0, batchSizeOf(bytes, 0))
-        const cursor = new RecordCursor(batch, expandRecords(batch, this.#cpu))
+        const cursor = new RecordCursor(batch, decompressRecords(batch, this.#cpu))
         while (cursor.next())
           if (cursor.offset >= offset) return this.#store(cacheKey(target), cursor.timestampMs)
         offset = baseOffsetOf(batch, 0) + lastOffsetDeltaOf(batch, 0) + 1

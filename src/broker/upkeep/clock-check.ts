@@ -2,7 +2,7 @@
 // log/clock-trust.ts). Logs each change of that trust.
 import { AssertionError } from '../../base/assert.ts'
 import { utcText } from '../../base/utc-text.ts'
-import { type ClockDoubt, ClockTrust, isConfirmed, type VoterTime } from '../../log/clock-trust.ts'
+import { type ClockProblem, ClockTrust, isConfirmed, type VoterTime } from '../../log/clock-trust.ts'
 import { type RetentionTime, wallTimeAt } from '../../log/retention-plan.ts'
 import type { VoterTimes } from '../cluster/voter-times.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -25,7 +25,7 @@ export class ClockCheck {
   /** The last trusted time; null if the last check failed. */
   #trusted: RetentionTime | null = null
   /** The last logged reason to distrust the clock. */
-  #distrustReason: ClockDoubt | null = null
+  #distrustReason: ClockProblem | null = null
   #checking: Promise<RetentionTime> | null = null
 
   constructor(options: ClockCheckOptions) {
@@ -48,7 +48,7 @@ export class ClockCheck {
     const { voterTimes } = this.#options
     const voters = await voterTimes.query((times) => isConfirmed(this.#read(), times))
     const now = this.#read()
-    const doubt = this.#trust.look({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
+    const doubt = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
     // Without records there is nothing to delete, and a stopping broker gets no responses.
     if (this.#newestRecordMs >= 0 && !voterTimes.isStopped) this.#logChange(doubt, { ...now, voters })
     const time = { ...now, isTrusted: doubt === null }
@@ -74,7 +74,7 @@ export class ClockCheck {
 
   /** Logs changes only, because a clock may stay wrong for weeks. */
   #logChange(
-    doubt: ClockDoubt | null,
+    doubt: ClockProblem | null,
     { wallMs, voters }: { readonly wallMs: number; readonly voters: readonly VoterTime[] },
   ): void {
     if (doubt === this.#distrustReason) return
@@ -83,7 +83,7 @@ export class ClockCheck {
     const times = {
       brokerTime: utcText(wallMs),
       controllerTimes: Object.fromEntries(
-        voters.map(({ nodeId, answer }) => [nodeId, formatVoterTime(answer)]),
+        voters.map(({ nodeId, response }) => [nodeId, formatVoterTime(response)]),
       ),
       newestRecord: utcText(this.#newestRecordMs),
     }
@@ -101,7 +101,7 @@ export class ClockCheck {
   }
 }
 
-function formatVoterTime(answer: VoterTime['answer']): string {
-  if (answer === null) return 'no answer'
-  return answer.wallMs === null ? 'not told by its release' : utcText(answer.wallMs)
+function formatVoterTime(response: VoterTime['response']): string {
+  if (response === null) return 'no answer'
+  return response.wallMs === null ? 'not told by its release' : utcText(response.wallMs)
 }

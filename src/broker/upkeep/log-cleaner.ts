@@ -64,7 +64,7 @@ export class LogCleaner {
   }
 
   #compacted(): CleanedPartition[] {
-    return [...this.#options.registry.hosted].filter(({ log }) => log.compaction.isWanted)
+    return [...this.#options.registry.hosted].filter(({ log }) => log.compaction.isEnabled)
   }
 
   async #run(): Promise<void> {

@@ -5,9 +5,9 @@ import { Sleeper } from '../../base/async/sleeper.ts'
 import { isActive } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { replicaRead } from '../../protocol/replica-read.ts'
-import type { DamagedRange } from '../../storage/upkeep/damaged-ranges.ts'
+import type { CorruptRange } from '../../storage/upkeep/damaged-ranges.ts'
 import type { RepairBatches } from '../../storage/upkeep/log-repair.ts'
 import type { BrokerEnvironment, BrokerIdentity, ConnectPeer } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -63,7 +63,7 @@ export class ReplicaRepairer {
   async #repairAll(): Promise<boolean> {
     let isIntact = true
     for (const partition of [...this.#options.registry.hosted]) {
-      for (const range of partition.log.health.damagedRanges) {
+      for (const range of partition.log.health.corruptRanges) {
         if (this.#sleeper.isStopped) return true
         if (!(await this.#repair(partition, range))) isIntact = false
       }
@@ -72,7 +72,7 @@ export class ReplicaRepairer {
   }
 
   /** Tries the other replicas one by one. */
-  async #repair(partition: Partition, range: DamagedRange): Promise<boolean> {
+  async #repair(partition: Partition, range: CorruptRange): Promise<boolean> {
     const { environment } = this.#options
     const { topicId, partition: index } = partition
     const { offset, endOffset } = range
@@ -124,7 +124,7 @@ export class ReplicaRepairer {
       { topicId, partition: index, offset, endOffset, maxBytes: READ_MAX_BYTES },
       { timeoutMs: REQUEST_TIMEOUT_MS },
     )
-    if (body.error !== null) throw errorOfWire(body.error)
+    if (body.error !== null) throw fromWireError(body.error)
     return { bytes: payload, compactedBelow: body.compactedBelow }
   }
 }

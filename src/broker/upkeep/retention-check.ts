@@ -73,7 +73,7 @@ export class RetentionCheck {
     if (leader === null || !cleanupDeletes || (retentionMs === null && retentionBytes === null)) return
     const segments = await log.retained.list({
       sizes: retentionBytes !== null,
-      goesOn: (segment) => isExpired(segment, { retentionMs, time }),
+      needsNext: (segment) => isExpired(segment, { retentionMs, time }),
     })
     if (partition.leader !== leader) return
     const { highWatermark } = leader

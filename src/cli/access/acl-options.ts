@@ -40,7 +40,7 @@ const ROLES: Readonly<
 }
 
 /** @throws UsageError if the principal, resource or operation is missing */
-export function rulesOf(options: AclOptions): readonly Acl[] {
+export function parseAcls(options: AclOptions): readonly Acl[] {
   if (options.resourcePatternType !== undefined)
     parseChoice(options.resourcePatternType, ACL_PATTERNS, '--resource-pattern-type')
   return parseFilters(options, 'literal').map((filter) => {

@@ -7,7 +7,7 @@ import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/cl
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { repeated } from '../terminal/text-options.ts'
-import { type AclOptions, parseFilters, rulesOf } from './acl-options.ts'
+import { type AclOptions, parseAcls, parseFilters } from './acl-options.ts'
 
 interface Options extends BootstrapOptions, AclOptions {
   readonly yes?: boolean
@@ -62,7 +62,7 @@ export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction)
 }
 
 async function add(options: Options, terminal: Terminal): Promise<number> {
-  const acls = unique(rulesOf(options))
+  const acls = unique(parseAcls(options))
   const { isAuthorizerOn } = await withClient(options, terminal, async ({ admin }) => {
     await admin.acls.add(acls)
     return admin.permissions()

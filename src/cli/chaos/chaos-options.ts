@@ -1,6 +1,6 @@
 // Parses and validates the options of `vltava chaos run`.
 
-import { listEntries } from '../../base/text-list.ts'
+import { splitList } from '../../base/text-list.ts'
 import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
 import { unknownSetting } from '../../server/setting-names.ts'
 import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
@@ -74,7 +74,7 @@ export function parseChaosOptions(given: GivenChaosOptions): ChaosOptions {
 /** Parses a comma-separated list of faults, or `all`. @throws UsageError listing the valid names */
 export function parseFaults(text: string): readonly ChaosFaultName[] {
   const aliases = new Map<string, string>(Object.entries(FAULT_ALIASES))
-  const names = new Set(listEntries(text).map((name) => aliases.get(name) ?? name))
+  const names = new Set(splitList(text).map((name) => aliases.get(name) ?? name))
   if (names.has('all')) return CHAOS_FAULT_NAMES
   for (const name of names.size === 0 ? [''] : names) {
     if ((CHAOS_FAULT_NAMES as readonly string[]).includes(name)) continue

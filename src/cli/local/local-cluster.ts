@@ -15,9 +15,9 @@ import {
 import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { VltavaError } from '../../model/errors.ts'
-import { nodeProcess, processIdentityOf } from '../../server/node-environment.ts'
+import { nodeProcess, processIdentity } from '../../server/node-environment.ts'
 import { packageFile } from '../../server/package-files.ts'
-import { parseHolder } from '../../storage/directory/directory-lock.ts'
+import { parseLockOwner } from '../../storage/directory/directory-lock.ts'
 import { wallMs } from '../terminal/terminal.ts'
 import {
   type ClusterContent,
@@ -28,9 +28,9 @@ import {
   writeClusterFile,
 } from './cluster-file.ts'
 import { lastLines } from './last-lines.ts'
-import { lockSettings, secretFileOf } from './local-lock.ts'
+import { lockSettings, secretFilePath } from './local-lock.ts'
 import { ensureLocalTls, hasLocalTls, localTlsSettings } from './local-tls.ts'
-import { askNode } from './port-user.ts'
+import { probeNode } from './port-user.ts'
 
 export type { LocalNode } from './cluster-file.ts'
 
@@ -84,7 +84,7 @@ export class LocalCluster {
   static create(options: CreateClusterOptions): LocalCluster {
     const dataDir = resolve(options.dataDir)
     mkdirSync(dataDir, { recursive: true })
-    writeFileSync(secretFileOf(dataDir), `${randomBytes(32).toString('base64url')}\n`, {
+    writeFileSync(secretFilePath(dataDir), `${randomBytes(32).toString('base64url')}\n`, {
       mode: 0o600,
     })
     const nodes = Array.from({ length: options.brokers }, (_, i) =>
@@ -143,7 +143,7 @@ export class LocalCluster {
       '--port',
       String(node.port),
     ]
-    args.push('--cluster-secret-file', secretFileOf(this.dataDir))
+    args.push('--cluster-secret-file', secretFilePath(this.dataDir))
     if (node.kafkaPort !== null) args.push('--kafka-port', String(node.kafkaPort))
     const peers = this.nodes.map((peer) => `${peer.id}@127.0.0.1:${peer.port}`).join(',')
     const all = {
@@ -164,7 +164,7 @@ export class LocalCluster {
     if (child.pid === undefined) throw new VltavaError('INVALID_ARGUMENT', `Node ${id} could not be started.`)
     child.on('error', () => {})
     child.unref()
-    node.process = processIdentityOf(child.pid)
+    node.process = processIdentity(child.pid)
     this.#started.add(node)
     this.#save()
   }
@@ -240,7 +240,7 @@ export class LocalCluster {
   }
 
   async #isReady(node: LocalNode): Promise<boolean> {
-    const response = await askNode(node.port)
+    const response = await probeNode(node.port)
     if (typeof response === 'string' || !response.ready) return false
     // Nodes of release 0.1.0 do not report a run id.
     if (response.runId === undefined) return !this.#started.has(node)
@@ -282,9 +282,9 @@ export class LocalCluster {
 }
 
 /** The owner of the lock on a node's data directory; null if the lock file is missing or being rewritten. */
-function readLockOwner({ dataDir }: LocalNode): ReturnType<typeof parseHolder> {
+function readLockOwner({ dataDir }: LocalNode): ReturnType<typeof parseLockOwner> {
   try {
-    return parseHolder(readFileSync(join(dataDir, 'lock'), 'utf8'))
+    return parseLockOwner(readFileSync(join(dataDir, 'lock'), 'utf8'))
   } catch {
     return null
   }

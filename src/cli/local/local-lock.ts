@@ -7,7 +7,7 @@ export function lockedMarkerPath(dataDir: string): string {
   return join(dataDir, 'locked')
 }
 
-export function secretFileOf(dataDir: string): string {
+export function secretFilePath(dataDir: string): string {
   return join(dataDir, 'cluster.secret')
 }
 
@@ -36,7 +36,7 @@ export function loginAdvice({
   return [
     "Clients need a login (Kafka's: security.protocol=SASL_SSL) and rules. Make the super user once, and log in:",
     `  export VLTAVA_BOOTSTRAP=${bootstrap} VLTAVA_CA=${JSON.stringify(localCaFileOf(dataDir))}`,
-    `  (umask 077; set -C; vltava user create admin --cluster-secret-file ${JSON.stringify(secretFileOf(dataDir))} > admin.password)`,
+    `  (umask 077; set -C; vltava user create admin --cluster-secret-file ${JSON.stringify(secretFilePath(dataDir))} > admin.password)`,
     '  export VLTAVA_USER=admin VLTAVA_PASSWORD_FILE=$PWD/admin.password',
   ].join('\n')
 }

@@ -5,7 +5,7 @@ import { UsageError } from '../terminal/terminal.ts'
 import { localCaFileOf } from '../terminal/tls-options.ts'
 import { clusterFilePath } from './cluster-file.ts'
 import type { LocalCluster } from './local-cluster.ts'
-import { lockedMarkerPath, secretFileOf } from './local-lock.ts'
+import { lockedMarkerPath, secretFilePath } from './local-lock.ts'
 import { hasLocalTls } from './local-tls.ts'
 
 const tlsDirectory = (dataDir: string): string => dirname(localCaFileOf(dataDir))
@@ -20,7 +20,7 @@ export function expectNoForeignTls(dataDir: string): void {
 export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
   const own = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
-    ...[tlsDirectory(dataDir), lockedMarkerPath(dataDir), secretFileOf(dataDir)],
+    ...[tlsDirectory(dataDir), lockedMarkerPath(dataDir), secretFilePath(dataDir)],
     // cluster.json goes last, so that an interrupted deletion can be retried.
     ...[`${clusterFilePath(dataDir)}.tmp`, clusterFilePath(dataDir)],
   ]

@@ -1,7 +1,7 @@
 // Validates the settings of `cluster up` before anything is created, including the environment variables that brokers inherit.
 import { type NodeConfig, readConfig } from '../../server/config.ts'
-import { environmentNameOf } from '../../server/setting-names.ts'
-import { settingsGiven } from '../terminal/set-option.ts'
+import { environmentVariable } from '../../server/setting-names.ts'
+import { parseSetOptions } from '../terminal/set-option.ts'
 import { type Terminal, UsageError } from '../terminal/terminal.ts'
 
 /** Settings that the local cluster assigns to each broker, and that --set may not override. */
@@ -26,10 +26,10 @@ export interface UpSettings {
 }
 
 /** @throws UsageError, VltavaError INVALID_CONFIG */
-export function upSettingsOf(pairs: readonly string[], env: Terminal['env']): UpSettings {
-  const named = Object.entries(settingsGiven(pairs, FIXED_SETTINGS))
+export function parseUpSettings(pairs: readonly string[], env: Terminal['env']): UpSettings {
+  const named = Object.entries(parseSetOptions(pairs, FIXED_SETTINGS))
   const given = Object.fromEntries(named.filter(([, value]) => value.trim() !== ''))
-  const fixed = Object.fromEntries(FIXED_SETTINGS.map((name) => [environmentNameOf(name), undefined]))
+  const fixed = Object.fromEntries(FIXED_SETTINGS.map((name) => [environmentVariable(name), undefined]))
   const config = readConfig({ flags: given, environment: { ...env, ...fixed }, file: null })
   const host = config.texts['listener.host'] ?? ''
   if (!LOCAL_HOSTS.test(host)) {
@@ -45,6 +45,6 @@ export function expectOwnAddresses({ texts, integers }: NodeConfig, brokers: num
   if (brokers === 1 || (texts['advertised.url'] === null && integers['kafka.advertised.port'] === 0)) return
   const name = texts['advertised.url'] === null ? 'kafka.advertised.port' : 'advertised.url'
   throw new UsageError(
-    `${name} (${environmentNameOf(name)}): ${brokers} brokers cannot share one address; remove it, or use "vltava serve"`,
+    `${name} (${environmentVariable(name)}): ${brokers} brokers cannot share one address; remove it, or use "vltava serve"`,
   )
 }

@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
 import type { BatchHeader, RecordView } from '../../record/batch-reader.ts'
-import { holdsCredentials } from '../../server/metadata-batch.ts'
+import { containsCredentials } from '../../server/metadata-batch.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { type DumpItem, dump } from '../../storage/inspect/file-dump.ts'
 import { encodeBytes } from '../records/record-json.ts'
@@ -60,7 +60,7 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
  * any path.
  */
 function withoutCredentials(item: DumpItem): DumpItem {
-  if (item.type !== 'record' || !holdsCredentials(item.record.value)) return item
+  if (item.type !== 'record' || !containsCredentials(item.record.value)) return item
   return { type: 'unshown', count: 1, reason: 'it holds the credentials of a user' }
 }
 

@@ -1,7 +1,7 @@
-import type { SmallFile } from '../../storage/inspect/small-files.ts'
+import type { StateFile } from '../../storage/inspect/small-files.ts'
 
 /** Describes a checksummed state file (such as a checkpoint) in one line. */
-export function smallFileAsText(name: string, content: SmallFile): string {
+export function smallFileAsText(name: string, content: StateFile): string {
   switch (content.status) {
     case 'absent':
       return `${name}: there is no such file`

@@ -6,7 +6,7 @@ import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 const STEP_MAX_MS = 50
 const TICK_INTERVAL_MS = STEP_MAX_MS / 2
 
-export class AttendedClock implements Clock {
+export class StallFreeClock implements Clock {
   readonly #real: Clock
   #elapsedMs = 0
   #lastReadMs: number

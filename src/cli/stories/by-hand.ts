@@ -15,7 +15,7 @@ export const FIND_PID = "pid=$(vltava cluster status | awk '$1==3 {print $3}')"
 const START = 'vltava cluster up -d --set leader.imbalance.check.interval.seconds=0'
 
 /** The full command list, from starting a local cluster to stopping it. */
-export function commandsOf(topic: string, { commands, topicOptions }: ByHand): readonly string[] {
+export function shellCommands(topic: string, { commands, topicOptions }: ByHand): readonly string[] {
   const create = `vltava topic create ${topic} --if-not-exists ${topicOptions ?? ''}`.trimEnd()
   return [START, create, ...commands, 'vltava cluster down']
 }

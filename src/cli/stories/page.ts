@@ -1,6 +1,6 @@
 // The output before and after a story's table: title, verdict and commands.
 import { isDeepStrictEqual } from 'node:util'
-import { commandsOf } from './by-hand.ts'
+import { shellCommands } from './by-hand.ts'
 import { rowLines } from './row.ts'
 import type { Check, Story } from './story.ts'
 
@@ -25,7 +25,7 @@ export function closingLines({ name, byHand }: Story, checks: readonly Check[]):
     ...checks.map(checkLine),
     '',
     `Try it by hand: ${byHand.purpose}`,
-    ...commandsOf(name, byHand).map((command) => `  ${command}`),
+    ...shellCommands(name, byHand).map((command) => `  ${command}`),
   ]
 }
 

@@ -17,7 +17,7 @@ export async function playStory(
   timeoutMs: number = STORY_TIMEOUT_MS,
 ): Promise<number> {
   // Ignore a second Ctrl-C: the cleanup is short, and interrupting it would leave files behind.
-  terminal.stopInOrder(() => {})
+  terminal.requireGracefulStop(() => {})
   const print = (lines: readonly string[]): void => void terminal.stdout.write(`${lines.join('\n')}\n`)
   print(openingLines(story))
   const stage = await Stage.open(story.settings ?? {}, print)

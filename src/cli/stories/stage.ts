@@ -7,7 +7,7 @@ import type { NodeId } from '../../model/ids.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
-import { AttendedClock } from './attended-clock.ts'
+import { StallFreeClock } from './attended-clock.ts'
 import { BROKERS } from './node-ids.ts'
 import { rowLines } from './row.ts'
 import { TopicWatch } from './topic-watch.ts'
@@ -29,7 +29,7 @@ const LONG_TIMEOUTS: TestSettings = {
 type Print = (lines: readonly string[]) => void
 
 interface StageParts {
-  readonly clock: AttendedClock
+  readonly clock: StallFreeClock
   readonly print: Print
   readonly alarms: ReadonlySet<string>
 }
@@ -39,7 +39,7 @@ export class Stage {
   readonly client: Client
   /** Describes the condition currently being waited for, for the timeout error. */
   awaited: string | null = null
-  readonly #clock: AttendedClock
+  readonly #clock: StallFreeClock
   readonly #print: Print
   readonly #alarms: ReadonlySet<string>
   readonly #down = new Set<NodeId>()
@@ -60,7 +60,7 @@ export class Stage {
 
   static async open(settings: TestSettings, print: Print): Promise<Stage> {
     const alarms = new Set<string>()
-    const clock = new AttendedClock(createNodeEnvironment(silentLog).clock)
+    const clock = new StallFreeClock(createNodeEnvironment(silentLog).clock)
     const cluster = await TestCluster.start({
       clock,
       brokers: BROKERS.length,

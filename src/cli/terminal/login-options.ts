@@ -53,9 +53,9 @@ export async function resolveAuth(options: AuthOptions, terminal: Terminal): Pro
 /** Authenticates with tokens signed with the cluster secret; the secret itself is never sent. */
 export async function operatorAuth(path: string, source: string): Promise<Auth> {
   // Imported lazily, because no other authentication method needs server code.
-  const { readSecretOf } = await import('../../server/cluster-secret.ts')
+  const { loadSecretFile } = await import('../../server/cluster-secret.ts')
   const { operatorToken } = await import('../../server/security/operator-token.ts')
-  const secret = readSecretOf(path, source)
+  const secret = loadSecretFile(path, source)
   return { token: () => operatorToken(secret, wallMs()) }
 }
 

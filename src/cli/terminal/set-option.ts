@@ -8,7 +8,7 @@ import { parsePair } from './text-options.ts'
  * @param fixed settings that the command sets itself
  * @throws UsageError for an unknown or fixed setting
  */
-export function settingsGiven(
+export function parseSetOptions(
   pairs: readonly string[],
   fixed: readonly string[] = [],
 ): Readonly<Record<string, string>> {

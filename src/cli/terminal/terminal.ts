@@ -13,7 +13,7 @@ export interface Terminal {
   /** Aborted by a termination signal. A second signal exits immediately, unless `requireGracefulStop` was called. */
   readonly interrupted: AbortSignal
   /** For commands that run nodes: disables the immediate exit on a second signal. */
-  readonly stopInOrder: RequireGracefulStop
+  readonly requireGracefulStop: RequireGracefulStop
   /** Whether the reader has closed stdout, as in `vltava consume t | head`. */
   isOutputClosed(): boolean
 }
@@ -112,7 +112,7 @@ export function processTerminal(): Terminal {
     isInputTty: process.stdin.isTTY === true,
     env: process.env,
     interrupted: controller.signal,
-    stopInOrder: listenForSignals(controller, processSignals(EXIT.interrupted)),
+    requireGracefulStop: listenForSignals(controller, processSignals(EXIT.interrupted)),
     isOutputClosed: () => outputClosed,
   }
 }

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Command } from 'commander'
-import { listEntries } from '../../base/text-list.ts'
+import { splitList } from '../../base/text-list.ts'
 import type { ClientTls } from '../../client/node.ts'
 import type { TlsFiles } from '../../server/security/tls-files.ts'
 import { expandHome } from './secret-file.ts'
@@ -37,7 +37,7 @@ export async function resolveTls(
   bootstrap: string,
 ): Promise<ClientTls | undefined> {
   const paths = {
-    ca: options.ca ?? envVar(terminal, 'VLTAVA_CA') ?? localAuthorityFor(bootstrap, DEFAULT_DATA_DIR),
+    ca: options.ca ?? envVar(terminal, 'VLTAVA_CA') ?? localCaFor(bootstrap, DEFAULT_DATA_DIR),
     cert: options.tlsCert ?? envVar(terminal, 'VLTAVA_TLS_CERT') ?? null,
     key: options.tlsKey ?? envVar(terminal, 'VLTAVA_TLS_KEY') ?? null,
   }
@@ -62,13 +62,13 @@ export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promi
  * The local cluster's CA file, only if all bootstrap addresses are its own: a file in the working directory must not be trusted
  * for other hosts.
  */
-export function localAuthorityFor(bootstrap: string, dataDir: string): string | null {
+export function localCaFor(bootstrap: string, dataDir: string): string | null {
   const file = localCaFileOf(dataDir)
   if (!existsSync(file)) return null
   const ports = localPortsOf(dataDir)
   const isOwn = (address: string): boolean =>
     ports.includes(Number(/^(?:wss:\/\/)?(?:127\.0\.0\.1|localhost):(\d+)\/?$/i.exec(address)?.[1]))
-  return listEntries(bootstrap).every(isOwn) ? file : null
+  return splitList(bootstrap).every(isOwn) ? file : null
 }
 
 function localPortsOf(dataDir: string): readonly number[] {

@@ -17,7 +17,7 @@ import {
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls, describeAcls } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { choiceOption, type Given, type Option, resolveOptions } from '../common/options.ts'
+import { choiceOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
 import { allPages, optionalText, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
@@ -50,10 +50,10 @@ const FILTER_FIELDS = {
   host: optionalText(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
-export type NewAcl = Given<typeof ACL_FIELDS> & Pick<Acl, 'principal' | 'operation' | 'resource'>
+export type NewAcl = OptionsInput<typeof ACL_FIELDS> & Pick<Acl, 'principal' | 'operation' | 'resource'>
 
 /** Matches ACLs with these values. An omitted field matches any value. */
-export type AclFilter = Given<typeof FILTER_FIELDS>
+export type AclFilter = OptionsInput<typeof FILTER_FIELDS>
 
 /** Manages ACLs: `client.admin.acls`. A change waits up to 2 s until it is in effect on every live broker. */
 export class AclAdmin {

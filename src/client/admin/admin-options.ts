@@ -6,14 +6,14 @@ import type { OffsetSpec } from '../cluster/start-position.ts'
 import {
   booleanOption,
   customOption,
-  type Given,
   integerOption,
   isNatural,
-  objectGiven,
+  type OptionsInput,
   requireNatural,
+  requireObject,
+  requireTopicName,
   resolveOptions,
   showValue,
-  topicGiven,
 } from '../common/options.ts'
 
 const INT32_MIN = -(2 ** 31)
@@ -54,13 +54,13 @@ const CREATE_TOPIC_OPTIONS = {
 
 const CREATE_TOPIC = { call: 'createTopic', required: ['name'] } as const
 
-export type CreateTopicOptions = Given<typeof CREATE_TOPIC_OPTIONS> & {
+export type CreateTopicOptions = OptionsInput<typeof CREATE_TOPIC_OPTIONS> & {
   /** 1 to 249 of the characters a-z A-Z 0-9 . _ and -. */
   readonly name: string
 }
 
 export function resolveCreateTopic(input: CreateTopicOptions) {
-  const { name, ...rest } = objectGiven(input, CREATE_TOPIC)
+  const { name, ...rest } = requireObject(input, CREATE_TOPIC)
   if (typeof name !== 'string') {
     throw new VltavaError('INVALID_ARGUMENT', `createTopic: the name must be text, got ${showValue(name)}.`)
   }
@@ -69,7 +69,7 @@ export function resolveCreateTopic(input: CreateTopicOptions) {
 
 export const TIMEOUT_OPTIONS = { timeoutMs } as const
 
-export type TimeoutOptions = Given<typeof TIMEOUT_OPTIONS>
+export type TimeoutOptions = OptionsInput<typeof TIMEOUT_OPTIONS>
 
 export function resolveTimeoutMs(input: TimeoutOptions, call: string): number {
   return resolveOptions(TIMEOUT_OPTIONS, input, call).timeoutMs
@@ -81,7 +81,7 @@ const LIST_TOPICS_OPTIONS = {
   timeoutMs,
 } as const
 
-export type ListTopicsOptions = Given<typeof LIST_TOPICS_OPTIONS>
+export type ListTopicsOptions = OptionsInput<typeof LIST_TOPICS_OPTIONS>
 
 export function resolveListTopics(input: ListTopicsOptions) {
   return resolveOptions(LIST_TOPICS_OPTIONS, input, 'listTopics')
@@ -126,11 +126,11 @@ const ELECT_LEADERS_OPTIONS = {
 
 const ELECT_LEADERS = { call: 'electLeaders', required: ['topic'] } as const
 
-export type ElectLeadersOptions = Given<typeof ELECT_LEADERS_OPTIONS> & { readonly topic: string }
+export type ElectLeadersOptions = OptionsInput<typeof ELECT_LEADERS_OPTIONS> & { readonly topic: string }
 
 export function resolveElectLeaders(input: ElectLeadersOptions) {
-  const { topic, ...rest } = objectGiven(input, ELECT_LEADERS)
-  topicGiven(topic, 'electLeaders')
+  const { topic, ...rest } = requireObject(input, ELECT_LEADERS)
+  requireTopicName(topic, 'electLeaders')
   return { topic, ...resolveOptions(ELECT_LEADERS_OPTIONS, rest, ELECT_LEADERS) }
 }
 
@@ -157,11 +157,11 @@ const LIST_OFFSETS_OPTIONS = {
 
 const LIST_OFFSETS = { call: 'listOffsets', required: ['topic'] } as const
 
-export type ListOffsetsOptions = Given<typeof LIST_OFFSETS_OPTIONS> & { readonly topic: string }
+export type ListOffsetsOptions = OptionsInput<typeof LIST_OFFSETS_OPTIONS> & { readonly topic: string }
 
 export function resolveListOffsets(input: ListOffsetsOptions) {
-  const { topic, ...rest } = objectGiven(input, LIST_OFFSETS)
-  topicGiven(topic, 'listOffsets')
+  const { topic, ...rest } = requireObject(input, LIST_OFFSETS)
+  requireTopicName(topic, 'listOffsets')
   return { topic, ...resolveOptions(LIST_OFFSETS_OPTIONS, rest, LIST_OFFSETS) }
 }
 
@@ -172,7 +172,7 @@ const READ_METADATA_LOG_OPTIONS = {
   timeoutMs,
 } as const
 
-export type ReadMetadataLogOptions = Given<typeof READ_METADATA_LOG_OPTIONS>
+export type ReadMetadataLogOptions = OptionsInput<typeof READ_METADATA_LOG_OPTIONS>
 
 export function resolveReadMetadataLog(input: ReadMetadataLogOptions) {
   return resolveOptions(READ_METADATA_LOG_OPTIONS, input, 'readMetadataLog')
@@ -188,8 +188,8 @@ export type DeleteRecordsOptions = TimeoutOptions & {
 const DELETE_RECORDS = { call: 'deleteRecords', required: ['topic', 'partition', 'before'] } as const
 
 export function resolveDeleteRecords(input: DeleteRecordsOptions) {
-  const { topic, partition, before, ...rest } = objectGiven(input, DELETE_RECORDS)
-  topicGiven(topic, 'deleteRecords')
+  const { topic, partition, before, ...rest } = requireObject(input, DELETE_RECORDS)
+  requireTopicName(topic, 'deleteRecords')
   requireNatural(partition, 'deleteRecords: the partition')
   if (before !== 'end' && !isNatural(before)) {
     const detail = `deleteRecords: before must be an offset from 0, or "end", got ${showValue(before)}.`
@@ -211,8 +211,8 @@ type RoleRequest = RequestOf<typeof changeReplicaRole>
 
 export function resolveReplicaRole(input: ReplicaRoleOptions, role: RoleRequest['role']): RoleRequest {
   const call = role === 'voter' ? 'promoteReplica' : 'demoteReplica'
-  const { topic, partition, broker, ...rest } = objectGiven(input, call)
-  topicGiven(topic, call)
+  const { topic, partition, broker, ...rest } = requireObject(input, call)
+  requireTopicName(topic, call)
   requireNatural(partition, `${call}: the partition`)
   requireNatural(broker, `${call}: the broker`)
   return { topic, partition, brokerId: broker, role, timeoutMs: resolveTimeoutMs(rest, call) }

@@ -13,7 +13,7 @@ import type {
 import type { Api } from '../../protocol/api.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
@@ -23,7 +23,7 @@ import type { PartitionOffsets, TopicSnapshot } from '../cluster/cluster-calls.t
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
-import { showValue, topicGiven } from '../common/options.ts'
+import { requireTopicName, showValue } from '../common/options.ts'
 import { AclAdmin } from './acl-admin.ts'
 import {
   type CreateTopicOptions,
@@ -235,7 +235,7 @@ export class Admin {
     const deadlineMs = this.#deadlineMs(options, 'deleteTopic')
     const { metadataOffset } = await sendMutation(this.#context.calls, {
       api: deleteTopic,
-      request: { name: topicGiven(name, 'deleteTopic') },
+      request: { name: requireTopicName(name, 'deleteTopic') },
       deadlineMs,
       alreadyDoneError: 'UNKNOWN_TOPIC_OR_PARTITION',
     })
@@ -257,7 +257,7 @@ export class Admin {
     )
     return results.map(({ error, ...result }) => ({
       ...result,
-      error: error === null ? null : errorOfWire(error),
+      error: error === null ? null : fromWireError(error),
     }))
   }
 
@@ -275,7 +275,7 @@ export class Admin {
   /** Lists all configs of a topic, including defaults, sorted by name. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
   async describeConfigs(topic: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
     const deadlineMs = this.#deadlineMs(options, 'describeConfigs')
-    const resource = { resource: 'topic', name: topicGiven(topic, 'describeConfigs') } as const
+    const resource = { resource: 'topic', name: requireTopicName(topic, 'describeConfigs') } as const
     return fetchConfigs(this.#context.calls, resource, deadlineMs)
   }
 
@@ -291,7 +291,7 @@ export class Admin {
     const request = { fromOffset, maxBytes: METADATA_READ_BYTES }
     const { calls } = this.#context
     const part = await this.#sendToController(readMetadataLog, request, calls.deadlineMs(timeoutMs))
-    calls.view.told(part.endOffset)
+    calls.view.observeOffset(part.endOffset)
     return part
   }
 
@@ -352,7 +352,7 @@ export class Admin {
   async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
     const { calls } = this.#context
     const deadlineMs = this.#deadlineMs(options, 'describeTopic')
-    const wanted = topicGiven(name, 'describeTopic')
+    const wanted = requireTopicName(name, 'describeTopic')
     const read = async (): Promise<TopicSnapshot & { readonly controllerId: NodeId | null }> => {
       const found = await calls.topic(wanted, deadlineMs)
       return { ...found, controllerId: found.view.controllerId }

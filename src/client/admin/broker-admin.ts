@@ -4,7 +4,7 @@ import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts
 import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { objectGiven, requireNatural, showValue } from '../common/options.ts'
+import { requireNatural, requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import {
   type AlterBrokerConfigsOptions,
@@ -97,7 +97,7 @@ export class BrokerAdmin {
    * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT; TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic
    */
   async drain(options: DrainOptions): Promise<Drained> {
-    const { broker, movesMax = MOVES_DEFAULT, ...rest } = objectGiven(options, 'brokers.drain')
+    const { broker, movesMax = MOVES_DEFAULT, ...rest } = requireObject(options, 'brokers.drain')
     requireNatural(broker, 'brokers.drain: the broker')
     if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > MOVES_MAX) {
       const detail = `brokers.drain: movesMax must be a whole number from 0 to ${MOVES_MAX}, got ${showValue(movesMax)}.`
@@ -149,7 +149,7 @@ export class BrokerAdmin {
    * while it runs or hosts replicas; INVALID_ARGUMENT
    */
   async unregister(options: BrokerOptions): Promise<void> {
-    const { broker, ...rest } = objectGiven(options, 'brokers.unregister')
+    const { broker, ...rest } = requireObject(options, 'brokers.unregister')
     requireNatural(broker, 'brokers.unregister: the broker')
     const { calls } = this.#context
     await sendMutation(calls, {
@@ -201,7 +201,7 @@ export class BrokerAdmin {
   }
 
   async #cordon(call: string, options: BrokerOptions, cordoned: boolean): Promise<void> {
-    const { broker, ...rest } = objectGiven(options, call)
+    const { broker, ...rest } = requireObject(options, call)
     requireNatural(broker, `${call}: the broker`)
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(rest, call))
     await this.#setCordoned({ brokerId: broker, cordoned }, deadlineMs)

@@ -4,7 +4,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import type { ClusterCalls } from '../cluster/cluster-calls.ts'
-import { isNatural, objectGiven, showValue, topicGiven } from '../common/options.ts'
+import { isNatural, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import { resolveTimeoutMs } from './admin-options.ts'
 
 export interface AlterConfigsOptions {
@@ -48,16 +48,16 @@ type AlterRequest = RequestOf<typeof alterConfigs>
 type ResolvedAlter = Omit<AlterRequest, 'timeoutMs'> & { readonly timeoutMs: number }
 
 export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlter {
-  const { topic, ...change } = objectGiven(input, 'alterConfigs')
+  const { topic, ...change } = requireObject(input, 'alterConfigs')
   return {
     resource: 'topic',
-    name: topicGiven(topic, 'alterConfigs'),
+    name: requireTopicName(topic, 'alterConfigs'),
     ...resolveChange('alterConfigs', change),
   }
 }
 
 export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): ResolvedAlter {
-  const { broker, ...change } = objectGiven(input, 'brokers.alterConfigs')
+  const { broker, ...change } = requireObject(input, 'brokers.alterConfigs')
   const name = brokerResourceName('brokers.alterConfigs', broker)
   return { resource: 'broker', name, ...resolveChange('brokers.alterConfigs', change) }
 }
@@ -101,7 +101,7 @@ export async function fetchConfigs(
   body: RequestOf<typeof describeConfigs>,
   deadlineMs: number,
 ): Promise<readonly ConfigDescription[]> {
-  const { configs } = await calls.ask(async (connection, timeoutMs) => {
+  const { configs } = await calls.sendToAny(async (connection, timeoutMs) => {
     const response = (await connection.request(describeConfigs, body, { timeoutMs })).body
     calls.view.requireCurrent(response)
     return response

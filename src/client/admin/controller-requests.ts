@@ -28,11 +28,11 @@ export function sendToController<Request extends { readonly timeoutMs: number },
   { api, request, deadlineMs }: ControllerRequest<Request, Response>,
   onFailure: (error: VltavaError) => void = () => {},
 ): Promise<Response> {
-  return calls.ask(async (connection, timeoutMs) => {
+  return calls.sendToAny(async (connection, timeoutMs) => {
     const body = { ...request, timeoutMs: brokerTimeoutMs(timeoutMs) } as Request
     try {
       const response = (await connection.request(api, body, { timeoutMs })).body
-      if (hasMetadataOffset(response)) calls.view.told(response.metadataOffset)
+      if (hasMetadataOffset(response)) calls.view.observeOffset(response.metadataOffset)
       return response
     } catch (error) {
       onFailure(toVltavaError(error))

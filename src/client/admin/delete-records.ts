@@ -2,7 +2,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import type { ClusterCalls } from '../cluster/cluster-calls.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
@@ -33,7 +33,7 @@ export async function deletePartitionRecords(
       const [response] = partitions
       if (response === undefined)
         throw new VltavaError('PROTOCOL_VIOLATION', 'The answer is about no partition.')
-      if (response.error !== null) throw errorOfWire(response.error)
+      if (response.error !== null) throw fromWireError(response.error)
       return response.logStartOffset
     },
   })

@@ -1,9 +1,9 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { type GroupPlace, placesOfGroup, topicsOfGroup } from '../../model/group-lag.ts'
+import { type GroupOffset, groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
 import { checkGroupId, type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { PARTITIONS_PER_REQUEST_MAX, TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Api } from '../../protocol/api.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
@@ -12,8 +12,8 @@ import { COORDINATOR_ATTEMPT_MS, Coordinator, type CoordinatorRequest } from '..
 import { showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import {
+  buildDescription,
   type DescribeGroupResponse,
-  descriptionOf,
   type GroupDescription,
   type Lags,
 } from './group-description.ts'
@@ -77,22 +77,22 @@ export class GroupAdmin {
   async describe(group: string, options: TimeoutOptions = {}): Promise<GroupDescription> {
     const coordinator = this.#coordinator(group, 'groups.describe')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
-    const response = await coordinator.ask(requestSender(describeGroup, { groupId: group }), deadlineMs)
+    const response = await coordinator.send(requestSender(describeGroup, { groupId: group }), deadlineMs)
     const { places, ...staleness } = await this.#groupPartitions(response, deadlineMs)
     const lags: Lags[] = []
     for (let at = 0; at < places.length; at += PARTITIONS_PER_REQUEST_MAX) {
       const positions = places.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
       lags.push(
         (
-          await coordinator.ask(
+          await coordinator.send(
             requestSender(measureLag, { relay: true, positions, skipsAges: false }),
             deadlineMs,
           )
         ).lags,
       )
     }
-    const parts = { group, coordinator: coordinator.brokerId!, answer: response, places, lags: lags.flat() }
-    return { ...staleness, ...descriptionOf(parts) }
+    const parts = { group, coordinator: coordinator.brokerId!, response, places, lags: lags.flat() }
+    return { ...staleness, ...buildDescription(parts) }
   }
 
   /**
@@ -106,7 +106,7 @@ export class GroupAdmin {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
     const { members, positions: stored } = await this.#coordinator(group, 'groups.reset')
-      .ask(requestSender(describeGroup, { groupId: group }), deadlineMs)
+      .send(requestSender(describeGroup, { groupId: group }), deadlineMs)
       .catch((error: unknown) => {
         if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
         return { members: [], positions: [] }
@@ -131,9 +131,9 @@ export class GroupAdmin {
     const coordinator = this.#coordinator(group, 'groups.delete')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.delete'))
     // Check that the group exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
-    await coordinator.ask(requestSender(describeGroup, { groupId: group }), deadlineMs)
+    await coordinator.send(requestSender(describeGroup, { groupId: group }), deadlineMs)
     await coordinator
-      .ask(requestSender(deleteGroup, { groupId: group }), deadlineMs)
+      .send(requestSender(deleteGroup, { groupId: group }), deadlineMs)
       .catch((error: unknown) => {
         if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
       })
@@ -148,7 +148,7 @@ export class GroupAdmin {
   async #groupPartitions(
     response: DescribeGroupResponse,
     deadlineMs: number,
-  ): Promise<MaybeStale & { readonly places: readonly GroupPlace[] }> {
+  ): Promise<MaybeStale & { readonly places: readonly GroupOffset[] }> {
     const names = [...topicsOfGroup(response).values()]
     const metadata = await freshestMetadata(
       this.#context,
@@ -159,7 +159,7 @@ export class GroupAdmin {
     // The broker that supplied the metadata may lag behind the coordinator.
     for (const { topicId, partition } of response.positions)
       counts.set(topicId, Math.max(counts.get(topicId) ?? 0, partition + 1))
-    return { ...staleFlag(metadata), places: placesOfGroup(response, (topicId) => counts.get(topicId) ?? 0) }
+    return { ...staleFlag(metadata), places: groupOffsets(response, (topicId) => counts.get(topicId) ?? 0) }
   }
 
   /** The offsets are absolute, so retries are idempotent. */
@@ -172,10 +172,10 @@ export class GroupAdmin {
       rewind: true,
     }))
     const commit = requestSender(commitPositions, { groupId, member: null, initial: false, positions })
-    await new Coordinator(this.#context, groupId, { create: true }).ask(async (connection, timeoutMs) => {
+    await new Coordinator(this.#context, groupId, { create: true }).send(async (connection, timeoutMs) => {
       const errors = (await commit(connection, timeoutMs)).positions.flatMap(({ error }) => error ?? [])
       if (errors[0] === undefined) return
-      const { code, message } = errorOfWire(errors[0])
+      const { code, message } = fromWireError(errors[0])
       const detail = `${errors.length} of ${plan.length} positions were not reset. ${message}`
       throw new VltavaError(code, detail, { definite: errors.length === plan.length })
     }, deadlineMs)

@@ -2,7 +2,7 @@
 import {
   countsForLag,
   GROUP_VERDICTS,
-  type GroupPlace,
+  type GroupOffset,
   isFormerTopicOf,
   largestLag,
   sumOfLags,
@@ -101,14 +101,14 @@ export type Lags = ResponseOf<typeof measureLag>['lags']
 interface DescriptionParts {
   readonly group: string
   readonly coordinator: NodeId
-  readonly answer: DescribeGroupResponse
-  readonly places: readonly GroupPlace[]
+  readonly response: DescribeGroupResponse
+  readonly places: readonly GroupOffset[]
   readonly lags: Lags
 }
 
-export function descriptionOf(parts: DescriptionParts): GroupDescription {
+export function buildDescription(parts: DescriptionParts): GroupDescription {
   const { group, coordinator } = parts
-  const { kind, state, groupEpoch, assignor, members } = parts.answer
+  const { kind, state, groupEpoch, assignor, members } = parts.response
   const partitions = describePartitions(parts)
   const read = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
   const counted = read.filter((one) => countsForLag(kind, one))
@@ -151,7 +151,7 @@ function verdictByTrend(lagGrowthPerSecond: number | null): GroupVerdict {
   return (lagGrowthPerSecond ?? 0) > 0 ? 'falling behind' : 'catching up'
 }
 
-function describePartitions({ answer: response, places, lags }: DescriptionParts): readonly GroupPartition[] {
+function describePartitions({ response, places, lags }: DescriptionParts): readonly GroupPartition[] {
   const { kind, members, nowMs, lagTrends } = response
   const owners = new Map(
     members.flatMap((member) =>

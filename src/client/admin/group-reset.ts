@@ -1,6 +1,6 @@
 // Validates and plans a reset of a group's committed offsets.
 import { VltavaError } from '../../model/errors.ts'
-import type { GroupPlace } from '../../model/group-lag.ts'
+import type { GroupOffset } from '../../model/group-lag.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
 import type { ClusterCalls } from '../cluster/cluster-calls.ts'
@@ -8,15 +8,15 @@ import {
   isStartPosition,
   type LogBounds,
   noSuchPartition,
-  querySpecOf,
-  startOffsetOf,
+  resolveStartOffset,
+  toOffsetSpec,
 } from '../cluster/start-position.ts'
 import {
   booleanOption,
   customOption,
-  type Given,
   isNatural,
-  objectGiven,
+  type OptionsInput,
+  requireObject,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
@@ -69,13 +69,13 @@ const RESET_OPTIONS = {
 
 const RESET = { call: 'groups.reset', required: ['group', 'to'] } as const
 
-export type ResetGroupOptions = Given<typeof RESET_OPTIONS> & {
+export type ResetGroupOptions = OptionsInput<typeof RESET_OPTIONS> & {
   readonly group: string
   readonly to: ResetTarget
 }
 
 export function resolveReset(input: ResetGroupOptions) {
-  const { group, to, ...rest } = objectGiven(input, RESET)
+  const { group, to, ...rest } = requireObject(input, RESET)
   if (isShift(to) || isStartPosition(to)) return { group, to, ...resolveOptions(RESET_OPTIONS, rest, RESET) }
   const allowed = '"beginning", "end", an offset, { timestampMs: t }, { last: n } or { by: n }'
   throw new VltavaError(
@@ -87,7 +87,7 @@ export function resolveReset(input: ResetGroupOptions) {
 interface Reset {
   readonly to: ResetTarget
   readonly chosen: readonly ResetSelector[]
-  readonly stored: readonly GroupPlace[]
+  readonly stored: readonly GroupOffset[]
   readonly deadlineMs: number
 }
 
@@ -116,7 +116,7 @@ async function planTopic(calls: ClusterCalls, topic: string, reset: Reset): Prom
   const wanted = chosen.includes(topic)
     ? [...partitions.keys()]
     : [...new Set(named)].toSorted((a, b) => a - b)
-  const spec = (isShift(to) ? null : querySpecOf(to)) ?? ({ type: 'latest' } as const)
+  const spec = (isShift(to) ? null : toOffsetSpec(to)) ?? ({ type: 'latest' } as const)
   const logs = await calls.allOffsets(topic, {
     deadlineMs,
     queriesFor: () => new Map(wanted.map((partition) => [partition, spec])),
@@ -129,7 +129,7 @@ async function planTopic(calls: ClusterCalls, topic: string, reset: Reset): Prom
     const before = offsets.get(partition) ?? null
     const position = isShift(to)
       ? clampToLog(log, (before ?? log.logStartOffset) + to.by)
-      : startOffsetOf(to, log)
+      : resolveStartOffset(to, log)
     // Do not clamp: moving a mistyped offset to the end would skip records.
     if (position !== clampToLog(log, position)) {
       const detail = `Partition ${partition} of topic "${topic}" has positions from ${log.logStartOffset} to ${log.highWatermark}, not ${position}. Nothing was reset; choose another offset, or single partitions.`

@@ -63,7 +63,7 @@ async function probeBrokers(context: ClientContext, deadlineMs: number): Promise
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
     // Makes the client reject older metadata from now on.
-    calls.view.told(body.metadataOffset)
+    calls.view.observeOffset(body.metadataOffset)
     controllerId = body.controllerId
   }
   const unfenced = calls.view.brokers().filter(({ fenced }) => !fenced)

@@ -1,4 +1,4 @@
-import { OPERATIONS_OF } from '../../access/operations.ts'
+import { OPERATIONS_BY_RESOURCE } from '../../access/operations.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
@@ -7,7 +7,7 @@ import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import type { ClusterCalls } from '../cluster/cluster-calls.ts'
-import { objectGiven, showValue } from '../common/options.ts'
+import { requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 
 export interface PermissionsOptions extends TimeoutOptions {
@@ -37,24 +37,24 @@ export async function fetchPermissions(
   calls: ClusterCalls,
   options: PermissionsOptions,
 ): Promise<Permissions> {
-  const { topics = [], groups = [], ...rest } = objectGiven(options, 'permissions')
+  const { topics = [], groups = [], ...rest } = requireObject(options, 'permissions')
   const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, 'permissions'))
   const names = {
     topics: checkedNames('topics', topics).map(checkExistingTopicName),
     groups: checkedNames('groups', groups).map(checkGroupId),
   }
-  const { deletableThroughCluster, ...response } = await calls.ask(async (connection, timeoutMs) => {
-    if (connection.knows(describePermissions))
+  const { deletableThroughCluster, ...response } = await calls.sendToAny(async (connection, timeoutMs) => {
+    if (connection.supports(describePermissions))
       return (await connection.request(describePermissions, names, { timeoutMs })).body
     // Brokers without this API have no ACLs.
     return {
       principal: ANONYMOUS_PRINCIPAL,
       isEnforced: false,
       isAuthorizerOn: false,
-      cluster: [...OPERATIONS_OF.cluster],
+      cluster: [...OPERATIONS_BY_RESOURCE.cluster],
       mayCreateTopics: true,
-      topics: names.topics.map(() => [...OPERATIONS_OF.topic]),
-      groups: names.groups.map(() => [...OPERATIONS_OF.group]),
+      topics: names.topics.map(() => [...OPERATIONS_BY_RESOURCE.topic]),
+      groups: names.groups.map(() => [...OPERATIONS_BY_RESOURCE.group]),
       deletableThroughCluster: [],
     }
   }, deadlineMs)

@@ -4,11 +4,11 @@ import {
   type Quota,
   type QuotaName,
   quotaChangeProblem,
-  quotaValuesOf,
+  toQuotaValues,
 } from '../../model/quotas.ts'
 import { alterQuotas, describeQuotas } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { customOption, type Given, resolveOptions } from '../common/options.ts'
+import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import { allPages, optionalText, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
@@ -30,7 +30,7 @@ const VALUE_FIELDS: Readonly<Record<string, typeof VALUE>> = Object.fromEntries(
 )
 
 /** The quota entity: a user, a client id, both, or only an IP address. `<default>` applies to those without their own quota. */
-export type QuotaTarget = Given<typeof ENTITY_FIELDS>
+export type QuotaTarget = OptionsInput<typeof ENTITY_FIELDS>
 
 /** null removes a quota; an omitted one stays unchanged. */
 export type QuotaChanges = { readonly [Name in QuotaName]?: number | null | undefined }
@@ -74,6 +74,6 @@ export class QuotaAdmin {
     const quotas = await allPages((after) =>
       sendToController(calls, { api: describeQuotas, request: { filter, after }, deadlineMs }),
     )
-    return quotas.map(({ entity, values }) => ({ entity, values: quotaValuesOf(values) }))
+    return quotas.map(({ entity, values }) => ({ entity, values: toQuotaValues(values) }))
   }
 }

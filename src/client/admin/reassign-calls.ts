@@ -2,7 +2,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import type { alterPartitionReassignments } from '../../protocol/reassign.ts'
 import { isNatural } from '../common/options.ts'
 
@@ -39,7 +39,7 @@ export function toReassignmentResults(
   response: ResponseOf<typeof alterPartitionReassignments>,
 ): readonly ReassignmentStarted[] {
   return response.partitions.map(({ error, ...partition }) => {
-    return { ...partition, error: error === null ? null : errorOfWire(error) }
+    return { ...partition, error: error === null ? null : fromWireError(error) }
   })
 }
 

@@ -4,7 +4,7 @@ import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
-import { requireNatural, topicGiven } from '../common/options.ts'
+import { requireNatural, requireTopicName } from '../common/options.ts'
 import type { GroupVerdict } from './group-description.ts'
 
 /** Timeout per request; short, because the console polls again soon. */
@@ -50,12 +50,12 @@ export class SurveyAdmin {
     const { calls } = this.#context
     const knownOffset =
       last === null ? null : requireNatural(last.metadataOffset, 'surveys.topics: last.metadataOffset')
-    return await calls.ask(async (connection, timeoutMs) => {
-      if (!connection.knows(surveyTopics))
+    return await calls.sendToAny(async (connection, timeoutMs) => {
+      if (!connection.supports(surveyTopics))
         throw new VltavaError('BROKER_FENCED', 'The broker runs an earlier release. Finish the upgrade.')
       const { body } = await connection.request(surveyTopics, { knownOffset }, { timeoutMs })
       calls.view.requireCurrent(body)
-      calls.view.told(body.metadataOffset)
+      calls.view.observeOffset(body.metadataOffset)
       if (body.topics === null && last !== null) return last
       return { ...body, topics: (body.topics ?? []).toSorted((a, b) => (a.name < b.name ? -1 : 1)) }
     }, calls.deadlineMs(TIMEOUT_MS))
@@ -64,7 +64,7 @@ export class SurveyAdmin {
   /** The log sizes of a topic's partitions; with null, of all topics. */
   async logs(topic: string | null): Promise<readonly Surveyed<ResponseOf<typeof surveyLogs>>[]> {
     return await this.#queryAll(surveyLogs, {
-      topic: topic === null ? null : topicGiven(topic, 'surveys.logs'),
+      topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
     })
   }
 

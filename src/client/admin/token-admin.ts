@@ -66,7 +66,7 @@ export class TokenAdmin {
     const problem = scopesProblem(scopes)
     if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${CALL}: ${problem}`)
     const { calls } = this.#context
-    const { body } = await calls.ask(
+    const { body } = await calls.sendToAny(
       (connection, remainingMs) =>
         connection.request(createToken, { scopes, lifetimeMs }, { timeoutMs: remainingMs }),
       calls.deadlineMs(timeoutMs),

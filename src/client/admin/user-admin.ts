@@ -9,7 +9,13 @@ import { NEW_CREDENTIAL } from '../../net/scram-keys.ts'
 import { alterUser, describeUsers } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { makeScramCredential } from '../common/auth.ts'
-import { customOption, type Given, integerOption, type Option, resolveOptions } from '../common/options.ts'
+import {
+  customOption,
+  integerOption,
+  type Option,
+  type OptionsInput,
+  resolveOptions,
+} from '../common/options.ts'
 import { allPages, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
@@ -41,7 +47,10 @@ const USER_OPTIONS = {
   ...TIMEOUT_OPTIONS,
 } as const
 
-export type UserOptions = Given<typeof USER_OPTIONS> & { readonly name: string; readonly password: string }
+export type UserOptions = OptionsInput<typeof USER_OPTIONS> & {
+  readonly name: string
+  readonly password: string
+}
 
 /** Manages SCRAM users: `client.admin.users`. A change waits up to 2 s until it is in effect on every live broker. */
 export class UserAdmin {

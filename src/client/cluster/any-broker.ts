@@ -8,7 +8,7 @@ import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
-import { withoutStop } from '../common/options.ts'
+import { stripPeriod } from '../common/options.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { BrokerAddress, Connections } from './connections.ts'
 import { isAuthenticationError, retryAction } from './retry.ts'
@@ -77,7 +77,7 @@ export class AnyBroker {
       const reasons = [...failures.values()].join(' ')
       throw new VltavaError('BOOTSTRAP_UNREACHABLE', `No connection to ${reasons}`, { cause: tlsFailures[0] })
     }
-    const each = [...failures].map(([url, why]) => `${url} (${withoutStop(why)})`).join('; ')
+    const each = [...failures].map(([url, why]) => `${url} (${stripPeriod(why)})`).join('; ')
     const tried = each === '' ? 'the time was up before any could be tried' : each
     const message = isBootstrap
       ? `None of the bootstrap servers answered: ${tried}. Check the addresses, and that the brokers run.`
@@ -92,7 +92,7 @@ export class AnyBroker {
     const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))
     const last = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
     const rank = (address: BrokerAddress): number => {
-      const isOpen = connections.openTo(address) !== null
+      const isOpen = connections.connectedTo(address) !== null
       if (!isOpen && connections.isBackingOff(address)) return 3
       if (last.has(address.url)) return 2
       return isOpen || last.size > 0 ? 0 : 1

@@ -1,6 +1,6 @@
-import { listEntries } from '../../base/text-list.ts'
+import { splitList } from '../../base/text-list.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { readServerAddress } from '../../net/server-address.ts'
+import { parseServerAddress } from '../../net/server-address.ts'
 import { showValue } from '../common/options.ts'
 
 /** A generous limit: a handful of addresses is enough to discover the cluster. */
@@ -22,8 +22,8 @@ export function parseBootstrap(bootstrap: string | readonly string[]): readonly 
       continue
     }
     if (part.trim() === '') invalid.push('""')
-    for (const entry of listEntries(part)) {
-      const url = readServerAddress(entry)
+    for (const entry of splitList(part)) {
+      const url = parseServerAddress(entry)
       if (url === null) invalid.push(JSON.stringify(entry))
       else urls.add(url)
     }

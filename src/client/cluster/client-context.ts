@@ -24,7 +24,7 @@ export interface ClientContext {
 
 /** Receives the notifications that brokers push to a group member. */
 export interface MemberListener {
-  applyHint(change: RequestOf<typeof metadataChanged>): void
+  applyMetadataChange(change: RequestOf<typeof metadataChanged>): void
   heartbeatNow(): void
 }
 
@@ -33,7 +33,7 @@ export class SessionIds {
   readonly #taken = new Set<number>()
 
   /** @returns null if none is free; the consumer then fetches without a session */
-  take(): number | null {
+  acquire(): number | null {
     for (let id = 1; id <= FETCH_SESSIONS_PER_CONNECTION_MAX; id++) {
       if (this.#taken.has(id)) continue
       this.#taken.add(id)
@@ -42,7 +42,7 @@ export class SessionIds {
     return null
   }
 
-  giveBack(id: number | null): void {
+  release(id: number | null): void {
     if (id !== null) this.#taken.delete(id)
   }
 }

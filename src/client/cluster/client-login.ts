@@ -1,5 +1,10 @@
 // Authenticates a client's connections, and re-authenticates before tokens expire.
-import { bearerOf, clientFirstOf, loginRefused, SCRAM_NONCE_BYTES } from '../../access/sasl-messages.ts'
+import {
+  authenticationFailed,
+  buildBearer,
+  buildClientFirst,
+  SCRAM_NONCE_BYTES,
+} from '../../access/sasl-messages.ts'
 import { deferred } from '../../base/async/deferred.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
@@ -52,7 +57,7 @@ export class ClientLogin {
     return (connection, remainingMs) => {
       const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
       this.#options.environment.random.fill(nonce)
-      return scram.prove(clientFirstOf(user, toBase64Url(nonce)), async (message) => {
+      return scram.prove(buildClientFirst(user, toBase64Url(nonce)), async (message) => {
         const { body } = await connection.request(
           logIn,
           { mechanism: scram.mechanism, message },
@@ -75,7 +80,7 @@ export class ClientLogin {
   async #sendToken(token: string, connection: Connection, timeoutMs: number): Promise<number> {
     const { body } = await connection.request(
       logIn,
-      { mechanism: 'OAUTHBEARER', message: bearerOf(token) },
+      { mechanism: 'OAUTHBEARER', message: buildBearer(token) },
       { timeoutMs },
     )
     return this.#options.environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
@@ -131,7 +136,7 @@ function checkedToken(input: unknown): string {
   // A token from a file ends with a line break.
   const token = typeof input === 'string' ? input.trim() : ''
   if (/^[!-~]+$/.test(token) && token.length <= LOGIN_TOKEN_MAX_CHARACTERS) return token
-  throw loginRefused(
+  throw authenticationFailed(
     `auth.token must give the token alone: a text of 1 to ${LOGIN_TOKEN_MAX_CHARACTERS} ASCII characters without spaces.`,
   )
 }

@@ -1,6 +1,6 @@
 // Metadata, offset and admin requests, retried until they succeed or time out.
 
-import { excusingFreezes } from '../../base/async/freeze-watch.ts'
+import { withFreezeAwareDeadline } from '../../base/async/freeze-watch.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
@@ -10,7 +10,7 @@ import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
@@ -24,7 +24,7 @@ import {
   unknownTopicError,
 } from './cluster-view.ts'
 import type { Connections } from './connections.ts'
-import { retryAction, retryPauseMs } from './retry.ts'
+import { retryAction, retryDelayMs } from './retry.ts'
 import { type LogBounds, noSuchPartition, type OffsetSpec } from './start-position.ts'
 
 /** Caps the backoff for an unknown topic, which may just have been created. */
@@ -86,13 +86,13 @@ export class ClusterCalls {
    * Sends a request to any broker and retries until the deadline, or for at most `bootstrapTimeoutMs` if none was ever reached.
    * @throws VltavaError the first non-retriable error, or the last error
    */
-  async ask<T>(
+  async sendToAny<T>(
     request: (connection: Connection, timeoutMs: number) => Promise<T>,
     deadlineMs: number,
   ): Promise<T> {
     const { clock, settings, anyBroker } = this.#options
     const afterBootstrapMs = Math.max(0, deadlineMs - clock.monotonicMs() - settings.bootstrapTimeoutMs)
-    return await excusingFreezes(this.#options.clock, deadlineMs, async (endMs) => {
+    return await withFreezeAwareDeadline(this.#options.clock, deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         try {
           return await anyBroker.send({ request, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, deadlineMs: endMs() })
@@ -127,8 +127,8 @@ export class ClusterCalls {
   /** Fetches metadata that is no older than any seen before. @param topics null for all topics */
   async metadata(topics: readonly string[] | null, deadlineMs: number): Promise<MetadataResponse> {
     const { clock, view } = this.#options
-    const response = await this.ask(metadataRequest(view, topics), deadlineMs)
-    view.applyAnswer(response, clock.monotonicMs(), () => false)
+    const response = await this.sendToAny(metadataRequest(view, topics), deadlineMs)
+    view.applyResponse(response, clock.monotonicMs(), () => false)
     return response
   }
 
@@ -136,10 +136,10 @@ export class ClusterCalls {
   async topic(name: string, deadlineMs: number): Promise<TopicSnapshot> {
     const { clock } = this.#options
     const view = new ClusterView()
-    return await excusingFreezes(this.#options.clock, deadlineMs, async (endMs) => {
+    return await withFreezeAwareDeadline(this.#options.clock, deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         const response = await this.metadata([name], endMs())
-        view.applyAnswer(response, clock.monotonicMs(), (other) => other === name)
+        view.applyResponse(response, clock.monotonicMs(), (other) => other === name)
         const topic = view.topic(name)
         if (topic !== null) return { view, topic }
         const unknown = view.unknownTopic(name)
@@ -196,7 +196,7 @@ export class ClusterCalls {
       readonly deadlineMs: number
     },
   ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    return await excusingFreezes(this.#options.clock, args.deadlineMs, async (endMs) => {
+    return await withFreezeAwareDeadline(this.#options.clock, args.deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         const snapshot = await this.topic(topic, endMs())
         const results = await this.offsets(snapshot, args.queriesFor(snapshot.topic))
@@ -224,7 +224,7 @@ export class ClusterCalls {
   }): Promise<T> {
     const { clock, connections, settings } = this.#options
     const { partition } = args
-    return await excusingFreezes(this.#options.clock, args.deadlineMs, async (endMs) => {
+    return await withFreezeAwareDeadline(this.#options.clock, args.deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         const { view, topic } = await this.topic(args.topic, endMs())
         const partitionsCount = topic.partitions.length
@@ -280,7 +280,7 @@ export class ClusterCalls {
   /** Backs off before the next attempt. @returns false if no time is left for one, or the client is closing */
   async #backOff(failures: number, deadlineMs: number): Promise<boolean> {
     const { clock, random, settings } = this.#options
-    const pauseMs = retryPauseMs(failures, settings, random)
+    const pauseMs = retryDelayMs(failures, settings, random)
     if (this.#sleeper.isStopped || clock.monotonicMs() + pauseMs >= deadlineMs) return false
     await this.#sleeper.sleep(pauseMs)
     return !this.#sleeper.isStopped
@@ -313,7 +313,9 @@ export class ClusterCalls {
         const detail = `The answer is about ${response.partitions.length} partitions, not ${partitions.length}.`
         throw new VltavaError('PROTOCOL_VIOLATION', detail)
       }
-      return response.partitions.map((result) => (result.error === null ? result : errorOfWire(result.error)))
+      return response.partitions.map((result) =>
+        result.error === null ? result : fromWireError(result.error),
+      )
     } catch (thrown) {
       const error = toVltavaError(thrown)
       return partitions.map(() => error)

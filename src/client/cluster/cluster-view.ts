@@ -16,7 +16,7 @@ import type {
 import { MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata, metadataChanged } from '../../protocol/cluster-metadata.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 
 type MetadataResponse = ResponseOf<typeof clusterMetadata>
 type MetadataChange = RequestOf<typeof metadataChanged>
@@ -52,7 +52,7 @@ export interface PartitionView {
 }
 
 /** Explains why a partition has no leader, and what it is waiting for. */
-export function whyOffline({
+export function offlineReason({
   isr,
   elr,
   lastKnownElr,
@@ -143,7 +143,7 @@ export class ClusterView {
   }
 
   /** Records a metadata offset that the application has observed; older metadata is rejected from now on. */
-  told(metadataOffset: MetadataOffset): void {
+  observeOffset(metadataOffset: MetadataOffset): void {
     this.#observedOffset = Math.max(this.#observedOffset, metadataOffset)
   }
 
@@ -186,7 +186,7 @@ export class ClusterView {
    * @throws VltavaError INCONSISTENT_CLUSTER_ID for another cluster, PROTOCOL_VIOLATION for an inconsistent response; the cache
    * is then unchanged
    */
-  applyAnswer(response: MetadataResponse, nowMs: number, isWanted: (name: string) => boolean): boolean {
+  applyResponse(response: MetadataResponse, nowMs: number, isWanted: (name: string) => boolean): boolean {
     if (this.#clusterId !== null && response.clusterId !== this.#clusterId) {
       throw new VltavaError(
         'INCONSISTENT_CLUSTER_ID',
@@ -209,7 +209,7 @@ export class ClusterView {
   /** Applies everything but the topics. The response must be the first one, or come from the known cluster. */
   applyCluster(response: MetadataResponse): void {
     this.#clusterId = response.clusterId
-    this.told(response.metadataOffset)
+    this.observeOffset(response.metadataOffset)
     if (response.metadataOffset >= this.#brokersOffset) {
       this.#brokersOffset = response.metadataOffset
       this.#controllerId = response.controllerId
@@ -249,7 +249,7 @@ export class ClusterView {
     if (response.error !== null) {
       const sinceMs = this.#unknown.get(response.name)?.sinceMs ?? nowMs
       this.invalidate(response.name)
-      this.#unknown.set(response.name, { error: errorOfWire(response.error), sinceMs })
+      this.#unknown.set(response.name, { error: fromWireError(response.error), sinceMs })
       return
     }
     if (known !== undefined) this.#namesById.delete(known.topicId)

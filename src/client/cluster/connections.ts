@@ -14,7 +14,7 @@ import { groupChanged } from '../../protocol/groups/membership.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { ClientLogin } from './client-login.ts'
-import { retryPauseMs } from './retry.ts'
+import { retryDelayMs } from './retry.ts'
 
 export interface BrokerAddress {
   readonly url: string
@@ -72,7 +72,7 @@ export class Connections {
   }
 
   /** The open connection to this broker through any of its addresses; null if there is none. */
-  openTo(address: BrokerAddress): Connection | null {
+  connectedTo(address: BrokerAddress): Connection | null {
     const { url, brokerId } = address
     const direct = this.#links.get(url)
     if (direct !== undefined && isOpen(direct) && (brokerId === null || direct.nodeId === brokerId)) {
@@ -97,7 +97,7 @@ export class Connections {
    */
   async dial(address: BrokerAddress): Promise<Connection> {
     if (this.#sleeper.isStopped) throw closedError('client')
-    const open = this.openTo(address)
+    const open = this.connectedTo(address)
     if (open !== null) return open
     const { url, brokerId } = address
     const link = this.#link(url)
@@ -224,7 +224,7 @@ export class Connections {
   #backOff(link: Link): void {
     const { environment, settings } = this.#options
     link.failures++
-    const pauseMs = retryPauseMs(link.failures, settings, environment.random)
+    const pauseMs = retryDelayMs(link.failures, settings, environment.random)
     link.notBeforeMs = environment.clock.monotonicMs() + pauseMs
   }
 }

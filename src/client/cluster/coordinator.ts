@@ -1,5 +1,5 @@
 // Finds the coordinator of one group and sends requests to it.
-import { excusingFreezes } from '../../base/async/freeze-watch.ts'
+import { withFreezeAwareDeadline } from '../../base/async/freeze-watch.ts'
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -9,7 +9,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { findCoordinator } from '../../protocol/groups/membership.ts'
 import type { ClientContext } from './client-context.ts'
-import { retryAction, retryPauseMs } from './retry.ts'
+import { retryAction, retryDelayMs } from './retry.ts'
 
 /** Timeout per attempt before the coordinator is rediscovered. */
 export const COORDINATOR_ATTEMPT_MS = 5_000
@@ -46,8 +46,8 @@ export class Coordinator {
   }
 
   /** Sends a request to the coordinator, with retries. @throws VltavaError the first non-retriable error, or the last error */
-  ask<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
-    return excusingFreezes(this.#context.environment.clock, deadlineMs, (endMs) =>
+  send<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
+    return withFreezeAwareDeadline(this.#context.environment.clock, deadlineMs, (endMs) =>
       this.#retry(request, endMs),
     )
   }
@@ -58,17 +58,17 @@ export class Coordinator {
     if (calls.view.clusterId === null) await calls.metadata([], endMs())
     for (let failures = 1; ; failures++) {
       try {
-        return await this.once(request, Math.max(1, Math.min(COORDINATOR_ATTEMPT_MS, remainingMs())))
+        return await this.sendOnce(request, Math.max(1, Math.min(COORDINATOR_ATTEMPT_MS, remainingMs())))
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (retryAction(error) === 'fail' || remainingMs() <= 0) throw error
-        await this.pause(failures)
+        await this.backOff(failures)
         if (remainingMs() <= 0 || this.#sleeper.isStopped) throw error
       }
     }
   }
 
-  async once<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_ATTEMPT_MS): Promise<T> {
+  async sendOnce<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_ATTEMPT_MS): Promise<T> {
     const found = this.#current === null || this.#needsLookup ? await this.#find(timeoutMs) : this.#current
     try {
       return await new Promise<T>((resolve, reject) => {
@@ -94,14 +94,14 @@ export class Coordinator {
   }
 
   /** Backs off until the next attempt is due or a new coordinator is known. @param failures consecutive failures, from 1 */
-  pause(failures: number): Promise<void> {
+  backOff(failures: number): Promise<void> {
     const { settings, environment } = this.#context
     const attempt = Math.min(failures, BACKOFF_ATTEMPT_MAX)
-    return this.#sleeper.sleep(Math.max(1, retryPauseMs(attempt, settings, environment.random)))
+    return this.#sleeper.sleep(Math.max(1, retryDelayMs(attempt, settings, environment.random)))
   }
 
   /** @returns whether the notification announces a new coordinator */
-  applyHint(change: RequestOf<typeof metadataChanged>): boolean {
+  applyMetadataChange(change: RequestOf<typeof metadataChanged>): boolean {
     const found = this.#current
     if (found === null) return false
     const update = change.partitions.find(
@@ -148,7 +148,7 @@ export class Coordinator {
     if (calls.view.broker(brokerId) === null) await calls.metadata([], calls.deadlineMs(timeoutMs))
     const broker = calls.view.broker(brokerId)
     // Do not wait out a reconnect backoff: another broker may become coordinator long before it ends.
-    if (broker !== null && (connections.openTo(broker) !== null || !connections.isBackingOff(broker)))
+    if (broker !== null && (connections.connectedTo(broker) !== null || !connections.isBackingOff(broker)))
       return await connections.dial(broker)
     // The broker's address may have changed.
     metadata.requestRefresh(brokerId)

@@ -15,7 +15,7 @@ import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 import { type AnyBroker, metadataRequest } from './any-broker.ts'
 import type { ClusterView, TopicView } from './cluster-view.ts'
-import { isAuthenticationError, retryPauseMs } from './retry.ts'
+import { isAuthenticationError, retryDelayMs } from './retry.ts'
 
 /** Timeout per broker before the next one is tried. A healthy broker responds from memory within a millisecond. */
 const ATTEMPT_TIMEOUT_MS = 5_000
@@ -93,7 +93,7 @@ export class MetadataCache {
   }
 
   /** Tracks the topic's metadata until a matching `release`. */
-  join(topic: string): void {
+  retain(topic: string): void {
     this.#authError = null
     this.#clearStaleFailures()
     this.#refCounts.set(topic, (this.#refCounts.get(topic) ?? 0) + 1)
@@ -106,7 +106,7 @@ export class MetadataCache {
     else this.requestRefresh()
   }
 
-  leave(topic: string): void {
+  release(topic: string): void {
     const refCount = this.#refCounts.get(topic) ?? 0
     if (refCount > 1) {
       this.#refCounts.set(topic, refCount - 1)
@@ -141,7 +141,7 @@ export class MetadataCache {
   }
 
   /** Refreshes if another response showed more partitions of a topic than are cached. */
-  refreshIfFewer(found: TopicView): void {
+  refreshIfGrown(found: TopicView): void {
     const known = this.view.topic(found.name)
     if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewer()
   }
@@ -216,7 +216,7 @@ export class MetadataCache {
       tryLast,
     })
     if (this.#isClosed) return
-    const hasChanged = this.view.applyAnswer(response, clock.monotonicMs(), (name) =>
+    const hasChanged = this.view.applyResponse(response, clock.monotonicMs(), (name) =>
       this.#refCounts.has(name),
     )
     this.#unchangedResponses = hasChanged ? 0 : this.#unchangedResponses + 1
@@ -247,7 +247,7 @@ export class MetadataCache {
     const unchanged = isTopicMissing
       ? Math.min(this.#unchangedResponses, MISSING_TOPIC_ATTEMPT_MAX)
       : this.#unchangedResponses
-    const pauseMs = retryPauseMs(Math.max(1, this.#failures, unchanged), settings, random)
+    const pauseMs = retryDelayMs(Math.max(1, this.#failures, unchanged), settings, random)
     this.#notBeforeMs = clock.monotonicMs() + pauseMs
     const needsAnother = this.#needsAnotherRefresh
     this.#notify()

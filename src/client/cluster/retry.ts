@@ -37,7 +37,7 @@ export interface BackoffSettings {
 }
 
 /** @param failures consecutive failed attempts, from 1 */
-export function retryPauseMs(failures: number, settings: BackoffSettings, random: Random): number {
+export function retryDelayMs(failures: number, settings: BackoffSettings, random: Random): number {
   const { retryBackoffMs: baseMs, retryBackoffMaxMs: maxMs } = settings
   return backoffMs({ attempt: failures, baseMs, maxMs, random })
 }
@@ -54,9 +54,9 @@ export class LeaderRetry {
   #failuresInEpoch = 0
 
   /** Counts a failure. @returns the backoff; at least 1 ms, because a work loop only wakes for future times */
-  pauseAfterFailureMs(settings: BackoffSettings, random: Random): number {
+  nextBackoffMs(settings: BackoffSettings, random: Random): number {
     this.failures++
-    return Math.max(1, retryPauseMs(++this.#failuresInEpoch, settings, random))
+    return Math.max(1, retryDelayMs(++this.#failuresInEpoch, settings, random))
   }
 
   /** Records an attempt in this leader epoch, including one that could not be sent. */
@@ -69,13 +69,13 @@ export class LeaderRetry {
     this.notBeforeMs = notBeforeMs
   }
 
-  endPause(nowMs: number): void {
+  endBackoff(nowMs: number): void {
     this.notBeforeMs = Math.min(this.notBeforeMs, nowMs)
   }
 
   /** Ends the backoff if this leader epoch is newer than the last one tried. */
   tryNewLeader(leaderEpoch: LeaderEpoch, nowMs: number): void {
-    if (leaderEpoch > this.triedEpoch) this.endPause(nowMs)
+    if (leaderEpoch > this.triedEpoch) this.endBackoff(nowMs)
   }
 
   succeeded(): void {

@@ -65,7 +65,7 @@ function isEpochPosition(value: {
 }
 
 /** The offset and epoch of a position; null if it must be resolved by the leader. */
-export function placeOf(position: StartPosition): EpochPosition | null {
+export function toEpochPosition(position: StartPosition): EpochPosition | null {
   if (typeof position === 'number') return { offset: position, leaderEpoch: -1 }
   if (typeof position === 'string' || !('offset' in position)) return null
   return { offset: position.offset, leaderEpoch: position.leaderEpoch ?? -1 }
@@ -137,7 +137,7 @@ export function noSuchPartition(
 }
 
 /** The list-offsets query that resolves the position; null if it is already an offset. */
-export function querySpecOf(position: StartPosition): OffsetSpec | null {
+export function toOffsetSpec(position: StartPosition): OffsetSpec | null {
   if (typeof position === 'number') return null
   if (position === 'beginning') return { type: 'earliest' }
   if (position === 'end') return { type: 'latest' }
@@ -148,7 +148,7 @@ export function querySpecOf(position: StartPosition): OffsetSpec | null {
 }
 
 /** The start offset, given the result of the `toOffsetSpec` query. */
-export function startOffsetOf(position: StartPosition, bounds: LogBounds): Offset {
+export function resolveStartOffset(position: StartPosition, bounds: LogBounds): Offset {
   if (typeof position === 'number') return position
   if (typeof position === 'object' && 'offset' in position) return position.offset
   if (position === 'beginning') return bounds.offset ?? bounds.logStartOffset
@@ -158,8 +158,8 @@ export function startOffsetOf(position: StartPosition, bounds: LogBounds): Offse
 }
 
 /** Validates the argument of `seek`. @throws VltavaError INVALID_ARGUMENT */
-export function seekPlaceOf(to: unknown): EpochPosition {
-  const position = isStartPosition(to) ? placeOf(to) : null
+export function parseSeekTarget(to: unknown): EpochPosition {
+  const position = isStartPosition(to) ? toEpochPosition(to) : null
   if (position !== null) return position
   const detail = `seek: the offset must be an integer from 0 to 2^53-1, or { offset, leaderEpoch }, got ${showValue(to)}.`
   throw new VltavaError('INVALID_ARGUMENT', detail)

@@ -3,7 +3,7 @@ import type { Hashing } from '../../base/hashing.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ScramCredential, ScramMechanism } from '../../model/users.ts'
-import { keysOfPassword, NEW_CREDENTIAL, SCRAM_HASHES } from '../../net/scram-keys.ts'
+import { keysFromPassword, NEW_CREDENTIAL, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import type { Option } from './options.ts'
 
 export interface PasswordAuth {
@@ -60,7 +60,7 @@ export async function makeScramCredential(
   const hashing = requireHashing(environment.hashing)
   const salt = new Uint8Array(NEW_CREDENTIAL.saltBytes)
   environment.random.fill(salt)
-  const { storedKey, serverKey } = await keysOfPassword(hashing, SCRAM_HASHES[mechanism], {
+  const { storedKey, serverKey } = await keysFromPassword(hashing, SCRAM_HASHES[mechanism], {
     password,
     salt,
     iterations,

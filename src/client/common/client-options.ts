@@ -13,10 +13,10 @@ import { CLIENT_ID_DEFAULT } from '../../protocol/hello.ts'
 import { AUTH_OPTION } from './auth.ts'
 import {
   customOption,
-  type Given,
   integerOption,
-  objectGiven,
+  type OptionsInput,
   type Resolved,
+  requireObject,
   resolveOptions,
 } from './options.ts'
 import { type ResolvedTls, resolveTls, TLS_OPTION } from './tls-option.ts'
@@ -67,7 +67,7 @@ const CLIENT_OPTIONS = {
 } as const
 
 /** Connection and retry settings of a client. All are optional. */
-export type ClientSettings = Given<typeof CLIENT_OPTIONS>
+export type ClientSettings = OptionsInput<typeof CLIENT_OPTIONS>
 export type ResolvedClientSettings = Resolved<typeof CLIENT_OPTIONS>
 
 /** The `log` option, shared by all entry points of the package. */
@@ -95,7 +95,7 @@ const ENTRY_OPTIONS = {
 const CREATE_CLIENT = { call: 'createClient', required: ['bootstrap'] } as const
 
 /** Only `bootstrap` is required. */
-export type CreateClientOptions = Given<typeof ENTRY_OPTIONS> & {
+export type CreateClientOptions = OptionsInput<typeof ENTRY_OPTIONS> & {
   /** Broker addresses (`host:port`, `ws://host:port` or `wss://host:port`), as an array or a comma-separated string. */
   readonly bootstrap: string | readonly string[]
 }
@@ -109,7 +109,7 @@ export interface EntryOptions {
 
 /** @param defaultLog used if `log` is not set. @throws VltavaError INVALID_ARGUMENT for an invalid option */
 export function resolveEntryOptions(options: CreateClientOptions, defaultLog: Log = silentLog): EntryOptions {
-  const { bootstrap, ...rest } = objectGiven(options, CREATE_CLIENT)
+  const { bootstrap, ...rest } = requireObject(options, CREATE_CLIENT)
   const { log, tls, ...settings } = resolveOptions(ENTRY_OPTIONS, rest, CREATE_CLIENT)
   return { bootstrap, tls: resolveTls(tls), log: log === undefined ? defaultLog : toLog(log), settings }
 }

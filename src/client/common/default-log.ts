@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts'
 import { stackFrames } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
 import { eventLine } from '../../base/log-text.ts'
-import { logWriting } from '../../base/logger-adapter.ts'
+import { createLog } from '../../base/logger-adapter.ts'
 import { isError } from '../../base/type-checks.ts'
 
 const WINDOW_MS = 60_000
@@ -20,7 +20,7 @@ interface EventWindow {
 /** Each event name has its own rate limit, so that a failing handler cannot hide a stall. Event names are a fixed set. */
 export function createDefaultLog(clock: Clock, print: (line: string) => void): Log {
   const windows = new Map<string, EventWindow>()
-  return logWriting((level, event, fields) => {
+  return createLog((level, event, fields) => {
     if (level === 'debug' || level === 'info' || ROUTINE_EVENTS.has(event)) return
     const nowMs = clock.monotonicMs()
     let current = windows.get(event)

@@ -20,7 +20,7 @@ export type OptionTable = Readonly<Record<string, Option<any>>>
 type Value<O> = O extends Option<infer T> ? T : never
 
 /** The options as passed by the caller: all are optional, and `undefined` selects the default. */
-export type Given<T extends OptionTable> = { readonly [K in keyof T]?: Value<T[K]> | undefined }
+export type OptionsInput<T extends OptionTable> = { readonly [K in keyof T]?: Value<T[K]> | undefined }
 
 export type Resolved<T extends OptionTable> = { readonly [K in keyof T]: Value<T[K]> }
 
@@ -73,7 +73,7 @@ function normalizeCallName(name: CallName): { readonly call: string; readonly re
 }
 
 /** Checks that the options are an object, since plain JavaScript can pass anything. @throws VltavaError INVALID_ARGUMENT */
-export function objectGiven<T extends object>(input: T, name: CallName): T {
+export function requireObject<T extends object>(input: T, name: CallName): T {
   const value: unknown = input
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return input
   const { call, required } = normalizeCallName(name)
@@ -85,7 +85,7 @@ export const isNatural = (value: unknown): value is number =>
   Number.isSafeInteger(value) && (value as number) >= 0
 
 /** Only checks for a string; the broker validates the name. @throws VltavaError INVALID_ARGUMENT */
-export function topicGiven(topic: string, call: string): string {
+export function requireTopicName(topic: string, call: string): string {
   if (typeof topic === 'string') return topic
   throw new VltavaError('INVALID_ARGUMENT', `${call}: the topic must be text, got ${showValue(topic)}.`)
 }
@@ -99,11 +99,11 @@ export function requireNatural(value: number, what: string): number {
 /** Validates options and applies defaults. @throws VltavaError INVALID_ARGUMENT */
 export function resolveOptions<T extends OptionTable>(
   table: T,
-  input: Given<T>,
+  input: OptionsInput<T>,
   name: CallName,
 ): Resolved<T> {
   const { call, required } = normalizeCallName(name)
-  for (const option of Object.keys(objectGiven(input, name))) {
+  for (const option of Object.keys(requireObject(input, name))) {
     if (Object.hasOwn(table, option)) continue
     const known = [...required, ...Object.keys(table)].join(', ')
     throw new VltavaError('INVALID_ARGUMENT', `${call}: there is no option "${option}"; there are ${known}.`)
@@ -142,7 +142,7 @@ export function showValue(value: unknown): string {
   return shown.length > 80 ? `${shown.slice(0, 80)}...` : shown
 }
 
-export function withoutStop(message: string): string {
+export function stripPeriod(message: string): string {
   return message.endsWith('.') ? message.slice(0, -1) : message
 }
 

@@ -1,8 +1,13 @@
-import { type ClientFirst, loginRefused, masked, readServerFirst } from '../../access/sasl-messages.ts'
+import {
+  authenticationFailed,
+  type ClientFirst,
+  readServerFirst,
+  xorBytes,
+} from '../../access/sasl-messages.ts'
 import { toBase64 } from '../../base/bytes.ts'
-import type { Hashing, Stretching } from '../../base/hashing.ts'
+import type { Hashing, Pbkdf2Params } from '../../base/hashing.ts'
 import type { ScramMechanism } from '../../model/users.ts'
-import { keysOfPassword, SCRAM_HASHES, type ScramKeys } from '../../net/scram-keys.ts'
+import { keysFromPassword, SCRAM_HASHES, type ScramKeys } from '../../net/scram-keys.ts'
 import type { PasswordAuth } from './auth.ts'
 
 /** The client side of SCRAM (RFC 5802, section 3). */
@@ -28,21 +33,21 @@ export class ScramClient {
     // `biws` is the header `n,,` in base64.
     const withoutProof = `c=biws,r=${nonce}`
     const signed = `${first.bare},${challenge},${withoutProof}`
-    const proof = masked(clientKey, await this.#hashing.hmac(hash, storedKey, signed))
+    const proof = xorBytes(clientKey, await this.#hashing.hmac(hash, storedKey, signed))
     const expected = `v=${toBase64(await this.#hashing.hmac(hash, serverKey, signed))}`
     // The expected signature differs for each login, so the comparison need not be constant-time.
     if ((await send(`${withoutProof},p=${toBase64(proof)}`)) !== expected) {
-      throw loginRefused(
+      throw authenticationFailed(
         'The server accepted the password without knowing it, so it is no broker of this cluster.',
       )
     }
   }
 
-  #keys(stretching: Stretching): Promise<ScramKeys> {
+  #keys(stretching: Pbkdf2Params): Promise<ScramKeys> {
     const id = `${stretching.iterations} ${toBase64(stretching.salt)}`
     if (this.#derived?.id !== id) {
       const params = { ...stretching, password: this.#password }
-      this.#derived = { id, keys: keysOfPassword(this.#hashing, SCRAM_HASHES[this.mechanism], params) }
+      this.#derived = { id, keys: keysFromPassword(this.#hashing, SCRAM_HASHES[this.mechanism], params) }
     }
     return this.#derived.keys
   }

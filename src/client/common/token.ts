@@ -4,7 +4,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
-import { customOption, isNatural, type Option, objectGiven, showValue } from './options.ts'
+import { customOption, isNatural, type Option, requireObject, showValue } from './options.ts'
 import type { ConsumerRecord } from './records.ts'
 
 export const DEPENDS_ON_HEADER = 'vltava-depends-on'
@@ -105,7 +105,7 @@ function parseMarks(text: string): readonly Mark[] | null {
 
 /** @param topic the topic of the consumer that returned the record. @throws VltavaError INVALID_ARGUMENT */
 export function recordToken(record: ConsumerRecord, topic: TokenTopic | null): string {
-  const { topic: name, partition, offset, leaderEpoch } = objectGiven(record, 'tokenOf')
+  const { topic: name, partition, offset, leaderEpoch } = requireObject(record, 'tokenOf')
   if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNatural))
     return formatToken([{ topic, partition, leaderEpoch, offset: offset + 1 }])
   throw new VltavaError(

@@ -7,12 +7,12 @@ import {
   booleanOption,
   choiceOption,
   customOption,
-  type Given,
   integerOption,
   isNatural,
   type Option,
-  objectGiven,
+  type OptionsInput,
   type Resolved,
+  requireObject,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
@@ -142,14 +142,14 @@ export const CONSUMER_OPTIONS = {
 const CONSUMER = { call: 'consumer', required: ['topic'] } as const
 
 /** Options of a single-topic consumer. Only `topic` is required. */
-export type ConsumerOptions = Given<typeof CONSUMER_OPTIONS> & { readonly topic: string }
+export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type ResolvedConsumerOptions = Resolved<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 /** The options that Consumer and GroupConsumer have in common. */
 export type FetchOptions = Omit<Resolved<typeof CONSUMER_OPTIONS>, 'partitions' | 'from'>
 
 /** @throws VltavaError INVALID_ARGUMENT, naming the option, its value and the allowed values; INVALID_TOPIC */
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {
-  const { topic, ...rest } = objectGiven(given, CONSUMER)
+  const { topic, ...rest } = requireObject(given, CONSUMER)
   if (typeof topic !== 'string') {
     throw new VltavaError('INVALID_ARGUMENT', `consumer: the topic must be text, got ${showValue(topic)}.`)
   }

@@ -3,7 +3,7 @@
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { seekPlaceOf, startingPositions } from '../cluster/start-position.ts'
+import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts'
 import { closedError, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
@@ -166,7 +166,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     const offsets = await calls.allOffsets(topic, {
       deadlineMs: calls.deadlineMs(requestTimeoutMs),
       queriesFor: (found) => {
-        metadata.refreshIfFewer(found)
+        metadata.refreshIfGrown(found)
         const { name, partitions } = found
         const positions = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
         return new Map([...positions.keys()].map((partition) => [partition, { type: 'latest' }]))
@@ -192,7 +192,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
         'INVALID_ARGUMENT',
         `seek: the partition must be a number, got ${showValue(partition)}.`,
       )
-    const position = seekPlaceOf(to)
+    const position = parseSeekTarget(to)
     this.#change((subscription) =>
       subscription.seek(this.#requirePartition(subscription, partition), position),
     )

@@ -6,10 +6,10 @@ import { LARGE_TRANSFER_BYTES } from '../../net/link/link-monitor.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import {
-  type Answered,
   FetchSessionReader,
-  type SessionAnswer,
+  type MatchedState,
   type SessionRequest,
+  type SessionResponse,
 } from '../../protocol/fetch-session-reader.ts'
 import { type FetchLimits, fitFetchLimits } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
@@ -119,20 +119,20 @@ export class FetchSessionHandler {
    */
   raiseLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
     if (this.connection.link === null) return
-    for (const [key, statement] of this.#pending) {
-      const maxPartitionBytes = partitionLimits.get(statement.body.topicId) ?? 0
-      if (2 * statement.body.maxBytes > maxPartitionBytes) continue
-      this.#pending.set(key, { ...statement, body: { ...statement.body, maxBytes: maxPartitionBytes } })
+    for (const [key, fetchState] of this.#pending) {
+      const maxPartitionBytes = partitionLimits.get(fetchState.body.topicId) ?? 0
+      if (2 * fetchState.body.maxBytes > maxPartitionBytes) continue
+      this.#pending.set(key, { ...fetchState, body: { ...fetchState.body, maxBytes: maxPartitionBytes } })
       this.#reader.markDue(key)
     }
   }
 
   /** Builds the next fetch. Invalidated requests, paused partitions and excluded topics leave the session. */
   nextRequest(isExcluded: (topicId: TopicId) => boolean = () => false): SessionRequest<PendingFetch> {
-    for (const [key, statement] of this.#pending) {
-      const { state } = statement
-      if (isCurrent(statement) && !state.isPaused && !isExcluded(statement.body.topicId)) continue
-      if (isCurrent(statement)) state.fetch.end()
+    for (const [key, fetchState] of this.#pending) {
+      const { state } = fetchState
+      if (isCurrent(fetchState) && !state.isPaused && !isExcluded(fetchState.body.topicId)) continue
+      if (isCurrent(fetchState)) state.fetch.end()
       this.#forget(key)
     }
     return this.#reader.nextRequest((key) => this.#pending.get(key) ?? null)
@@ -141,13 +141,13 @@ export class FetchSessionHandler {
   /** @returns the matching request for each partition of the response; null if the response does not fit the session. */
   handleResponse(
     request: SessionRequest<PendingFetch>,
-    response: SessionAnswer,
-  ): readonly Answered<PendingFetch>[] | null {
-    const matched = this.#reader.takeAnswer(request, response)
+    response: SessionResponse,
+  ): readonly MatchedState<PendingFetch>[] | null {
+    const matched = this.#reader.handleResponse(request, response)
     const hasNoSession = response.sessionId === null
     matched?.forEach((one, i) => {
       // The partition is added again once its next fetch offset is known.
-      if (one !== null && (hasNoSession || response.ends[i])) this.#forget(one.key)
+      if (one !== null && (hasNoSession || response.needsNewOffset[i])) this.#forget(one.key)
     })
     return matched
   }
@@ -163,8 +163,8 @@ export class FetchSessionHandler {
     // Keep partitions that a newer fetch has requested since; otherwise they would wait for a response forever.
     const lost =
       request.session === null
-        ? request.stated.flatMap(({ key, statement }) =>
-            this.#pending.get(key) === statement ? [statement] : [],
+        ? request.updates.flatMap(({ key, fetchState }) =>
+            this.#pending.get(key) === fetchState ? [fetchState] : [],
           )
         : [...this.#pending.values()]
     this.#reader.requestFailed(request)

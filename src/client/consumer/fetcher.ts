@@ -5,7 +5,7 @@ import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fetch } from '../../protocol/fetch.ts'
-import { endsStatement } from '../../protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import type { SessionRequest } from '../../protocol/fetch-session-reader.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { BufferShares, sum } from './buffer-shares.ts'
@@ -82,7 +82,7 @@ export class Fetcher {
     if (this.#topics.size > 0) return
     this.#loop!.close()
     this.#loop = null
-    this.#options.context.sessionIds.giveBack(this.#sessionId)
+    this.#options.context.sessionIds.release(this.#sessionId)
   }
 
   moveToBack(topic: TopicFetch): void {
@@ -105,7 +105,7 @@ export class Fetcher {
 
   #start(): WorkLoop {
     const { environment, connections, metadata, sessionIds } = this.#options.context
-    this.#sessionId = sessionIds.take()
+    this.#sessionId = sessionIds.acquire()
     return new WorkLoop({
       clock: environment.clock,
       connections,
@@ -143,7 +143,7 @@ export class Fetcher {
 
   #sendPlanned(plans: ReadonlyMap<TopicFetch, BrokerPlan>): void {
     const { broker } = plans.values().next().value!
-    const connection = this.#options.context.connections.openTo(broker)
+    const connection = this.#options.context.connections.connectedTo(broker)
     if (connection === null) {
       this.#loop?.dial(broker)
       return
@@ -257,7 +257,7 @@ export class Fetcher {
       maxWaitMs: this.#options.hasDynamicAssignment && request.number === 1 ? 0 : maxWaitMs,
       minBytes: Math.min(minBytes, maxBytes),
       maxBytes,
-      partitions: request.stated.map(({ statement }) => statement.body),
+      partitions: request.updates.map(({ fetchState }) => fetchState.body),
       session: request.session,
       forgotten: request.forgotten,
     }
@@ -284,11 +284,13 @@ export class Fetcher {
     const { session, request, sentAtMs } = inFlight
     const { partitions, sessionId, about } = response
     const payloadBytes = sum(partitions.map(({ batchesBytes }) => batchesBytes))
-    const ends = partitions.map(endsStatement)
+    const ends = partitions.map(needsNewFetchOffset)
     const matched =
-      payloadBytes === payload.length ? session.handleResponse(request, { sessionId, about, ends }) : null
+      payloadBytes === payload.length
+        ? session.handleResponse(request, { sessionId, about, needsNewOffset: ends })
+        : null
     if (matched === null) {
-      const detail = `The answer is about ${partitions.length} partitions and ${payloadBytes} bytes; asked were ${request.stated.length}, sent ${payload.length} bytes.`
+      const detail = `The answer is about ${partitions.length} partitions and ${payloadBytes} bytes; asked were ${request.updates.length}, sent ${payload.length} bytes.`
       this.#handleFailure(inFlight, new VltavaError('PROTOCOL_VIOLATION', detail))
       return
     }
@@ -299,20 +301,20 @@ export class Fetcher {
     if (cameEarly) session.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
     // Batches of several topics are copied out of the response, or a slow topic would keep the others' bytes in memory.
     const withRecords = matched.filter((one, i) => one !== null && partitions[i]!.batchesBytes > 0)
-    const topicIds = new Set(withRecords.map((one) => one!.statement.body.topicId))
+    const topicIds = new Set(withRecords.map((one) => one!.fetchState.body.topicId))
     const wholeFrame = topicIds.size > 1 ? null : new FetchedFrame(payload.length)
     let position = 0
     for (const [i, one] of matched.entries()) {
       const result = partitions[i]!
       const start = position
       position += result.batchesBytes
-      const topic = one && this.#topicsById.get(one.statement.body.topicId)
-      if (!topic || !isCurrent(one.statement)) continue
-      const { state } = one.statement
+      const topic = one && this.#topicsById.get(one.fetchState.body.topicId)
+      if (!topic || !isCurrent(one.fetchState)) continue
+      const { state } = one.fetchState
       // Otherwise the partition stays in the session with the same request.
       const hasEnded = sessionId === null || ends[i] === true
       if (hasEnded) state.fetch.end()
-      const succeeded = topic.handleResponse(one.statement, result, {
+      const succeeded = topic.handleResponse(one.fetchState, result, {
         batches: wholeFrame ? payload.subarray(start, position) : copyBytes(payload, start, position),
         frame: wholeFrame ?? new FetchedFrame(result.batchesBytes),
       })
@@ -342,7 +344,7 @@ export class Fetcher {
 /** Whether any part of the response will be used. If not, the fetch needs no buffer space and blocks no other. */
 function isStillWanted({ session, request }: FetchInFlight): boolean {
   if (request.session === null || !session.isOpen)
-    return request.stated.some(({ statement }) => isCurrent(statement))
+    return request.updates.some(({ fetchState }) => isCurrent(fetchState))
   for (const pending of session.pending) if (isCurrent(pending)) return true
   return false
 }

@@ -48,7 +48,7 @@ export class PartitionErrors {
     const { clock, random, log } = this.#context.environment
     const nowMs = clock.monotonicMs()
     source.replicaFailed(brokerId, nowMs, random)
-    fetch.retry.endPause(nowMs)
+    fetch.retry.endBackoff(nowMs)
     log.debug('consume-from-leader', { topic: this.#options.topic, partition, brokerId, code: error.code })
     if (error.code !== 'OFFSET_NOT_AVAILABLE') this.#context.metadata.requestRefresh()
   }
@@ -148,7 +148,7 @@ export class PartitionErrors {
     const { clock, random, log } = this.#context.environment
     const { topic, problemAfterMs, onProblem } = this.#options
     const nowMs = clock.monotonicMs()
-    fetch.retry.waitUntil(nowMs + fetch.retry.pauseAfterFailureMs(this.#options, random))
+    fetch.retry.waitUntil(nowMs + fetch.retry.nextBackoffMs(this.#options, random))
     log.debug('consume-retry', { topic, partition, failures: fetch.retry.failures, code: error.code })
     const errorStreak = fetch.failed(error, nowMs)
     if (nowMs - errorStreak.reportedAtMs < problemAfterMs) return

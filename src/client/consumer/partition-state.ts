@@ -4,7 +4,7 @@ import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { LeaderRetry } from '../cluster/retry.ts'
-import { placeOf, type StartPosition } from '../cluster/start-position.ts'
+import { type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
 import type { Mark } from '../common/token.ts'
 import { lacksReplica, preferredReplicas, type ReplicaChoice } from '../reads/replica-choice.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
@@ -29,7 +29,7 @@ class PartitionPosition {
   revision = 0
 
   constructor(start: StartPosition) {
-    const position = placeOf(start)
+    const position = toEpochPosition(start)
     this.start = position === null ? start : null
     this.offset = position?.offset ?? -1
     this.leaderEpoch = position?.leaderEpoch ?? -1

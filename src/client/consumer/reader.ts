@@ -2,7 +2,7 @@
 // batch by batch.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { expandRecords } from '../../record/batch-compression.ts'
+import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { Mark } from '../common/token.ts'
@@ -174,7 +174,7 @@ export class Reader {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
     const { partition } = state
     const highWatermark = state.fetch.highWatermark ?? nextOffset
-    const decompressed = expandRecords(bytes, this.#options.context.environment.cpu)
+    const decompressed = decompressRecords(bytes, this.#options.context.environment.cpu)
     if (decompressed !== undefined) topic.subscription.retainDecompressed(decompressed.length)
     return {
       topic: topic.name,

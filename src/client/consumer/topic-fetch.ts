@@ -3,11 +3,11 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import type { fetch } from '../../protocol/fetch.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
-import { querySpecOf, startOffsetOf } from '../cluster/start-position.ts'
+import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import { type TokenTopic, tokenTopic } from '../common/token.ts'
 import type { Marks } from '../reads/marks.ts'
 import type { FetchOptions } from './consumer-options.ts'
@@ -76,7 +76,7 @@ export class TopicFetch {
         state === null ? this.#fail(error) : this.#errors.leaderFailed(state, error),
       onProgress,
     })
-    context.metadata.join(this.name)
+    context.metadata.retain(this.name)
   }
 
   get topicId(): TopicId | null {
@@ -145,7 +145,7 @@ export class TopicFetch {
     const { cpu, log } = this.#options.context.environment
     // Only the leader's response may reset the position: a follower's log may begin and end elsewhere (REP-34).
     if (response.error !== null) {
-      const error = retriableIfCorrupt(errorOfWire(response.error))
+      const error = retriableIfCorrupt(fromWireError(response.error))
       if (error.code !== 'OFFSET_OUT_OF_RANGE' || fromReplica) this.requestFailed(pending, error)
       else this.#errors.outOfRange(state, { error, logStartOffset })
       return false
@@ -194,7 +194,7 @@ export class TopicFetch {
 
   close(): void {
     this.#lagWatch?.close()
-    this.#options.context.metadata.leave(this.name)
+    this.#options.context.metadata.release(this.name)
   }
 
   #resolve(nowMs: number): TopicView | null {
@@ -218,14 +218,14 @@ export class TopicFetch {
     const { context, onProgress } = this.#options
     const requests = states.map((state) => this.begin(state, brokerId))
     const queries = new Map(
-      states.map(({ partition, position }) => [partition, querySpecOf(position.start!)!]),
+      states.map(({ partition, position }) => [partition, toOffsetSpec(position.start!)!]),
     )
     context.calls.offsets({ view: context.metadata.view, topic: this.#view! }, queries).then((results) => {
       for (const { state } of requests.filter(isCurrent)) {
         state.fetch.end()
         const result = results.get(state.partition)!
         if (result instanceof VltavaError) this.#errors.leaderFailed(state, retriableIfCorrupt(result))
-        else this.subscription.located(state, startOffsetOf(state.position.start!, result))
+        else this.subscription.located(state, resolveStartOffset(state.position.start!, result))
       }
       onProgress()
     }, throwUncaught)

@@ -6,8 +6,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { seekPlaceOf } from '../cluster/start-position.ts'
-import { isNatural, objectGiven, showValue } from '../common/options.ts'
+import { parseSeekTarget } from '../cluster/start-position.ts'
+import { isNatural, requireObject, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
@@ -193,7 +193,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     to: Offset | { readonly offset: Offset; readonly leaderEpoch?: LeaderEpoch | undefined },
   ): void {
     this.#checkPartitions([partition], 'seek')
-    const target = seekPlaceOf(to)
+    const target = parseSeekTarget(to)
     const owned = this.#assignment.find(partition)
     if (owned === null) {
       const detail = `seek: the consumer does not hold ${describePartition(partition)}. Seek in onAssigned, or look at assignment().`
@@ -224,7 +224,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * @throws VltavaError INVALID_ARGUMENT for any other record.
    */
   tokenOf(record: ConsumerRecord): string {
-    return recordToken(record, this.#assignment.tokenTopic(objectGiven(record, 'tokenOf').topic))
+    return recordToken(record, this.#assignment.tokenTopic(requireObject(record, 'tokenOf').topic))
   }
 
   /** The consumer's status. It sends no request, so it is cheap to call. */

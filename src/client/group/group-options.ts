@@ -8,8 +8,8 @@ import {
   booleanOption,
   choiceOption,
   customOption,
-  type Given,
   integerOption,
+  type OptionsInput,
   type Resolved,
   resolveOptions,
   showValue,
@@ -109,7 +109,7 @@ const GROUP_OPTIONS = {
 const CONSUMER = { call: 'consumer', required: ['topics'] } as const
 
 /** Options of a multi-topic or group consumer. Only `topics` is required. */
-export type GroupConsumerOptions = Given<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
+export type GroupConsumerOptions = OptionsInput<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
 export type ResolvedGroupOptions = Resolved<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
 
 /** @throws VltavaError INVALID_ARGUMENT, naming the option and the allowed values; INVALID_TOPIC, INVALID_GROUP_ID */

@@ -1,7 +1,7 @@
 // Invokes the user's handler for a record and decides what follows if it throws: a retry, a dead letter, or failing `run`.
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { showValue, withoutStop } from '../common/options.ts'
+import { showValue, stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { DeadLetters } from './dead-letters.ts'
 import type { GroupContext } from './group-context.ts'
@@ -74,7 +74,7 @@ export class HandlerInvoker {
     const position = owned.phase === 'released' ? null : owned.processed!.offset
     const failed =
       `The handler failed at offset ${offset} of ${describePartition(owned)}, in attempt ${this.#retry.attempts}: ` +
-      `${withoutStop(describeThrown(cause))}. ${describePosition(position, offset)}`
+      `${stripPeriod(describeThrown(cause))}. ${describePosition(position, offset)}`
     if (deadLetterError === null) {
       const skip = position === offset ? `, seek to offset ${offset + 1} to skip the record,` : ''
       return new VltavaError(

@@ -80,16 +80,16 @@ export class Membership implements MemberListener {
 
   /** Sends one request to the group's coordinator, without retries. @throws VltavaError */
   request<T>(request: CoordinatorRequest<T>): Promise<T> {
-    return this.#coordinator.once(request)
+    return this.#coordinator.sendOnce(request)
   }
 
   /** Waits before retrying a `request`, or until the coordinator changes. @param failures consecutive failures, from 1. */
   backOff(failures: number): Promise<void> {
-    return this.#coordinator.pause(failures)
+    return this.#coordinator.backOff(failures)
   }
 
-  applyHint(change: RequestOf<typeof metadataChanged>): void {
-    if (this.#coordinator.applyHint(change)) this.heartbeatNow()
+  applyMetadataChange(change: RequestOf<typeof metadataChanged>): void {
+    if (this.#coordinator.applyMetadataChange(change)) this.heartbeatNow()
   }
 
   /** Never rejects. */
@@ -109,7 +109,7 @@ export class Membership implements MemberListener {
     // Wait for an in-flight join, which could otherwise undo the leave.
     if (this.#memberEpoch === 0) await this.#running
     const body = { groupId: this.groupId, memberId: this.memberId, willReturn: options.instanceId !== null }
-    await this.#coordinator.ask(
+    await this.#coordinator.send(
       (connection, timeoutMs) => connection.request(leaveGroup, body, { timeoutMs }),
       deadlineMs,
     )
@@ -119,7 +119,7 @@ export class Membership implements MemberListener {
     while (!this.#sleeper.isStopped) {
       this.#isDue = false
       try {
-        const response = await this.#coordinator.once(
+        const response = await this.#coordinator.sendOnce(
           (connection) => this.#heartbeat(connection),
           this.#timeoutMs,
         )
@@ -182,6 +182,6 @@ export class Membership implements MemberListener {
       if (!isFenced(error)) throw error
     }
     this.#context.changes.notify()
-    if (failures > 1) await this.#coordinator.pause(failures - 1)
+    if (failures > 1) await this.#coordinator.backOff(failures - 1)
   }
 }

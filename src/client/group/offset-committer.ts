@@ -5,7 +5,7 @@ import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
 import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
@@ -153,7 +153,7 @@ export class OffsetCommitter {
       }
       return body.positions.map(({ error }, i) => ({
         ...due[i]!,
-        error: error === null ? null : errorOfWire(error),
+        error: error === null ? null : fromWireError(error),
       }))
     } catch (thrown) {
       const error = toVltavaError(thrown)

@@ -1,6 +1,12 @@
 import { VltavaError } from '../../model/errors.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { customOption, type Given, integerOption, type Resolved, resolveOptions } from '../common/options.ts'
+import {
+  customOption,
+  integerOption,
+  type OptionsInput,
+  type Resolved,
+  resolveOptions,
+} from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 
 export interface HandlerContext {
@@ -28,7 +34,7 @@ const RETRY_OPTIONS = {
   }),
 } as const
 
-export type RetryOptions = Given<typeof RETRY_OPTIONS>
+export type RetryOptions = OptionsInput<typeof RETRY_OPTIONS>
 export type ResolvedRetryOptions = Resolved<typeof RETRY_OPTIONS>
 
 const RUN_OPTIONS = {
@@ -44,7 +50,7 @@ const RUN_OPTIONS = {
   }),
 } as const
 
-export type RunOptions = Given<typeof RUN_OPTIONS>
+export type RunOptions = OptionsInput<typeof RUN_OPTIONS>
 export type ResolvedRunOptions = Omit<Resolved<typeof RUN_OPTIONS>, 'retry'> & {
   readonly retry: ResolvedRetryOptions
 }

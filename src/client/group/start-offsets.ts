@@ -3,11 +3,11 @@
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
 import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
 import { COORDINATOR_ATTEMPT_MS } from '../cluster/coordinator.ts'
-import { querySpecOf, type StartPosition, startOffsetOf } from '../cluster/start-position.ts'
+import { resolveStartOffset, type StartPosition, toOffsetSpec } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import { type AssignedPartition, assignedKey, groupByTopic, type TopicPosition } from './held-partition.ts'
 import type { Membership } from './membership.ts'
@@ -105,7 +105,7 @@ export class StartOffsets {
     const { body } = await this.#membership.request((connection, timeoutMs) =>
       connection.request(commitPositions, request, { timeoutMs }),
     )
-    for (const { error } of body.positions) if (error !== null) throw errorOfWire(error)
+    for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
   }
 
   async #locate(snapshot: TopicSnapshot): Promise<readonly Start[]> {
@@ -116,13 +116,13 @@ export class StartOffsets {
         this.#topicWatcher.isNew({ topic, topicId, partition }) ? 'beginning' : options.from,
     )
     const queries = new Map(
-      starts.map((start, partition) => [partition, querySpecOf(start) ?? { type: 'latest' as const }]),
+      starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),
     )
     const results = await client.calls.offsets(snapshot, queries)
     return starts.map((start, partition) => {
       const result = results.get(partition)!
       if (result instanceof VltavaError) throw result
-      const offset = startOffsetOf(start, result)
+      const offset = resolveStartOffset(start, result)
       const skippedAtEnd = offset < result.highWatermark ? 0 : result.highWatermark - result.logStartOffset
       return { topic, topicId, partition, offset, skippedAtEnd }
     })

@@ -50,7 +50,7 @@ export class TopicWatcher {
 
   start(): void {
     const { client, options } = this.#context
-    for (const topic of options.topics) client.metadata.join(topic)
+    for (const topic of options.topics) client.metadata.retain(topic)
     this.#stopListening = client.metadata.onUpdate(() => this.#check())
     this.#check()
   }
@@ -59,7 +59,7 @@ export class TopicWatcher {
     if (this.#stopListening === null) return
     const { client, options } = this.#context
     this.#stopListening()
-    for (const topic of options.topics) client.metadata.leave(topic)
+    for (const topic of options.topics) client.metadata.release(topic)
   }
 
   #check(): void {

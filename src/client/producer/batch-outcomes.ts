@@ -3,7 +3,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { retryAction } from '../cluster/retry.ts'
@@ -59,7 +59,7 @@ export class BatchOutcomes {
       // This attempt was definitely rejected; the batch's history tracks earlier attempts.
       else if (producerEvicted)
         this.attemptEnded(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
-      else this.attemptEnded(attempt, errorOfWire(error))
+      else this.attemptEnded(attempt, fromWireError(error))
     }
   }
 
@@ -139,7 +139,7 @@ export class BatchOutcomes {
     // If a newer leader is already known, skip the backoff and the refresh.
     const knowsNewLeader = action === 'refresh' && (view?.leaderEpoch ?? -1) > retry.triedEpoch
     const nowMs = clock.monotonicMs()
-    accumulator.reenqueue(queue, knowsNewLeader ? nowMs : nowMs + retry.pauseAfterFailureMs(options, random))
+    accumulator.reenqueue(queue, knowsNewLeader ? nowMs : nowMs + retry.nextBackoffMs(options, random))
     topic.sticky.switchFrom(partition)
     if (action !== 'refresh' || knowsNewLeader) return
     // A leader that timed out may have been deposed without knowing it, so request metadata from it last.
@@ -151,7 +151,7 @@ export class BatchOutcomes {
     const { environment, accumulator, metadata, options } = this.#options
     const { clock, random } = environment
     queue.batches[0]!.history.couldNotSend(error, broker)
-    accumulator.reenqueue(queue, clock.monotonicMs() + queue.retry.pauseAfterFailureMs(options, random))
+    accumulator.reenqueue(queue, clock.monotonicMs() + queue.retry.nextBackoffMs(options, random))
     queue.topic.sticky.switchFrom(queue.partition)
     metadata.requestRefresh()
   }

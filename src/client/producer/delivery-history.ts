@@ -1,5 +1,5 @@
 import { VltavaError } from '../../model/errors.ts'
-import { withoutStop } from '../common/options.ts'
+import { stripPeriod } from '../common/options.ts'
 
 export interface DeliveryTarget {
   readonly topic: string
@@ -74,7 +74,7 @@ export class DeliveryHistory {
     const last = this.#lastError
     const parts = [
       `${describeTarget(target)}: not acknowledged within ${deliveryTimeoutMs} ms (deliveryTimeoutMs), after ${attempts}`,
-      last === null ? 'no broker answered' : `the last error was ${last.code}: ${withoutStop(last.message)}`,
+      last === null ? 'no broker answered' : `the last error was ${last.code}: ${stripPeriod(last.message)}`,
     ]
     if (this.#unreachable.size > 0) parts.push(`not reachable: ${[...this.#unreachable].join(', ')}`)
     parts.push(this.#outcome())
@@ -86,7 +86,7 @@ export class DeliveryHistory {
     const outcome = this.isDefinite ? '' : ` (${this.#outcome()})`
     return new VltavaError(
       error.code,
-      `${describeTarget(target)}: ${withoutStop(error.message)}${outcome}.`,
+      `${describeTarget(target)}: ${stripPeriod(error.message)}${outcome}.`,
       {
         ...this.#options(error),
         retriable: error.retriable,

@@ -5,7 +5,7 @@ import type { Cpu } from '../../base/cpu.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { BatchBuilder, type BatchBuilderOptions, type RecordInput } from '../../record/batch-builder.ts'
-import { compressBatch, expandRecords } from '../../record/batch-compression.ts'
+import { compressBatch, decompressRecords } from '../../record/batch-compression.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
 import { withProducer } from '../../record/batch-rewrite.ts'
 import { type ProducerStamp, sequenceAfter } from '../../record/batch-sequence.ts'
@@ -118,7 +118,7 @@ export class ProducerBatch {
       })
     const parts = [part(), part()] as const
     const firstCount = this.recordsCount >> 1
-    const cursor = new RecordCursor(bytes, expandRecords(bytes, cpu))
+    const cursor = new RecordCursor(bytes, decompressRecords(bytes, cpu))
     this.#forEachRecord(({ onSettled, timestampMs }, i) => {
       cursor.next()
       const record = { key: cursor.key(), value: cursor.value(), headers: cursor.headers(cpu) }

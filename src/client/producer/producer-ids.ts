@@ -37,7 +37,7 @@ export class ProducerIds {
   /** Whether batches on this connection are idempotent. Warns once if a broker is too old for that. */
   isUsedOn(connection: Connection): boolean {
     if (!this.#options.idempotence) return false
-    if (connection.knows(initProducerId) && !this.#unsupported.has(connection)) return true
+    if (connection.supports(initProducerId) && !this.#unsupported.has(connection)) return true
     if (!this.#hasWarned) {
       this.#environment.log.warn('idempotence-unavailable', {
         broker: connection.remoteAddress,

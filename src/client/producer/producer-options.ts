@@ -4,8 +4,8 @@ import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import {
   booleanOption,
   choiceOption,
-  type Given,
   integerOption,
+  type OptionsInput,
   type Resolved,
   resolveOptions,
 } from '../common/options.ts'
@@ -84,7 +84,7 @@ const PRODUCER_OPTIONS = {
 } as const
 
 /** The options of `client.producer()`. All are optional. */
-export type ProducerOptions = Given<typeof PRODUCER_OPTIONS>
+export type ProducerOptions = OptionsInput<typeof PRODUCER_OPTIONS>
 export type ResolvedProducerOptions = Resolved<typeof PRODUCER_OPTIONS>
 
 export function resolveProducerOptions(input: ProducerOptions): ResolvedProducerOptions {

@@ -10,7 +10,7 @@ import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../reco
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
-import { objectGiven, showValue } from '../common/options.ts'
+import { requireObject, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { DEPENDS_ON_HEADER, formatToken, type Mark, parseToken, requireCluster } from '../common/token.ts'
 import type { Accumulator } from './accumulator.ts'
@@ -55,7 +55,7 @@ export class RecordAppender {
   append(input: ProducerRecord, onSettled: OnSettled): boolean {
     const { accumulator, metadata, options } = this.#options
     this.#readClocks()
-    const { dependsOn = null } = objectGiven(input, 'a record')
+    const { dependsOn = null } = requireObject(input, 'a record')
     this.#unknownFields.check(input)
     const marks = dependsOn === null ? undefined : parseToken(dependsOn)
     const record =
@@ -147,12 +147,12 @@ export class RecordAppender {
     })
     if (!topic.isEmpty) return
     this.#topics.delete(topic.name)
-    this.#options.metadata.leave(topic.name)
+    this.#options.metadata.release(topic.name)
   }
 
   close(error: VltavaError): void {
     for (const topic of [...this.#unresolved]) this.failWaiting(topic, error)
-    for (const name of this.#topics.keys()) this.#options.metadata.leave(name)
+    for (const name of this.#topics.keys()) this.#options.metadata.release(name)
     this.#topics.clear()
   }
 
@@ -177,7 +177,7 @@ export class RecordAppender {
     const topic = new TopicQueue(checkTopicName(name))
     this.#topics.set(name, topic)
     topic.setView(metadata.view.topic(name), options.maxRequestBytes)
-    metadata.join(name)
+    metadata.retain(name)
     return topic
   }
 

@@ -128,7 +128,7 @@ export class Sender {
     if (broker === null) return false
     let dispatch = dispatches.get(broker.brokerId)
     if (dispatch === undefined) {
-      const connection = connections.openTo(broker)
+      const connection = connections.connectedTo(broker)
       if (connection === null) {
         if (queue.attempts.length === 0) this.loop.dial(broker)
         return false
@@ -325,7 +325,7 @@ export class Sender {
     for (const id of partition.replicas) {
       const broker = metadata.view.broker(id)
       if (id === partition.leader || broker === null) continue
-      if (connections.openTo(broker) === null) this.loop.dial(broker)
+      if (connections.connectedTo(broker) === null) this.loop.dial(broker)
     }
   }
 

@@ -51,7 +51,7 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
   const { clock } = context.environment
   const { broker, topic, partition, marks, range, maxWaitMs } = request
   const deadlineMs = clock.monotonicMs() + request.timeoutMs
-  const connection = context.connections.openTo(broker) ?? (await dial(context, request))
+  const connection = context.connections.connectedTo(broker) ?? (await dial(context, request))
   if (connection.requestsInFlight >= READS_IN_FLIGHT_MAX)
     throw new VltavaError(
       'SERVER_BUSY',
@@ -114,7 +114,7 @@ async function dial(
     failure = toVltavaError(thrown)
   })
   await settledWithin(environment.clock, [dialing], timeoutMs)
-  const connection = connections.openTo(broker)
+  const connection = connections.connectedTo(broker)
   if (connection === null) throw failure
   return connection
 }

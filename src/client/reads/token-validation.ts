@@ -60,7 +60,7 @@ export async function verifyMarks(
   }
   if (rejectedBy(topic).length > 0) {
     const noEntries = { fromOffset: Number.MAX_SAFE_INTEGER, maxBytes: 1 }
-    const { body } = await calls.ask(
+    const { body } = await calls.sendToAny(
       (connection, timeoutMs) =>
         connection.request(
           readMetadataLog,
@@ -69,7 +69,7 @@ export async function verifyMarks(
         ),
       deadlineMs,
     )
-    metadata.view.told(body.endOffset)
+    metadata.view.observeOffset(body.endOffset)
     topic = (await calls.topic(name, deadlineMs)).topic
   }
   metadata.requestRefresh()

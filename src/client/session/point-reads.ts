@@ -1,7 +1,7 @@
 // Implements `client.read()`: a single read of one partition, without a consumer.
 import type { Cpu } from '../../base/cpu.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
-import { expandRecords } from '../../record/batch-compression.ts'
+import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchRecords } from '../consumer/consumer-batch.ts'
@@ -38,7 +38,7 @@ export class PointReads {
     const options = resolveReadOptions(given)
     const own = new Marks().addToken(options.after)
     const marks = session?.addToken(options.after) ?? own
-    context.metadata.join(options.topic)
+    context.metadata.retain(options.topic)
     try {
       const response = await new ReadCall({ context, readMetadata: this.#readMetadata, options, marks }).run()
       const { met, committed, brokerId } = response
@@ -47,7 +47,7 @@ export class PointReads {
       own.replace(own.forPartition(committed.topic.topicId, committed.partition), committed)
       return { ...page, token: own.token(true), highWatermark: committed.offset, brokerId }
     } finally {
-      context.metadata.leave(options.topic)
+      context.metadata.release(options.topic)
     }
   }
 
@@ -70,7 +70,7 @@ function decodePage(
   let bytes = 0
   for (const batch of readFetchedBatches(batches, { fetchOffset: firstOffset, leaderEpoch, frame, cpu })) {
     if (!batch.isSkipped) {
-      const decompressed = expandRecords(batch.bytes, cpu)
+      const decompressed = decompressRecords(batch.bytes, cpu)
       bytes += (decompressed ?? batch.bytes).length
       if (bytes > maxBytes && records.length > 0) break
       const cursor = new BatchRecords({ ...batch, topic, partition, decompressed, highWatermark }, cpu)

@@ -3,7 +3,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
-import { brokerTimeoutMs, retryAction, retryPauseMs } from '../cluster/retry.ts'
+import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 import { partitionForKey } from '../producer/partitioner.ts'
 import type { Marks } from '../reads/marks.ts'
@@ -180,7 +180,7 @@ export class ReadCall {
 
   #backOff(): Promise<void> {
     const { context, readMetadata } = this.#call
-    const delayMs = retryPauseMs(++this.#failures, context.settings, context.environment.random)
+    const delayMs = retryDelayMs(++this.#failures, context.settings, context.environment.random)
     return readMetadata.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
   }
 

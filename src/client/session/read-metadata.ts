@@ -101,12 +101,12 @@ export class ReadMetadata {
   }
 
   #keep(name: string): void {
-    if (!this.#kept.delete(name)) this.#context.metadata.join(name)
+    if (!this.#kept.delete(name)) this.#context.metadata.retain(name)
     this.#kept.add(name)
     if (this.#kept.size > KEPT_TOPICS_MAX) this.#forget(this.#kept.values().next().value!)
   }
 
   #forget(name: string): void {
-    if (this.#kept.delete(name)) this.#context.metadata.leave(name)
+    if (this.#kept.delete(name)) this.#context.metadata.release(name)
   }
 }

@@ -4,16 +4,16 @@ import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, READ_RECORDS_MAX } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { isStartPosition, placeOf, type StartPosition } from '../cluster/start-position.ts'
+import { isStartPosition, type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
 import {
   customOption,
-  type Given,
   integerOption,
   isNatural,
-  objectGiven,
+  type OptionsInput,
   type Resolved,
+  requireObject,
+  requireTopicName,
   resolveOptions,
-  topicGiven,
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
 import { readFromOption } from '../reads/replica-choice.ts'
@@ -66,7 +66,7 @@ const READ_OPTIONS = {
 const READ = { call: 'read', required: ['topic'] } as const
 
 /** Options of `client.read()`. Only `topic` is required. */
-export type ReadOptions = Given<typeof READ_OPTIONS> & { readonly topic: string }
+export type ReadOptions = OptionsInput<typeof READ_OPTIONS> & { readonly topic: string }
 export type ResolvedReadOptions = Resolved<typeof READ_OPTIONS> & {
   readonly topic: string
   readonly maxWaitMs: number
@@ -74,8 +74,8 @@ export type ResolvedReadOptions = Resolved<typeof READ_OPTIONS> & {
 
 /** @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
 export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
-  const { topic, ...rest } = objectGiven(given, READ)
-  if (!topicGiven(topic, 'read').startsWith('__')) checkTopicName(topic)
+  const { topic, ...rest } = requireObject(given, READ)
+  if (!requireTopicName(topic, 'read').startsWith('__')) checkTopicName(topic)
   const options = resolveOptions(READ_OPTIONS, rest, READ)
   const { partition, key, readFrom, maxWaitMs } = options
   if (partition !== null && key !== null)
@@ -93,7 +93,7 @@ export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
 export function toWireStart(start: StartPosition): ReadRange['from'] {
   if (start === 'beginning') return { type: 'beginning' }
   if (start === 'end') return { type: 'last', count: 0 }
-  if (typeof start === 'number' || 'offset' in start) return { type: 'place', ...placeOf(start)! }
+  if (typeof start === 'number' || 'offset' in start) return { type: 'place', ...toEpochPosition(start)! }
   return 'last' in start
     ? { type: 'last', count: start.last }
     : { type: 'timestamp', timestampMs: start.timestampMs }

@@ -1,6 +1,6 @@
 // Read-your-writes sessions. A session is only a set of log positions (marks) in the client; brokers keep no state for it.
 import { VltavaError } from '../../model/errors.ts'
-import { booleanOption, customOption, type Given, resolveOptions } from '../common/options.ts'
+import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
 import { parseToken } from '../common/token.ts'
 import type { Consumer } from '../consumer/consumer.ts'
@@ -27,7 +27,7 @@ const TOKEN_OPTIONS = {
   dropOldest: booleanOption(false),
 } as const
 
-export type SessionOptions = Given<typeof SESSION_OPTIONS>
+export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
 export interface SessionCalls {
   producer(): Producer
@@ -89,7 +89,7 @@ export class Session {
    * Serializes the session for a cookie or a header. `client.session(token)` resumes it in any process.
    * @throws VltavaError TOKEN_TOO_LARGE, naming the oldest partitions, above 3,800 characters (about 300 partitions).
    */
-  token(options: Given<typeof TOKEN_OPTIONS> = {}): string {
+  token(options: OptionsInput<typeof TOKEN_OPTIONS> = {}): string {
     return this.#marks.token(resolveOptions(TOKEN_OPTIONS, options, 'session.token').dropOldest)
   }
 }

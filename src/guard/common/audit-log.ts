@@ -39,11 +39,11 @@ export class AuditLog {
     this.#operations = new EventLog('operation-refused', environment)
   }
 
-  get refusedLogins(): number {
+  get failedLogins(): number {
     return this.#logins.count
   }
 
-  get refusedOperations(): number {
+  get deniedOperations(): number {
     return this.#operations.count
   }
 

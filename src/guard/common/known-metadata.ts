@@ -1,7 +1,7 @@
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 
 /** The metadata used to authenticate and authorize clients: the broker's, or on a controller-only node the controller's. */
-export class KnownMetadata {
+export class MetadataCache {
   readonly #listeners: ((image: ClusterImage) => void)[] = []
   #image: ClusterImage | null = null
 
@@ -14,7 +14,7 @@ export class KnownMetadata {
     this.#listeners.push(listener)
   }
 
-  follow(image: ClusterImage): void {
+  update(image: ClusterImage): void {
     this.#image = image
     for (const listener of this.#listeners) listener(image)
   }

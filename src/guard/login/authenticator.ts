@@ -1,6 +1,6 @@
 import {
-  checkActsAs,
-  loginRefused,
+  authenticationFailed,
+  checkAuthzid,
   readBearer,
   readClientFirst,
   readPlain,
@@ -14,7 +14,7 @@ import { userNameOf } from '../../model/login.ts'
 import type { ScramMechanism } from '../../model/users.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { AuditLog } from '../common/audit-log.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
 import { type FetchCommitOffset, MetadataCatchUp } from './catch-up.ts'
 import type { SaslStep } from './grant.ts'
 import { GrantExpiry } from './grant-expiry.ts'
@@ -29,13 +29,13 @@ export interface AuthenticatorOptions {
   readonly mode: LoginMode
   readonly mechanisms: readonly string[]
   readonly secret: Uint8Array
-  readonly metadata: KnownMetadata
+  readonly metadata: MetadataCache
   readonly audit: AuditLog
-  readonly askCommitted: FetchCommitOffset
+  readonly fetchCommitOffset: FetchCommitOffset
   readonly checkJwt: CheckJwt | null
 }
 
-export interface Attempt {
+export interface LoginAttempt {
   readonly protocol: 'native' | 'kafka' | 'http'
   readonly remoteAddress: string
   readonly tls: TlsInfo | null
@@ -53,11 +53,11 @@ export class Authenticator {
   readonly #catchUp: MetadataCatchUp
 
   constructor(options: AuthenticatorOptions) {
-    const { environment, metadata, askCommitted } = options
+    const { environment, metadata, fetchCommitOffset } = options
     this.mode = options.mode
     this.clock = environment.clock
     this.#options = options
-    this.#catchUp = new MetadataCatchUp(environment.clock, metadata, askCommitted)
+    this.#catchUp = new MetadataCatchUp(environment.clock, metadata, fetchCommitOffset)
     const shared = { ...options, catchUp: () => this.#catchUp.run() }
     this.#passwords = new Passwords(shared)
     this.tokens = new Tokens(shared)
@@ -84,18 +84,18 @@ export class Authenticator {
   }
 
   /** Handles the first SASL message. Throws like `SaslExchange`. */
-  async begin(attempt: Attempt, message: string): Promise<SaslStep> {
+  async begin(attempt: LoginAttempt, message: string): Promise<SaslStep> {
     const { mechanism, tls } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null
     const problem = this.mechanismProblem(mechanism, tls)
     if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
-      throw loginRefused(problem)
+      throw authenticationFailed(problem)
     if (bearer !== null) {
       const claimed = unverifiedSubject(bearer.token, this.#options.environment.cpu)
       attempt.user = claimed === null ? null : userNameOf(claimed)
       const grant = await this.tokens.check(bearer.token)
       attempt.user = userNameOf(grant.login.principal)
-      checkActsAs(bearer.actsAs, attempt.user)
+      checkAuthzid(bearer.actsAs, attempt.user)
       return { reply: '', grant }
     }
     if (mechanism === 'PLAIN') {
@@ -111,7 +111,7 @@ export class Authenticator {
   }
 
   /** Audits retriable failures too: they may be password guesses. */
-  noteFailure({ protocol, remoteAddress, user, mechanism }: Attempt, error: unknown): void {
+  auditFailure({ protocol, remoteAddress, user, mechanism }: LoginAttempt, error: unknown): void {
     if (error instanceof VltavaError)
       this.#options.audit.loginFailed({ protocol, remoteAddress, user, mechanism, reason: error.message })
   }

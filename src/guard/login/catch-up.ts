@@ -3,7 +3,7 @@ import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
 
 /** Failed logins within this window share one controller request. Equals Kafka's connection.failed.authentication.delay.ms. */
 const BATCH_DELAY_MS = 100
@@ -14,15 +14,15 @@ export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>
 
 /** Clients do not retry a failed login, so before rejecting one the node makes sure that its metadata is current. */
 export class MetadataCatchUp {
-  readonly #metadata: KnownMetadata
+  readonly #metadata: MetadataCache
   readonly #fetchCommitOffset: FetchCommitOffset
   readonly #sleeper: Sleeper
   readonly #waiters: ThresholdWaiters
   #nextCheck: Promise<boolean> | null = null
 
-  constructor(clock: Clock, metadata: KnownMetadata, askCommitted: FetchCommitOffset) {
+  constructor(clock: Clock, metadata: MetadataCache, fetchCommitOffset: FetchCommitOffset) {
     this.#metadata = metadata
-    this.#fetchCommitOffset = askCommitted
+    this.#fetchCommitOffset = fetchCommitOffset
     this.#sleeper = new Sleeper(clock)
     this.#waiters = new ThresholdWaiters(clock)
     metadata.onImage((image) => this.#waiters.reached(image.metadataOffset))

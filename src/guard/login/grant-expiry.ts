@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
 import { type Grant, isRevoked, usersChangedError } from './grant.ts'
 
 /** Timers ignore wall-clock jumps, so expiry is rechecked at this interval. */
@@ -21,11 +21,11 @@ interface Watched {
 /** Calls back when a connection's grant expires or its password is changed or deleted (SEC-28). */
 export class GrantExpiry {
   readonly #clock: Clock
-  readonly #metadata: KnownMetadata
+  readonly #metadata: MetadataCache
   readonly #watched = new Set<Watched>()
   #users: ClusterImage['users'] | null = null
 
-  constructor(clock: Clock, metadata: KnownMetadata) {
+  constructor(clock: Clock, metadata: MetadataCache) {
     this.#clock = clock
     this.#metadata = metadata
     metadata.onImage((image) => this.#onImage(image))

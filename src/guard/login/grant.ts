@@ -4,7 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
 import type { ScramCredential } from '../../model/users.ts'
 import type { TlsInfo } from '../../net/tls.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
 
 /** A successful authentication and the conditions that end it (SEC-28). */
 export interface Grant {
@@ -25,7 +25,7 @@ export type SaslStep = { readonly reply: string } & (
 export type SaslExchange = (message: string) => Promise<SaslStep>
 
 /** null without a certificate subject, or if the certificate expired after the handshake. */
-export function grantOfCertificate(tls: TlsInfo | null, nowMs: number): Grant | null {
+export function certificateGrant(tls: TlsInfo | null, nowMs: number): Grant | null {
   if (!tls?.subject || nowMs >= (tls.expiresAtMs ?? Number.POSITIVE_INFINITY)) return null
   return {
     login: { principal: `User:${tls.subject}`, scopes: null },
@@ -35,7 +35,7 @@ export function grantOfCertificate(tls: TlsInfo | null, nowMs: number): Grant | 
 }
 
 /** Why a verified client certificate was not accepted; null if the client sent none. */
-export function certificateRefusal(tls: TlsInfo | null): string | null {
+export function certificateProblem(tls: TlsInfo | null): string | null {
   if (tls?.subject) return 'The certificate of the client has expired.'
   return (tls?.expiresAtMs ?? null) === null
     ? null
@@ -49,7 +49,7 @@ export function isRevoked({ password: restsOn }: Grant, image: ClusterImage | nu
   return !stored.some(({ storedKey }) => equalBytes(storedKey, restsOn.credential.storedKey))
 }
 
-export function requireImage({ image }: KnownMetadata): ClusterImage {
+export function requireImage({ image }: MetadataCache): ClusterImage {
   if (image === null) throw new VltavaError('LOGIN_UNAVAILABLE', 'This node has not loaded the users yet.')
   return image
 }

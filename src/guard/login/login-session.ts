@@ -1,9 +1,9 @@
-import { loginRefused } from '../../access/sasl-messages.ts'
+import { authenticationFailed } from '../../access/sasl-messages.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
 import type { TlsInfo } from '../../net/tls.ts'
-import type { Attempt, Authenticator } from './authenticator.ts'
-import { certificateRefusal, type Grant, grantOfCertificate, type SaslExchange } from './grant.ts'
+import type { Authenticator, LoginAttempt } from './authenticator.ts'
+import { certificateGrant, certificateProblem, type Grant, type SaslExchange } from './grant.ts'
 import type { Lifetime } from './grant-expiry.ts'
 
 export interface LoginSessionOptions {
@@ -37,7 +37,7 @@ export class LoginSession {
   readonly #options: LoginSessionOptions
   #grant: Grant | null = null
   #lifetime: Lifetime | null = null
-  #inProgress: { readonly attempt: Attempt; readonly next: SaslExchange } | null = null
+  #inProgress: { readonly attempt: LoginAttempt; readonly next: SaslExchange } | null = null
   #isBusy = false
   #userChanges = 0
   #endReason: string | null = null
@@ -53,10 +53,10 @@ export class LoginSession {
   }
 
   /** Authenticates by client certificate, or else as anonymous. @throws VltavaError SASL_AUTHENTICATION_FAILED */
-  enterWithoutExchange(): void {
+  authenticateWithoutSasl(): void {
     const { connection, protocol } = this.#options
-    const grant = grantOfCertificate(connection.tls, this.#authenticator.clock.wallMs())
-    const problem = certificateRefusal(connection.tls)
+    const grant = certificateGrant(connection.tls, this.#authenticator.clock.wallMs())
+    const problem = certificateProblem(connection.tls)
     if (grant !== null) this.#applyGrant(grant)
     else if (problem !== null) throw this.reject('certificate', problem)
     else if (this.#authenticator.mode === 'required')
@@ -82,7 +82,7 @@ export class LoginSession {
       this.#isBusy = false
       return { message: step.reply, isComplete: 'grant' in step, lifetimeMs }
     } catch (error) {
-      this.#authenticator.noteFailure(attempt, error)
+      this.#authenticator.auditFailure(attempt, error)
       throw error
     }
   }
@@ -101,8 +101,8 @@ export class LoginSession {
 
   /** Audits a failed login. @returns the error for the client */
   reject(mechanism: string, detail: string): VltavaError {
-    const error = loginRefused(detail)
-    this.#authenticator.noteFailure(this.#inProgress?.attempt ?? this.#newAttempt(mechanism), error)
+    const error = authenticationFailed(detail)
+    this.#authenticator.auditFailure(this.#inProgress?.attempt ?? this.#newAttempt(mechanism), error)
     return error
   }
 
@@ -114,7 +114,7 @@ export class LoginSession {
     if (this.#userChanges === 0) end(reason)
   }
 
-  #newAttempt(mechanism: string): Attempt {
+  #newAttempt(mechanism: string): LoginAttempt {
     const { protocol, remoteAddress, connection } = this.#options
     return { protocol, remoteAddress, tls: connection.tls, mechanism, user: null }
   }
@@ -123,7 +123,7 @@ export class LoginSession {
   #applyGrant(grant: Grant): number | null {
     const { connection } = this.#options
     if (this.#grant !== null && connection.login.principal !== grant.login.principal) {
-      throw loginRefused(
+      throw authenticationFailed(
         `This connection belongs to ${connection.login.principal}. Open another one for another user.`,
       )
     }

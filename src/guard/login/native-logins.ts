@@ -1,16 +1,16 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
-import type { Doorkeeper } from '../../net/handshake.ts'
+import type { ClientAdmission } from '../../net/handshake.ts'
 import type { Call, Router } from '../../net/router.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { createToken, logIn } from '../../protocol/security/login.ts'
 import type { AuditLog } from '../common/audit-log.ts'
-import { remoteIpOf } from '../common/remote-ip.ts'
+import { remoteIp } from '../common/remote-ip.ts'
 import type { Authenticator } from './authenticator.ts'
 import { LoginSession } from './login-session.ts'
 
-export class NativeLogins implements Doorkeeper {
+export class NativeAuthentication implements ClientAdmission {
   readonly #authenticator: Authenticator
   readonly #audit: AuditLog
   readonly #sessions = new WeakMap<Connection, LoginSession>()
@@ -30,7 +30,7 @@ export class NativeLogins implements Doorkeeper {
   }
 
   /** Wraps the router so that a user who changes their own password still gets the response. */
-  around(router: Pick<Router, 'handle'>): Pick<Router, 'handle'> {
+  wrap(router: Pick<Router, 'handle'>): Pick<Router, 'handle'> {
     return {
       handle: (api, handler, options) => {
         const changing: typeof handler = (call) => {
@@ -42,17 +42,17 @@ export class NativeLogins implements Doorkeeper {
     }
   }
 
-  greet(connection: Connection, logsIn: boolean): void {
+  checkHello(connection: Connection, logsIn: boolean): void {
     const hasCertificate = (connection.tls?.expiresAtMs ?? connection.tls?.subject ?? null) !== null
     if (!logsIn && !this.needsLogin && !hasCertificate) return
     const session = new LoginSession(this.#authenticator, {
       protocol: 'native',
-      remoteAddress: remoteIpOf(connection),
+      remoteAddress: remoteIp(connection),
       connection,
       end: (reason) => connection.close('LOGIN_ENDED', reason),
     })
     this.#sessions.set(connection, session)
-    if (!logsIn) session.enterWithoutExchange()
+    if (!logsIn) session.authenticateWithoutSasl()
   }
 
   async #logIn({ connection, body }: Call<typeof logIn>): Promise<ResponseOf<typeof logIn>> {
@@ -76,7 +76,7 @@ export class NativeLogins implements Doorkeeper {
     const denied = { api: createToken.name, operation: 'create', resource: 'token', resourceName: '' }
     this.#audit.operationDenied({
       protocol: 'native',
-      remoteAddress: remoteIpOf(connection),
+      remoteAddress: remoteIp(connection),
       principal: login.principal,
       ...denied,
     })

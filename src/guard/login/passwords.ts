@@ -1,30 +1,30 @@
 // An unknown user gets a decoy credential, and so looks exactly like a wrong password (SEC-26).
 import {
+  authenticationFailed,
+  buildServerFirst,
   type ClientFirst,
-  loginRefused,
-  masked,
   readClientFinal,
-  serverFirstOf,
+  xorBytes,
 } from '../../access/sasl-messages.ts'
 import { ExecutorFullError, SerialExecutor } from '../../base/async/serial-executor.ts'
 import { toBase64 } from '../../base/bytes.ts'
 import type { Cpu, Mac } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { STRETCHES_WAITING_MAX } from '../../model/limits.ts'
+import { PBKDF2_QUEUE_MAX } from '../../model/limits.ts'
 import {
   SCRAM_KEY_BYTES,
   SCRAM_MECHANISMS,
   type ScramCredential,
   type ScramMechanism,
 } from '../../model/users.ts'
-import { keysOfPassword, NEW_CREDENTIAL, SCRAM_HASHES } from '../../net/scram-keys.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
+import { keysFromPassword, NEW_CREDENTIAL, SCRAM_HASHES } from '../../net/scram-keys.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
 import { type Grant, requireImage, type SaslStep, usersChangedError } from './grant.ts'
 
 export interface PasswordsOptions {
   readonly environment: { readonly cpu: Cpu; readonly mac: Mac; readonly hashing: Hashing }
-  readonly metadata: KnownMetadata
+  readonly metadata: MetadataCache
   /** The cluster secret, so that all nodes derive the same decoy. */
   readonly secret: Uint8Array
   readonly catchUp: () => Promise<void>
@@ -33,7 +33,7 @@ export interface PasswordsOptions {
 export class Passwords {
   readonly #options: PasswordsOptions
   /** One PBKDF2 at a time: log I/O needs the rest of the thread pool. */
-  readonly #hashQueue = new SerialExecutor(STRETCHES_WAITING_MAX)
+  readonly #hashQueue = new SerialExecutor(PBKDF2_QUEUE_MAX)
 
   constructor(options: PasswordsOptions) {
     this.#options = options
@@ -45,15 +45,15 @@ export class Passwords {
     const hash = SCRAM_HASHES[mechanism]
     const credential = this.#findCredential(first.user, [mechanism])
     const nonce = first.nonce + ownNonce
-    const reply = serverFirstOf(nonce, credential)
+    const reply = buildServerFirst(nonce, credential)
     const next = async (message: string): Promise<SaslStep> => {
       const final = readClientFinal(message)
       // librdkafka before 2.6.1 prepends the client nonce a second time (its PR 4895).
       const isOwnNonce = final.nonce === nonce || final.nonce === first.nonce + nonce
       if (!isOwnNonce || cpu.decodeUtf8(final.header) !== first.header)
-        throw loginRefused('The proof belongs to another login.')
+        throw authenticationFailed('The proof belongs to another login.')
       const signed = `${first.bare},${reply},${final.withoutProof}`
-      const clientKey = masked(final.proof, await hashing.hmac(hash, credential.storedKey, signed))
+      const clientKey = xorBytes(final.proof, await hashing.hmac(hash, credential.storedKey, signed))
       if (!mac.equal(await hashing.digest(hash, clientKey), credential.storedKey))
         throw await this.#failure(first.user, [mechanism], credential)
       const signature = await hashing.hmac(hash, credential.serverKey, signed)
@@ -67,12 +67,12 @@ export class Passwords {
     const { mac, hashing } = this.#options.environment
     const credential = this.#findCredential(user, SCRAM_MECHANISMS)
     const { storedKey } = await this.#hashQueue
-      .run(() => keysOfPassword(hashing, SCRAM_HASHES[credential.mechanism], { ...credential, password }))
+      .run(() => keysFromPassword(hashing, SCRAM_HASHES[credential.mechanism], { ...credential, password }))
       .catch((error: unknown) => {
         if (!(error instanceof ExecutorFullError)) throw error
         throw new VltavaError(
           'SERVER_BUSY',
-          `${STRETCHES_WAITING_MAX} passwords wait for their check. SCRAM needs no such wait.`,
+          `${PBKDF2_QUEUE_MAX} passwords wait for their check. SCRAM needs no such wait.`,
         )
       })
     if (!mac.equal(storedKey, credential.storedKey))
@@ -102,7 +102,7 @@ export class Passwords {
     if (!environment.mac.equal(this.#findCredential(user, mechanisms).storedKey, tried.storedKey))
       return usersChangedError()
     const other = mechanisms.length === 1 ? `, or the user has no password for ${mechanisms[0]}` : ''
-    return loginRefused(`The user name or the password is wrong${other}.`)
+    return authenticationFailed(`The user name or the password is wrong${other}.`)
   }
 }
 

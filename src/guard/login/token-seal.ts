@@ -34,7 +34,7 @@ export function unverifiedSubject(token: string, cpu: Cpu): string | null {
   }
 }
 
-export class TokenSeal {
+export class TokenSigner {
   readonly #cpu: Cpu
   readonly #mac: Mac
   readonly #key: Uint8Array

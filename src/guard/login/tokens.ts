@@ -1,4 +1,4 @@
-import { loginRefused } from '../../access/sasl-messages.ts'
+import { authenticationFailed } from '../../access/sasl-messages.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu, Mac } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -7,16 +7,16 @@ import { OPERATOR_PRINCIPAL, scopesProblem, userNameOf } from '../../model/login
 import { type ScramCredential, userNameProblem } from '../../model/users.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { createToken } from '../../protocol/security/login.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
 import { type Grant, requireImage } from './grant.ts'
-import { isClusterToken, TokenSeal } from './token-seal.ts'
+import { isClusterToken, TokenSigner } from './token-seal.ts'
 
 /** Verifies a JWT from the identity provider. @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
 export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
 
 export interface TokensOptions {
   readonly environment: { readonly clock: Clock; readonly cpu: Cpu; readonly mac: Mac }
-  readonly metadata: KnownMetadata
+  readonly metadata: MetadataCache
   readonly secret: Uint8Array
   readonly catchUp: () => Promise<void>
   /** null if no identity provider is configured. */
@@ -25,11 +25,11 @@ export interface TokensOptions {
 
 export class Tokens {
   readonly #options: TokensOptions
-  readonly #signer: TokenSeal
+  readonly #signer: TokenSigner
 
   constructor(options: TokensOptions) {
     this.#options = options
-    this.#signer = new TokenSeal(options.environment, options.secret)
+    this.#signer = new TokenSigner(options.environment, options.secret)
   }
 
   /** The token never outlives its creator's login. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
@@ -71,7 +71,7 @@ export class Tokens {
     const grant = await (isClusterToken(token) ? this.#checkOwn(token) : this.#checkExternal(token))
     const lateMs = this.#options.environment.clock.wallMs() - grant.expiresAtMs!
     if (lateMs < 0) return grant
-    throw loginRefused(
+    throw authenticationFailed(
       `The token expired ${Math.ceil(lateMs / 1_000)} s ago by the clock of this node. Get a new one.`,
     )
   }
@@ -80,7 +80,7 @@ export class Tokens {
     const { metadata, catchUp } = this.#options
     const claims = this.#signer.verify(token)
     if (claims === null || (claims.aud !== undefined && claims.aud !== requireImage(metadata).clusterId)) {
-      throw loginRefused(
+      throw authenticationFailed(
         'The token is damaged, or was made in another cluster or with another cluster secret.',
       )
     }
@@ -96,19 +96,19 @@ export class Tokens {
         ?.credentials.find((one) => this.#signer.passwordStamp(one.storedKey) === claims.stamp)
     const credential = stamped() ?? (await catchUp().then(stamped))
     if (credential !== undefined) return { ...grant, password: { user, credential } }
-    throw loginRefused('The maker of the token was deleted or has a new password. Get a new token.')
+    throw authenticationFailed('The maker of the token was deleted or has a new password. Get a new token.')
   }
 
   async #checkExternal(token: string): Promise<Grant> {
     const { checkJwt } = this.#options
     if (checkJwt === null) {
-      throw loginRefused(
+      throw authenticationFailed(
         'This is no token of the cluster, and the node trusts no other issuer (sasl.oauthbearer.jwks.endpoint.url).',
       )
     }
     const { user, expiresAtMs } = await checkJwt(token)
     const problem = userNameProblem(user)
-    if (problem !== null) throw loginRefused(`The subject of the token cannot be a user. ${problem}`)
+    if (problem !== null) throw authenticationFailed(`The subject of the token cannot be a user. ${problem}`)
     return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, password: null }
   }
 }

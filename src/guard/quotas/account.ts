@@ -1,11 +1,11 @@
 import type { QuotaBudgets } from '../../access/quota-budgets.ts'
-import { type QuotaShare, shareOf } from '../../access/quota-shares.ts'
+import { type QuotaShare, resolveQuota } from '../../access/quota-shares.ts'
 import type { QuotaUsers } from '../../access/quota-users.ts'
 import type { Clock } from '../../base/clock.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { Quota } from '../../model/quotas.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
 import type { QuotaClass } from '../rules/actions.ts'
 
 /** Every request counts against `request_percentage`; produces and fetches also against their byte rate. */
@@ -31,7 +31,7 @@ const TIME_DEBT_MS = 1_000
 
 export interface AccountOptions {
   readonly clock: Clock
-  readonly metadata: KnownMetadata
+  readonly metadata: MetadataCache
   readonly budgets: QuotaBudgets
   readonly users: QuotaUsers
 }
@@ -121,12 +121,12 @@ export class QuotaAccount {
     // Kafka allows 32 KiB client ids. Truncate to a length that still matches no quota entity.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
-    const names = this.#options.users.namesOf(client.user, quotas)
-    const time = shareOf(quotas, 'request_percentage', client, names)
+    const names = this.#options.users.quotaNames(client.user, quotas)
+    const time = resolveQuota(quotas, 'request_percentage', client, names)
     this.#quotas = quotas
     this.#resolved = {
-      produce: shareOf(quotas, 'producer_byte_rate', client, names),
-      fetch: shareOf(quotas, 'consumer_byte_rate', client, names),
+      produce: resolveQuota(quotas, 'producer_byte_rate', client, names),
+      fetch: resolveQuota(quotas, 'consumer_byte_rate', client, names),
       request: time === null ? null : { ...time, value: time.value * PERCENT_MICROSECONDS },
     }
     return this.#resolved

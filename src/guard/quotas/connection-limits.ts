@@ -1,7 +1,7 @@
 // Connection limits for clients of both protocols. Peers share the port and often an IP address with clients, so a connection is
 // counted only once it is known not to be a peer.
-import { shareOf } from '../../access/quota-shares.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { resolveQuota } from '../../access/quota-shares.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
 import type { SettingsOf } from '../../metadata/settings/node-settings.ts'
@@ -18,25 +18,25 @@ interface Closable {
   onClose(callback: () => void): unknown
 }
 
-type Limit = keyof ConnectionLimits['refusals']
+type Limit = keyof ConnectionLimits['rejections']
 
 export class ConnectionLimits {
   /** Rejected connections since startup, by limit. */
-  readonly refusals = {
+  readonly rejections = {
     'max.connections.per.ip': 0,
     'max.connections.per.user': 0,
     'max.connection.creation.rate': 0,
     connection_creation_rate: 0,
   }
   readonly #options: ConnectionLimitsOptions
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
   readonly #byAddress = new Map<string, number>()
   readonly #byUser = new Map<string, number>()
   readonly #creations = new ThrottleBudget()
 
   constructor(options: ConnectionLimitsOptions) {
     this.#options = options
-    this.#warnings = new LimitedLog(options)
+    this.#warnings = new RateLimitedLog(options)
   }
 
   allowsCreation(ip: string): boolean {
@@ -84,13 +84,13 @@ export class ConnectionLimits {
     this.#creations.setRate(settings.perSecondMax, nowMs)
     const nodeRate = ['max.connection.creation.rate', this.#creations] as const
     const client = { user: null, clientId: null, ip }
-    const share = metadata.image && shareOf(metadata.image.quotas, 'connection_creation_rate', client)
+    const share = metadata.image && resolveQuota(metadata.image.quotas, 'connection_creation_rate', client)
     return share === null ? [nodeRate] : [['connection_creation_rate', budgets.of(share, nowMs)], nodeRate]
   }
 
   #reject(limit: Limit, remoteAddress: string, cause: string): VltavaError {
     const reason = `${cause}. Share one client and keep it open, or raise ${limit}.`
-    this.refusals[limit]++
+    this.rejections[limit]++
     this.#warnings.warn('connection-refused', { remoteAddress, reason }, limit)
     return new VltavaError('SERVER_BUSY', reason)
   }

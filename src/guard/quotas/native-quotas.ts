@@ -1,28 +1,28 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { Connection, Outgoing } from '../../net/connection.ts'
-import type { Meter, MeteredCall } from '../../net/meter.ts'
+import type { MeteredCall, QuotaEnforcer } from '../../net/meter.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { hello } from '../../protocol/hello.ts'
 import { FRAME_KIND } from '../../protocol/wire/frame.ts'
-import { remoteIpOf } from '../common/remote-ip.ts'
+import { remoteIp } from '../common/remote-ip.ts'
 import { nativeQuotaClass } from '../rules/native-table.ts'
 import { NativeThrottler } from './native-throttler.ts'
-import type { QuotaKeeper } from './quota-keeper.ts'
+import type { QuotaManager } from './quota-keeper.ts'
 
 interface ClientState {
   readonly principal: string
   readonly throttler: NativeThrottler
 }
 
-export class NativeQuotas implements Meter {
-  readonly #quotas: QuotaKeeper
+export class NativeQuotas implements QuotaEnforcer {
+  readonly #quotas: QuotaManager
   readonly #clients = new WeakMap<Connection, ClientState>()
 
-  constructor(quotas: QuotaKeeper) {
+  constructor(quotas: QuotaManager) {
     this.#quotas = quotas
   }
 
-  pass(call: MeteredCall, serve: (body: unknown) => void): void {
+  admit(call: MeteredCall, serve: (body: unknown) => void): void {
     if (nativeQuotaClass(call.api) === 'exempt') {
       serve(call.body)
       return
@@ -34,7 +34,7 @@ export class NativeQuotas implements Meter {
   }
 
   /** Counts the connection before the hello or login response, so that a rejection can replace that response. */
-  answered(call: MeteredCall, response: Outgoing<unknown>): number {
+  recordResponse(call: MeteredCall, response: Outgoing<unknown>): number {
     const claimsToBePeer = call.api === hello && (response.body as ResponseOf<typeof hello>).proof !== null
     if (claimsToBePeer) return 0
     const client = this.#clientState(call)
@@ -49,7 +49,7 @@ export class NativeQuotas implements Meter {
     if (known?.principal === principal) return known
     if (!connection.isOpen) return null
     const quotas = this.#quotas
-    const ip = remoteIpOf(connection)
+    const ip = remoteIp(connection)
     const error =
       (known === undefined ? quotas.connections.add(connection, ip) : null) ??
       quotas.connections.addForUser(connection, ip, connection.login)

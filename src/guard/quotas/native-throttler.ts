@@ -1,7 +1,7 @@
 // Throttles one native connection. A client's producers, consumers and group members share it, so single requests are delayed
 // instead of muting the socket as Kafka does.
 import { VltavaError } from '../../model/errors.ts'
-import { THROTTLE_MAX_MS, THROTTLED_LINE_MAX_BYTES, THROTTLED_LINE_MIN_BYTES } from '../../model/limits.ts'
+import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MAX_BYTES, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
 import type { MeteredCall } from '../../net/meter.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
@@ -11,7 +11,7 @@ import type { QuotaClass } from '../rules/actions.ts'
 import { nativeQuotaClass } from '../rules/native-table.ts'
 import { type FetchBounds, type QuotaAccount, quotaUsage, type Usage } from './account.ts'
 import { DelayQueue } from './delayed-requests.ts'
-import { maxDelayMs, type QuotaKeeper } from './quota-keeper.ts'
+import { maxDelayMs, type QuotaManager } from './quota-keeper.ts'
 
 /** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
 const REQUEST_BYTES = 1_024
@@ -36,14 +36,14 @@ interface ThrottledCall extends MeteredCall {
 }
 
 export class NativeThrottler {
-  readonly #quotas: QuotaKeeper
+  readonly #quotas: QuotaManager
   readonly #account: QuotaAccount
   /** One queue per quota class, so that a heartbeat never waits behind records. */
   readonly #queues: Partial<Record<QuotaClass | 'one-way', DelayQueue>> = {}
   readonly #delayed = new WeakSet<Frame>()
   #backlogBytes = 0
 
-  constructor(quotas: QuotaKeeper, account: QuotaAccount) {
+  constructor(quotas: QuotaManager, account: QuotaAccount) {
     this.#quotas = quotas
     this.#account = account
   }
@@ -55,8 +55,8 @@ export class NativeThrottler {
     const key = isOneWay ? 'one-way' : quota
     this.#queues[key] ??= new DelayQueue()
     const queue = this.#queues[key]
-    const { room } = this.#quotas
-    if (!room.mustWait(queue, this.#account, quotaUsage(quota))) this.#serve(throttled, 0)
+    const { delayed } = this.#quotas
+    if (!delayed.mustWait(queue, this.#account, quotaUsage(quota))) this.#serve(throttled, 0)
     else if (isOneWay) this.#delayOneWay(queue, throttled)
     else if (this.#isFull(queue, estimateMemory(call.frame))) this.#expire(throttled)
     else this.#delay(queue, throttled)
@@ -86,7 +86,7 @@ export class NativeThrottler {
       maxDelayMs: maxDelayMs(quota, throttled.body, delayLimitMs(throttled)),
       connection,
       isOneWay,
-      isBlocked: () => isOneWay && connection.served.isCrowded,
+      isBlocked: () => isOneWay && connection.served.isNearLimit,
       onRelease: (expired, waitedMs) => {
         this.#backlogBytes -= frame.payload.length
         if (!expired) this.#serve(throttled, waitedMs)
@@ -98,22 +98,22 @@ export class NativeThrottler {
 
   /** Rejecting acks=0 records would lose them. If pausing the socket does not bound memory, serve the oldest over quota. */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
-    const { room, heldMaxBytes } = this.#quotas
+    const { delayed, heldMaxBytes } = this.#quotas
     this.#delay(queue, throttled)
     this.#applyBackPressure(queue, throttled)
-    while (queue.bytes > 0 && room.bytes > 2 * heldMaxBytes) room.release(queue, false)
+    while (queue.bytes > 0 && delayed.bytes > 2 * heldMaxBytes) delayed.release(queue, false)
   }
 
   #applyBackPressure(queue: DelayQueue, { connection, frame }: ThrottledCall): void {
-    connection.tellThrottle(frame, Math.min(this.#throttleMs('produce'), THROTTLE_MAX_MS))
+    connection.sendThrottle(frame, Math.min(this.#throttleMs('produce'), THROTTLE_MAX_MS))
     connection.served.setPaused(this.#isFull(queue, 0))
   }
 
   #isFull(queue: DelayQueue, addedBytes: number): boolean {
-    const { room, heldMaxBytes } = this.#quotas
+    const { delayed, heldMaxBytes } = this.#quotas
     const bytes = queue.bytes + addedBytes
-    if (bytes <= THROTTLED_LINE_MIN_BYTES) return false
-    return bytes > THROTTLED_LINE_MAX_BYTES || room.bytes + addedBytes > heldMaxBytes
+    if (bytes <= THROTTLE_QUEUE_MIN_BYTES) return false
+    return bytes > THROTTLE_QUEUE_MAX_BYTES || delayed.bytes + addedBytes > heldMaxBytes
   }
 
   #serve({ quota, isOneWay, frame, body, serve }: ThrottledCall, waitedMs: number): void {

@@ -2,7 +2,7 @@
 // reports the resulting debt as throttle time. The next request is delayed until the debt is repaid.
 import { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { QuotaUsers } from '../../access/quota-users.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { QuotaClass } from '../rules/actions.ts'
 import { type FetchBounds, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
@@ -18,24 +18,24 @@ export interface QuotaManagerOptions extends Omit<ConnectionLimitsOptions, 'budg
   readonly heldMaxBytes: number
 }
 
-export class QuotaKeeper {
+export class QuotaManager {
   readonly heldMaxBytes: number
   readonly connections: ConnectionLimits
-  readonly room: DelayedRequests
+  readonly delayed: DelayedRequests
   readonly #options: ConnectionLimitsOptions
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
 
   constructor(options: QuotaManagerOptions) {
     this.heldMaxBytes = options.heldMaxBytes
     this.#options = { ...options, budgets: new QuotaBudgets(), users: new QuotaUsers() }
-    this.#warnings = new LimitedLog(options)
+    this.#warnings = new RateLimitedLog(options)
     this.connections = new ConnectionLimits(this.#options)
-    this.room = new DelayedRequests(options.clock)
+    this.delayed = new DelayedRequests(options.clock)
   }
 
   /** Stays on after the last quota is removed until no request is delayed, to keep requests in order. */
   get isOn(): boolean {
-    return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.room.isEmpty
+    return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.delayed.isEmpty
   }
 
   newAccount(principal: string, clientId: string): QuotaAccount {
@@ -47,7 +47,7 @@ export class QuotaKeeper {
     const { account, usage } = request
     const fields = { principal: account.principal, clientId: account.clientId.slice(0, 100), usage }
     this.#warnings.warn('client-throttled', fields, usage)
-    this.room.add(queue, request)
+    this.delayed.add(queue, request)
   }
 }
 

@@ -59,7 +59,7 @@ export const ACTIONS = {
   /** The metadata log names every topic, ACL and config. */
   readMetadataLog: custom(
     (permissions) =>
-      permissions.refusal('describe', 'cluster') ?? permissions.refusal('describe-configs', 'cluster'),
+      permissions.check('describe', 'cluster') ?? permissions.check('describe-configs', 'cluster'),
   ),
 } as const
 
@@ -76,24 +76,22 @@ function onTopic(operation: Operation, quota: QuotaClass = 'request'): Action<To
     quota,
     check: (permissions, topic) =>
       typeof topic === 'string'
-        ? permissions.refusal(operation, 'topic', topic)
+        ? permissions.check(operation, 'topic', topic)
         : permissions.checkById(operation, topic.topicId),
   }
 }
 
 function onGroup(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
-  return { quota, check: (permissions, groupId) => permissions.refusal(operation, 'group', groupId) }
+  return { quota, check: (permissions, groupId) => permissions.check(operation, 'group', groupId) }
 }
 
 function onCluster(operation: Operation, quota: QuotaClass = 'request'): Action {
-  return { quota, check: (permissions) => permissions.refusal(operation, 'cluster') }
+  return { quota, check: (permissions) => permissions.check(operation, 'cluster') }
 }
 
 /** The target is a topic name, or null for the cluster. */
 function onTopicOrCluster(operation: Operation): Action<string | null> {
   return custom((permissions, topic) =>
-    topic === null
-      ? permissions.refusal(operation, 'cluster')
-      : permissions.refusal(operation, 'topic', topic),
+    topic === null ? permissions.check(operation, 'cluster') : permissions.check(operation, 'topic', topic),
   )
 }

@@ -1,13 +1,13 @@
-import { RuleIndex } from '../../access/rule-index.ts'
+import { AclIndex } from '../../access/rule-index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import type { RuleSettings } from '../../metadata/settings/rule-settings.ts'
+import type { AuthorizerSettings } from '../../metadata/settings/rule-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CACHED_SUBJECTS_MAX } from '../../model/limits.ts'
 import { type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { AuditLog } from '../common/audit-log.ts'
-import type { KnownMetadata } from '../common/known-metadata.ts'
-import { remoteIpOf } from '../common/remote-ip.ts'
+import type { MetadataCache } from '../common/known-metadata.ts'
+import { remoteIp } from '../common/remote-ip.ts'
 import { type AclSource, Permissions } from './rights.ts'
 
 /** Native connections have `remoteAddress` (with a port), Kafka connections `host`. */
@@ -20,14 +20,14 @@ export class Authorizer implements AclSource {
   readonly isOn: boolean
   readonly superUsers: ReadonlySet<string>
   readonly audit: AuditLog
-  readonly #metadata: KnownMetadata
+  readonly #metadata: MetadataCache
   readonly #superUserIndex: PrincipalIndex
   /** Caches whether a certificate subject is a super user, to avoid parsing it per request. */
   readonly #superSubjects = new Map<string, boolean>()
   readonly #hosts = new WeakMap<Caller, string>()
-  #aclCache: { readonly acls: ClusterImage['acls']; readonly index: RuleIndex } | null = null
+  #aclCache: { readonly acls: ClusterImage['acls']; readonly index: AclIndex } | null = null
 
-  constructor(options: RuleSettings & { readonly metadata: KnownMetadata; readonly audit: AuditLog }) {
+  constructor(options: AuthorizerSettings & { readonly metadata: MetadataCache; readonly audit: AuditLog }) {
     this.isOn = options.isOn
     this.superUsers = options.superUsers
     this.#superUserIndex = new PrincipalIndex(options.superUsers)
@@ -43,18 +43,18 @@ export class Authorizer implements AclSource {
   }
 
   /** Whether anything can be denied to this login. Token scopes apply even while the authorizer is off. */
-  binds({ principal, scopes }: Login): boolean {
+  restricts({ principal, scopes }: Login): boolean {
     return scopes !== null || this.#isSubjectToAcls(principal)
   }
 
-  aclsFor(principal: string): RuleIndex | null {
+  aclsFor(principal: string): AclIndex | null {
     if (!this.#isSubjectToAcls(principal)) return null
     const { acls } = this.image
-    if (this.#aclCache?.acls !== acls) this.#aclCache = { acls, index: new RuleIndex(acls.values()) }
+    if (this.#aclCache?.acls !== acls) this.#aclCache = { acls, index: new AclIndex(acls.values()) }
     return this.#aclCache.index
   }
 
-  rightsOf(caller: Caller, protocol: 'native' | 'kafka' | 'http', api: string): Permissions {
+  permissionsFor(caller: Caller, protocol: 'native' | 'kafka' | 'http', api: string): Permissions {
     return new Permissions(this, { caller, host: this.#cachedHost(caller), protocol, api })
   }
 
@@ -76,7 +76,7 @@ export class Authorizer implements AclSource {
   #cachedHost(caller: Caller): string {
     let host = this.#hosts.get(caller)
     if (host === undefined) {
-      host = remoteIpOf(caller)
+      host = remoteIp(caller)
       this.#hosts.set(caller, host)
     }
     return host

@@ -1,21 +1,21 @@
 import type { Outgoing } from '../../net/connection.ts'
-import type { Gate, Handler } from '../../net/router.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import type { Handler, RouteAuthorizer } from '../../net/router.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import type { Authorizer } from './authorizer.ts'
 import { NATIVE_POLICIES } from './native-table.ts'
 
-export function nativeGate(authorizer: Authorizer): Gate {
+export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
   return {
-    guarded(api, handler) {
+    wrap(api, handler) {
       // The router already restricts these APIs to peers.
       if (api.caller === 'peer') return handler
       const policy = NATIVE_POLICIES.get(api)
       return (call) => {
         const { connection } = call
-        if (connection.session === 'peer' || !authorizer.binds(connection.login)) return handler(call)
-        const permissions = authorizer.rightsOf(connection, 'native', api.name)
-        if (policy === undefined) throw errorOfWire(permissions.denyApi())
+        if (connection.session === 'peer' || !authorizer.restricts(connection.login)) return handler(call)
+        const permissions = authorizer.permissionsFor(connection, 'native', api.name)
+        if (policy === undefined) throw fromWireError(permissions.denyApi())
         return policy.authorize({
           body: call.body,
           payload: call.payload,
@@ -26,17 +26,17 @@ export function nativeGate(authorizer: Authorizer): Gate {
         })
       }
     },
-    refused: (connection, api) => void authorizer.rightsOf(connection, 'native', api.name).denyApi(),
+    denied: (connection, api) => void authorizer.permissionsFor(connection, 'native', api.name).denyApi(),
   }
 }
 
 export function permissionsHandler(authorizer: Authorizer): Handler<typeof describePermissions> {
   return ({ connection, body }) => {
-    const permissions = authorizer.rightsOf(connection, 'native', describePermissions.name)
+    const permissions = authorizer.permissionsFor(connection, 'native', describePermissions.name)
     return {
       body: {
         principal: connection.login.principal,
-        isEnforced: authorizer.binds(connection.login),
+        isEnforced: authorizer.restricts(connection.login),
         isAuthorizerOn: authorizer.isOn,
         cluster: permissions.allowedOperations('cluster'),
         mayCreateTopics: permissions.may('create', 'cluster') || permissions.mayOnAny('create', 'topic'),

@@ -1,7 +1,7 @@
 import type { TopicId } from '../../model/ids.ts'
 import type { Outgoing } from '../../net/connection.ts'
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { errorOfWire, type WireError } from '../../protocol/error-schema.ts'
+import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
 import type { Action, Check, TopicRef } from './actions.ts'
 import type { Permissions } from './rights.ts'
 
@@ -32,7 +32,7 @@ export function policy<A extends AnyApi, Target>(
 }
 
 export function throwIf(denial: WireError | null): void {
-  if (denial !== null) throw errorOfWire(denial)
+  if (denial !== null) throw fromWireError(denial)
 }
 
 /** Allows or denies the request as a whole. */

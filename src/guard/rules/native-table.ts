@@ -46,12 +46,12 @@ import {
 } from './native-policy.ts'
 
 /** A fetched partition can wait in its session, so the broker re-authorizes it before each log read (SEC-28). */
-export interface GuardedPosition {
-  readonly refusal?: () => WireError | null
+export interface AuthorizedPartition {
+  readonly authorize?: () => WireError | null
 }
 
 /** A lag survey's totals cannot be filtered afterwards, so the handler measures only what the caller may describe. */
-export interface GuardedSurvey {
+export interface AuthorizedSurvey {
   readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
 }
 
@@ -73,10 +73,10 @@ const RECORDS: readonly Policy[] = [
   }),
   ...authorizeAll(ACTIONS.initProducerId, [initProducerId]),
   policy(fetch, ACTIONS.fetch, ({ body, permissions, serve }) => {
-    const partitions = body.partitions.map((entry): typeof entry & GuardedPosition => ({
+    const partitions = body.partitions.map((entry): typeof entry & AuthorizedPartition => ({
       ...entry,
       // Not `check`: that closure would keep the whole request alive in the fetch session.
-      refusal: () => ACTIONS.fetch.check(permissions, entry),
+      authorize: () => ACTIONS.fetch.check(permissions, entry),
     }))
     return serve({ ...body, partitions })
   }),
@@ -109,7 +109,7 @@ const TOPICS: readonly Policy[] = [
     const listed = served.topics.filter(({ name }) => body.topics !== null || permissions.mayDescribe(name))
     const topics = listed.map((topic) => {
       const { name, configs } = topic
-      if (!permissions.mayKnowLeaders(name))
+      if (!permissions.maySeeLeaders(name))
         return { error: check(name), name, topicId: null, configs: [], partitions: [] }
       if (permissions.may('describe-configs', 'topic', name)) return topic
       return { ...topic, configs: configs.filter((config) => PUBLIC_CONFIGS.includes(config.name)) }
@@ -133,7 +133,7 @@ const GROUPS: readonly Policy[] = [
   policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIf(check(body.groupId))
     // A member that cannot read a topic would take its partitions from members that can.
-    for (const topic of body.topics) throwIf(permissions.refusal('read', 'topic', topic))
+    for (const topic of body.topics) throwIf(permissions.check('read', 'topic', topic))
     return serve()
   }),
   authorizeRequest(leaveGroup, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
@@ -197,7 +197,7 @@ const SURVEYS: readonly Policy[] = [
     body: { logs: (await serve()).body.logs.filter(({ topic }) => permissions.mayDescribe(topic)) },
   })),
   policy(surveyLags, ACTIONS.anyone, async ({ permissions, serve }) => {
-    const survey: GuardedSurvey = {
+    const survey: AuthorizedSurvey = {
       mayDescribe: (resource, name) => permissions.may('describe', resource, name),
     }
     const { body } = await serve(survey)

@@ -1,5 +1,5 @@
-import { allowedByScopes, BITS, OPERATIONS_OF, type Operation } from '../../access/operations.ts'
-import type { RuleIndex } from '../../access/rule-index.ts'
+import { allowedByScopes, BITS, OPERATIONS_BY_RESOURCE, type Operation } from '../../access/operations.ts'
+import type { AclIndex } from '../../access/rule-index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
@@ -19,7 +19,7 @@ const ERROR_BY_RESOURCE = {
 export interface AclSource {
   readonly image: ClusterImage
   readonly audit: AuditLog
-  aclsFor(principal: string): RuleIndex | null
+  aclsFor(principal: string): AclIndex | null
 }
 
 interface Request {
@@ -55,7 +55,7 @@ export class Permissions {
   }
 
   checkDeleteTopic(name: string): WireError | null {
-    return this.mayDeleteTopic(name) ? null : this.refusal('delete', 'topic', name)
+    return this.mayDeleteTopic(name) ? null : this.check('delete', 'topic', name)
   }
 
   checkDeleteTopicById(topicId: TopicId): WireError | null {
@@ -64,7 +64,7 @@ export class Permissions {
   }
 
   allowedOperations(resource: AclResource, name?: string): readonly Operation[] {
-    return OPERATIONS_OF[resource].filter((operation) => this.may(operation, resource, name))
+    return OPERATIONS_BY_RESOURCE[resource].filter((operation) => this.may(operation, resource, name))
   }
 
   /** The value of Kafka's authorized-operations fields. */
@@ -82,17 +82,13 @@ export class Permissions {
   }
 
   /** Native clients locate group coordinators through the leaders of the offsets topic. */
-  mayKnowLeaders(topic: string): boolean {
+  maySeeLeaders(topic: string): boolean {
     if (this.mayDescribe(topic)) return true
     return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.mayOnAny('describe', 'group'))
   }
 
   /** The result does not reveal whether the resource exists (SEC-37). */
-  refusal(
-    operation: Operation,
-    resource: AclResource,
-    name: string = CLUSTER_RESOURCE_NAME,
-  ): WireError | null {
+  check(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): WireError | null {
     if (this.may(operation, resource, name)) return null
     const quoted = JSON.stringify(name.slice(0, TOPIC_NAME_MAX_CHARACTERS))
     return this.#deny(
@@ -109,7 +105,7 @@ export class Permissions {
     if (name === undefined)
       return wireError('UNKNOWN_TOPIC_ID', `This node knows no topic with the id ${topicId}.`)
     if (this.may(operation, 'topic', name)) return null
-    if (this.mayDescribe(name)) return this.refusal(operation, 'topic', name)
+    if (this.mayDescribe(name)) return this.check(operation, 'topic', name)
     return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
   }
 

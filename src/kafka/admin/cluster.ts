@@ -8,7 +8,7 @@ import { describeQuorum } from '../../protocol/quorum-admin.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { ALL_OPERATIONS, partitionMetadata, topicNamed } from '../serving/topics.ts'
+import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
 import { toOutcome } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
@@ -50,7 +50,7 @@ export function handleDescribeTopicPartitions(
   for (const name of [...names].sort()) {
     if (cursor !== null && name < cursor.topicName) continue
     if (partitionsLeft === 0) return { topics, nextCursor: { topicName: name, partitionIndex: 0 } }
-    const topic = topicNamed(image, name)
+    const topic = findTopic(image, name)
     if (topic === null) {
       topics.push({ name, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION })
       continue

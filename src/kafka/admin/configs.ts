@@ -1,6 +1,6 @@
-import { listEntries } from '../../base/text-list.ts'
+import { splitList } from '../../base/text-list.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { shownTopicSettings } from '../../broker/requests/describe-configs.ts'
+import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type {
   alterConfigsApi,
   describeConfigsApi,
@@ -9,7 +9,7 @@ import type {
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { topicNamed } from '../../metadata/cluster-image.ts'
 import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
-import { LIVE_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
+import { DYNAMIC_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
@@ -67,7 +67,7 @@ export async function handleAlterConfigs(
   const responses = await processEach(resources, identify, (entry) => {
     const resource = resourceKind(entry)
     const changes = nativeChanges(resource, entry.configs)
-    for (const name of resource === 'topic' ? Object.keys(TOPIC_SETTINGS) : LIVE_SETTING_NAMES) {
+    for (const name of resource === 'topic' ? Object.keys(TOPIC_SETTINGS) : DYNAMIC_SETTING_NAMES) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
     return forward(alterConfigs, { resource, name: entry.resourceName, changes, validateOnly })
@@ -115,8 +115,8 @@ function toConfigChange(
   const current = currentConfigs(broker, resource).find((known) => known.name === name)
   if (current === undefined || !isList(current))
     throw new VltavaError('INVALID_CONFIG', `${name} is no list; set its whole value.`)
-  const entries = new Set(listEntries(current.value ?? ''))
-  for (const entry of listEntries(withValue(config).value.toLowerCase())) {
+  const entries = new Set(splitList(current.value ?? ''))
+  for (const entry of splitList(withValue(config).value.toLowerCase())) {
     if (operation === OPERATIONS.append) entries.add(entry)
     else entries.delete(entry)
   }
@@ -128,7 +128,7 @@ function currentConfigs(broker: BrokerFlows, entry: NamedResource): KafkaConfig[
   const { resourceName: name } = entry
   // Use the newest image: a client may describe a new topic before this broker has created its logs.
   if (resource === 'topic')
-    return toKafkaConfigs(resource, shownTopicSettings(topicNamed(broker.newestImage, name).configs))
+    return toKafkaConfigs(resource, topicConfigEntries(topicNamed(broker.newestImage, name).configs))
   const settings = toKafkaConfigs(resource, broker.describeConfigs({ resource, name }).configs)
   // For the cluster-wide default (empty name), Kafka lists only configs that are set.
   return name === '' ? settings.filter(({ configSource }) => configSource !== SOURCES.default) : settings

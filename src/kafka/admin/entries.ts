@@ -12,7 +12,7 @@ import {
   KAFKA_ADMIN_ENTRIES_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 
 export interface Outcome {
   readonly errorCode: number
@@ -32,7 +32,7 @@ export const TOO_MANY: Outcome = {
 
 /** @param error a thrown value, a native wire error, or null for success */
 export function toOutcome(error: unknown): Outcome {
-  return error === null ? SUCCESS : kafkaErrorOf(error, 'admin')
+  return error === null ? SUCCESS : toKafkaError(error, 'admin')
 }
 
 /**

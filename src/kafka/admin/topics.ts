@@ -1,5 +1,5 @@
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { shownTopicSettings } from '../../broker/requests/describe-configs.ts'
+import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type {
   createPartitionsApi,
   createTopicsApi,
@@ -11,7 +11,7 @@ import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import type { Assignments } from '../../metadata/placement/manual-placement.ts'
 import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
 import { nativeChanges, toKafkaConfigs, withValue } from './config-mapping.ts'
 import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
@@ -45,7 +45,7 @@ export async function handleCreateTopics(
         topicId: validateOnly ? NO_UUID : created?.topicId,
         numPartitions: partitions,
         replicationFactor: created?.replicationFactor,
-        configs: toKafkaConfigs('topic', shownTopicSettings(checkTopicConfigs(configs))),
+        configs: toKafkaConfigs('topic', topicConfigEntries(checkTopicConfigs(configs))),
       }
     },
   )
@@ -125,7 +125,7 @@ export async function handleDeleteRecords(
       timeoutMs: effectiveTimeout(timeoutMs),
     })
     const { error, logStartOffset } = partitions[0]!
-    if (error !== null) throw errorOfWire(error)
+    if (error !== null) throw fromWireError(error)
     return { lowWatermark: logStartOffset }
   })
   return { topics: byTopic(outcomes.map((result) => ({ lowWatermark: -1, ...result }))) }

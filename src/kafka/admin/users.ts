@@ -14,7 +14,7 @@ import {
   type ScramMechanism,
   userNameProblem,
 } from '../../model/users.ts'
-import { keysOfSalted, SCRAM_HASHES } from '../../net/scram-keys.ts'
+import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { describeAccess } from './describe-access.ts'
@@ -98,7 +98,11 @@ async function toCredential(
       ? null
       : `A salted password of ${mechanism} has ${keyBytes} bytes, got ${saltedPassword.length}.`,
   )
-  const { storedKey, serverKey } = await keysOfSalted(hashing, SCRAM_HASHES[mechanism], saltedPassword)
+  const { storedKey, serverKey } = await keysFromSaltedPassword(
+    hashing,
+    SCRAM_HASHES[mechanism],
+    saltedPassword,
+  )
   const credential = { mechanism, iterations, salt, storedKey, serverKey }
   rejectIf(credentialProblem(credential))
   return credential

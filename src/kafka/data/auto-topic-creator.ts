@@ -1,10 +1,10 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { KAFKA_TOPICS_IN_THE_MAKING_MAX } from '../../model/limits.ts'
+import { KAFKA_AUTO_CREATES_MAX } from '../../model/limits.ts'
 import { createTopic } from '../../protocol/topics.ts'
-import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 
 /** The longest that a Metadata request, and those queued behind it, wait for topic creation. */
 const CREATE_TIMEOUT_MS = 2_000
@@ -12,17 +12,17 @@ const CREATE_TIMEOUT_MS = 2_000
 /** Implements auto.create.topics.enable. Concurrent callers share one controller request per topic. */
 export class AutoTopicCreator {
   readonly #broker: BrokerFlows
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
   readonly #creating = new Map<string, Promise<number>>()
 
   constructor(broker: BrokerFlows) {
     this.#broker = broker
-    this.#warnings = new LimitedLog(broker.environment)
+    this.#warnings = new RateLimitedLog(broker.environment)
   }
 
   /** @returns the error code to use if the topic is still missing afterwards */
   create(name: string): number | Promise<number> {
-    if (!this.#creating.has(name) && this.#creating.size < KAFKA_TOPICS_IN_THE_MAKING_MAX)
+    if (!this.#creating.has(name) && this.#creating.size < KAFKA_AUTO_CREATES_MAX)
       this.#creating.set(
         name,
         this.#create(name).finally(() => this.#creating.delete(name)),
@@ -40,7 +40,7 @@ export class AutoTopicCreator {
       if (!thrown.retriable && thrown.code !== 'TOPIC_ALREADY_EXISTS') {
         // Log the reason, because Metadata has no error message field.
         this.#warnings.warn('topic-not-made', { topic: name, reason: messageWithCauses(thrown) })
-        return kafkaErrorOf(thrown, 'admin').errorCode
+        return toKafkaError(thrown, 'admin').errorCode
       }
     }
     return KAFKA_ERRORS.LEADER_NOT_AVAILABLE

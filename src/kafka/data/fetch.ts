@@ -10,10 +10,10 @@ import { FETCH_RESPONSE_MAX_BYTES, KAFKA_WAIT_MAX_MS } from '../../model/limits.
 import { batchSizeOf, compressionOf } from '../../record/batch-format.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
-import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
-import { topicNamed } from '../serving/topics.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { findTopic } from '../serving/topics.ts'
 import { LeaderHints } from './leader-hints.ts'
-import { checkPartitionsCount, within } from './request-bounds.ts'
+import { checkPartitionsCount, clamp } from './request-bounds.ts'
 
 const ZSTD_FROM_VERSION = 10
 export const TOPIC_IDS_FROM_VERSION = 13
@@ -35,7 +35,7 @@ interface ReadPlan extends ConsumerPosition {
   readonly preferredReplica: NodeId | null
 }
 
-export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Response> {
+export async function handleFetch(broker: BrokerFlows, call: Call): Promise<Response> {
   const { request, version, connection } = call
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
   if (request.sessionEpoch > 0 && request.sessionId !== 0)
@@ -46,7 +46,7 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
   let isUrgent = request.maxWaitMs <= 0
   const plans = request.topics.map(({ topic: name, topicId, partitions }) => {
     const topic =
-      version >= TOPIC_IDS_FROM_VERSION ? (image.topics.get(topicId) ?? null) : topicNamed(image, name)
+      version >= TOPIC_IDS_FROM_VERSION ? (image.topics.get(topicId) ?? null) : findTopic(image, name)
     return partitions.map((requested) => {
       const plan = planRead(scope, topic, requested)
       if (typeof plan !== 'number') reads.push(plan)
@@ -54,9 +54,9 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
       return plan
     })
   })
-  const maxBytes = within(request.maxBytes, 1, FETCH_RESPONSE_MAX_BYTES)
-  const minBytes = isUrgent ? 0 : within(request.minBytes, 0, maxBytes)
-  const maxWaitMs = within(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS)
+  const maxBytes = clamp(request.maxBytes, 1, FETCH_RESPONSE_MAX_BYTES)
+  const minBytes = isUrgent ? 0 : clamp(request.minBytes, 0, maxBytes)
+  const maxWaitMs = clamp(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS)
   const { data } = await broker.fetch.handle(
     { maxWaitMs, minBytes, maxBytes, partitions: reads, session: null, forgotten: [] },
     connection,
@@ -68,7 +68,7 @@ export async function answerFetch(broker: BrokerFlows, call: Call): Promise<Resp
     topicId,
     partitions: plans[t]!.map((plan, p) =>
       typeof plan === 'number'
-        ? refusedPartition(partitions[p]!.partition, plan)
+        ? failedPartition(partitions[p]!.partition, plan)
         : toPartitionResponse(scope, plan, data[next++]!),
     ),
   }))
@@ -98,8 +98,7 @@ function planRead(
     fetchOffset: requested.fetchOffset,
     lastFetchedEpoch: Math.max(-1, requested.lastFetchedEpoch),
     // On a redirect the leader still validates the offset, because a client with an out-of-range offset returns to it.
-    maxBytes:
-      preferredReplica === null ? within(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
+    maxBytes: preferredReplica === null ? clamp(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
     fromReplica: isSameRack,
     awaitsCommit: true,
     preferredReplica,
@@ -121,11 +120,11 @@ function toPartitionResponse(
 ): PartitionResponse {
   const { error, diverging, batches, bounds } = data
   if (error !== null) {
-    const { errorCode } = kafkaErrorOf(error, 'read')
-    return { ...refusedPartition(read.partition, errorCode), ...hints.beside(errorCode, read) }
+    const { errorCode } = toKafkaError(error, 'read')
+    return { ...failedPartition(read.partition, errorCode), ...hints.forError(errorCode, read) }
   }
   if (call.version < ZSTD_FROM_VERSION && batches.some(hasZstd))
-    return refusedPartition(read.partition, KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE)
+    return failedPartition(read.partition, KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE)
   const response = {
     partitionIndex: read.partition,
     highWatermark: bounds.highWatermark,
@@ -138,7 +137,7 @@ function toPartitionResponse(
   return diverging === null ? response : { ...response, divergingEpoch: diverging }
 }
 
-export function refusedPartition(partitionIndex: number, errorCode: number): PartitionResponse {
+export function failedPartition(partitionIndex: number, errorCode: number): PartitionResponse {
   return { partitionIndex, errorCode, highWatermark: -1 }
 }
 

@@ -19,7 +19,7 @@ export class LeaderHints {
     this.#connection = connection
   }
 
-  beside(errorCode: number, { topicId, partition }: TopicPartition): LeaderHint {
+  forError(errorCode: number, { topicId, partition }: TopicPartition): LeaderHint {
     if (errorCode !== KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER && errorCode !== KAFKA_ERRORS.FENCED_LEADER_EPOCH)
       return {}
     const found = this.#broker.newestImage.topics.get(topicId)?.partitions[partition]

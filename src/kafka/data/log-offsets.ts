@@ -5,8 +5,8 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { KafkaCall } from '../serving/call.ts'
-import { KAFKA_ERRORS, kafkaErrorOf } from '../serving/kafka-errors.ts'
-import { topicNamed } from '../serving/topics.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { findTopic } from '../serving/topics.ts'
 import { checkPartitionsCount } from './request-bounds.ts'
 
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
@@ -50,7 +50,7 @@ export async function handleListOffsets(
           leaderEpoch: found.leaderEpoch,
         }
       } catch (thrown) {
-        const { errorCode } = kafkaErrorOf(thrown, 'read')
+        const { errorCode } = toKafkaError(thrown, 'read')
         const isTooNew =
           errorCode === KAFKA_ERRORS.OFFSET_NOT_AVAILABLE && version < OFFSET_NOT_AVAILABLE_FROM_VERSION
         return { partitionIndex, errorCode: isTooNew ? KAFKA_ERRORS.LEADER_NOT_AVAILABLE : errorCode }
@@ -74,7 +74,7 @@ export function handleOffsetForLeaderEpoch(
         const end = broker.listOffsets.endOfEpoch(target, leaderEpoch)
         return { partition, leaderEpoch: end?.epoch ?? -1, endOffset: end?.endOffset ?? -1 }
       } catch (thrown) {
-        return { partition, errorCode: kafkaErrorOf(thrown, 'read').errorCode }
+        return { partition, errorCode: toKafkaError(thrown, 'read').errorCode }
       }
     }),
   }))
@@ -89,7 +89,7 @@ function toOffsetSpec(timestampMs: number, version: number): OffsetSpec | null {
 }
 
 function requirePartition(broker: BrokerFlows, name: string, partition: number): TopicPartition {
-  const topic = topicNamed(broker.newestImage, name)
+  const topic = findTopic(broker.newestImage, name)
   if (topic?.partitions[partition] === undefined) throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION')
   return { topicId: topic.topicId, partition }
 }

@@ -8,7 +8,7 @@ import { topicNameProblem } from '../../model/topic-name.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { ALL_OPERATIONS, partitionMetadata, topicNamed } from '../serving/topics.ts'
+import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
 import { AutoTopicCreator } from './auto-topic-creator.ts'
 
 const LISTENER_NOT_FOUND_FROM_VERSION = 6
@@ -37,7 +37,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerFlows): vo
     }
     await Promise.all(creating)
     const response = (): Response => describe(broker, call, { errorsByName, ids })
-    await broker.leaderDoubts.whenSettled((nodeId) => hasLeader(response(), nodeId))
+    await broker.metadataDelay.whenSettled((nodeId) => hasLeader(response(), nodeId))
     return response()
   })
 }
@@ -91,7 +91,7 @@ function describe(
   })
   const topics = wantsAllTopics({ request, version }) ? [...image.topics.values()].map(topicMetadata) : []
   for (const [name, errorCode] of requested.errorsByName) {
-    const topic = topicNamed(image, name)
+    const topic = findTopic(image, name)
     topics.push(topic === null ? { name, errorCode } : topicMetadata(topic))
   }
   for (const topicId of requested.ids) {

@@ -16,11 +16,11 @@ import {
 } from '../../record/batch-format.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
 import type { KafkaCall, KafkaCaller, KafkaRouter } from '../serving/call.ts'
-import { KAFKA_ERRORS, type KafkaError, kafkaErrorOf } from '../serving/kafka-errors.ts'
-import { topicNamed } from '../serving/topics.ts'
+import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
+import { findTopic } from '../serving/topics.ts'
 import { LeaderHints } from './leader-hints.ts'
 import { PendingSequences } from './pending-sequences.ts'
-import { checkPartitionsCount, within } from './request-bounds.ts'
+import { checkPartitionsCount, clamp } from './request-bounds.ts'
 
 const ZSTD_FROM_VERSION = 7
 
@@ -72,7 +72,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
   )
   const results = await broker.produce.append(appends, {
     acks: acks as -1 | 0 | 1,
-    timeoutMs: within(timeoutMs, 0, KAFKA_WAIT_MAX_MS),
+    timeoutMs: clamp(timeoutMs, 0, KAFKA_WAIT_MAX_MS),
   })
   const hints = new LeaderHints(broker, call.connection)
   let next = 0
@@ -88,8 +88,8 @@ async function produce(context: ProduceContext): Promise<Response | null> {
       }
       // Avoid sequence and producer id errors: Kafka clients would renumber and resend the batch, or fail permanently.
       if (producerEvicted) return { index, ...failed(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
-      const failure = failed(kafkaErrorOf(error, 'produce'), acks)
-      return { index, ...failure, ...hints.beside(failure.errorCode, plan) }
+      const failure = failed(toKafkaError(error, 'produce'), acks)
+      return { index, ...failure, ...hints.forError(failure.errorCode, plan) }
     }),
   }))
   return acks === 0 ? null : { responses, nodeEndpoints: hints.nodeEndpoints }
@@ -120,7 +120,7 @@ function planAppend(
     const sequenceKey = `${name}/${index}`
     const sequence = sequenceOf(records, 0)
     const pipelined = sequence !== null && sequences.track(sequenceKey, sequence)
-    const topic = topicNamed(broker.newestImage, name)
+    const topic = findTopic(broker.newestImage, name)
     if (topic?.partitions[index] === undefined)
       return kafkaError('UNKNOWN_TOPIC_OR_PARTITION', `The partition ${sequenceKey} does not exist.`)
     return {
@@ -134,7 +134,7 @@ function planAppend(
       expectsMore: true,
     }
   } catch (thrown) {
-    return kafkaErrorOf(thrown, 'produce')
+    return toKafkaError(thrown, 'produce')
   }
 }
 

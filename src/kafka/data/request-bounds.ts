@@ -2,7 +2,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 
-export function within(value: number, min: number, max: number): number {
+export function clamp(value: number, min: number, max: number): number {
   return Math.max(min, Math.min(value, max))
 }
 

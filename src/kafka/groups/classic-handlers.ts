@@ -1,6 +1,6 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Members' bytes are copied, because a subarray would pin its whole frame.
 
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { JoinRequest, MemberGeneration } from '../../groups/classic-requests.ts'
 import type {
@@ -29,11 +29,11 @@ const LOGGED: readonly ErrorName[] = [
 
 export class ClassicGroupHandlers {
   readonly #broker: BrokerFlows
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
 
   constructor(broker: BrokerFlows) {
     this.#broker = broker
-    this.#warnings = new LimitedLog(broker.environment)
+    this.#warnings = new RateLimitedLog(broker.environment)
   }
 
   async join(call: KafkaCall<typeof joinGroupApi>): Promise<ResponseOf<typeof joinGroupApi>> {

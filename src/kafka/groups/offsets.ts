@@ -4,10 +4,10 @@ import type { OffsetToCommit } from '../../groups/group.ts'
 import type { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { PARTITIONS_PER_REQUEST_MAX, POSITION_METADATA_MAX_CHARACTERS } from '../../model/limits.ts'
+import { OFFSET_METADATA_MAX_CHARACTERS, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { topicNamed } from '../serving/topics.ts'
+import { findTopic } from '../serving/topics.ts'
 import { toGroupError } from './group-errors.ts'
 
 type Commit = typeof offsetCommitApi
@@ -24,7 +24,7 @@ export async function commitOffsets(
   const topics = call.request.topics.map(({ name, partitions }) => ({
     name,
     partitions: partitions.map(({ partitionIndex: partition, committedOffset: offset, ...rest }) => {
-      const topic = topicNamed(broker.image, name)
+      const topic = findTopic(broker.image, name)
       const metadata = rest.committedMetadata ?? ''
       const result: { partitionIndex: number; errorCode: number } = {
         partitionIndex: partition,
@@ -32,7 +32,7 @@ export async function commitOffsets(
       }
       if (topic?.partitions[partition] === undefined)
         result.errorCode = KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
-      else if (metadata.length > POSITION_METADATA_MAX_CHARACTERS)
+      else if (metadata.length > OFFSET_METADATA_MAX_CHARACTERS)
         result.errorCode = KAFKA_ERRORS.OFFSET_METADATA_TOO_LARGE
       else if (!Number.isSafeInteger(offset)) result.errorCode = KAFKA_ERRORS.OFFSET_OUT_OF_RANGE
       else if (positions.length >= PARTITIONS_PER_REQUEST_MAX)
@@ -145,7 +145,7 @@ export async function deleteOffsets(
   try {
     const kept = await broker.groups.deleteOffsets(groupId, targets)
     const errorCodeFor = (name: string, index: number): number => {
-      if (topicNamed(broker.image, name)?.partitions[index] === undefined)
+      if (findTopic(broker.image, name)?.partitions[index] === undefined)
         return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
       return kept.has(name) ? KAFKA_ERRORS.GROUP_SUBSCRIBED_TO_TOPIC : KAFKA_ERRORS.NONE
     }

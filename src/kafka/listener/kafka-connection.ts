@@ -7,7 +7,7 @@ import type { KafkaAddress } from '../../model/kafka-address.ts'
 import {
   KAFKA_FRAME_MAX_BYTES,
   KAFKA_IDLE_MAX_MS,
-  KAFKA_UNANSWERED_MAX_BYTES,
+  KAFKA_IN_FLIGHT_MAX_BYTES,
   MESSAGE_UNAUTHENTICATED_MAX_BYTES,
   REQUESTS_IN_FLIGHT_MAX,
 } from '../../model/limits.ts'
@@ -146,12 +146,12 @@ export class KafkaConnection implements KafkaCaller {
 
   mute(): () => void {
     this.#isMuted = true
-    this.#stream.setAside?.(true)
+    this.#stream.setThrottled?.(true)
     this.#stream.requestBytes.free(this.#countedBytes)
     return () => {
       this.#isMuted = false
       this.#stream.requestBytes.hold(this.#countedBytes)
-      this.#stream.setAside?.(false)
+      this.#stream.setThrottled?.(false)
       this.#advance()
     }
   }
@@ -167,7 +167,7 @@ export class KafkaConnection implements KafkaCaller {
     }
     const pending = this.#inFlight.length + this.#queued.length
     if (pending === 0 && this.#closeReason !== null) this.#close(this.#closeReason)
-    const maxBytes = this.#isUnauthenticated ? MESSAGE_UNAUTHENTICATED_MAX_BYTES : KAFKA_UNANSWERED_MAX_BYTES
+    const maxBytes = this.#isUnauthenticated ? MESSAGE_UNAUTHENTICATED_MAX_BYTES : KAFKA_IN_FLIGHT_MAX_BYTES
     const isFull = pending >= REQUESTS_IN_FLIGHT_MAX || this.#pendingBytes >= maxBytes
     if (this.#isOpen) this.#stream.setPaused(isFull || this.#isMuted)
   }

@@ -1,7 +1,7 @@
 // Accepts Kafka client connections, and wires up their limits, authentication and request dispatch.
 
 import { Sleeper } from '../../base/async/sleeper.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { canonicalIp } from '../../model/ip-address.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
@@ -22,14 +22,14 @@ const RATE_WAIT_MS = 1_000
 export class KafkaService {
   readonly #broker: BrokerNode
   readonly #dispatch: Dispatcher
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
   readonly #sleeper: Sleeper
 
   constructor(broker: BrokerNode) {
     this.#broker = broker
     this.#dispatch = allHandlers(broker.flows)
     this.#dispatch.setThrottler(new KafkaThrottler(broker.flows.guard.quotas))
-    this.#warnings = new LimitedLog(broker.flows.environment)
+    this.#warnings = new RateLimitedLog(broker.flows.environment)
     this.#sleeper = new Sleeper(broker.flows.environment.clock)
   }
 

@@ -3,12 +3,12 @@
 // closed and the client retries.
 import { type QuotaAccount, quotaUsage } from '../../guard/quotas/account.ts'
 import { DelayQueue } from '../../guard/quotas/delayed-requests.ts'
-import { maxDelayMs, type QuotaKeeper } from '../../guard/quotas/quota-keeper.ts'
+import { maxDelayMs, type QuotaManager } from '../../guard/quotas/quota-keeper.ts'
 import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import type { produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { THROTTLE_MAX_MS, THROTTLED_LINE_MIN_BYTES } from '../../model/limits.ts'
+import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
 import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
 import type { KafkaCall, KafkaCaller, KafkaHandler } from '../serving/call.ts'
 
@@ -30,10 +30,10 @@ interface ClientState {
 }
 
 export class KafkaThrottler {
-  readonly #quotas: QuotaKeeper
+  readonly #quotas: QuotaManager
   readonly #clients = new WeakMap<KafkaCaller, ClientState>()
 
-  constructor(quotas: QuotaKeeper) {
+  constructor(quotas: QuotaManager) {
     this.#quotas = quotas
   }
 
@@ -44,7 +44,7 @@ export class KafkaThrottler {
     const { account, queue } = this.#clientState(call)
     const quota = kafkaQuotaClass(api)
     const usage = quotaUsage(quota)
-    if (!this.#quotas.room.mustWait(queue, account, usage)) return serveAndCharge(throttled, account, 0)
+    if (!this.#quotas.delayed.mustWait(queue, account, usage)) return serveAndCharge(throttled, account, 0)
     const limitMs = maxDelayMs(
       quota,
       call.request,
@@ -79,9 +79,9 @@ export class KafkaThrottler {
 
   /** acks=0 produces are never retried, so they may use twice the memory, and are then served over quota. */
   #hasMemory(bytes: number, isOneWay: boolean): boolean {
-    const { room, heldMaxBytes } = this.#quotas
-    if (isOneWay) return room.bytes < 2 * heldMaxBytes
-    return bytes <= THROTTLED_LINE_MIN_BYTES || room.bytes < heldMaxBytes
+    const { delayed, heldMaxBytes } = this.#quotas
+    if (isOneWay) return delayed.bytes < 2 * heldMaxBytes
+    return bytes <= THROTTLE_QUEUE_MIN_BYTES || delayed.bytes < heldMaxBytes
   }
 
   /** The client id can differ per request, and authentication changes the principal. */

@@ -55,7 +55,7 @@ export class SaslAuthenticator {
     if (!this.#isAdmitted && key !== apiVersionsApi.key) {
       if (this.#exchange !== null)
         throw this.#session.reject(this.#exchange.mechanism, 'A request came before the end of the login.')
-      this.#session.enterWithoutExchange()
+      this.#session.authenticateWithoutSasl()
       this.#admit()
     }
     const response = this.#handlers.serve(frame, this.#connection)

@@ -5,7 +5,7 @@ import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/m
 import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { refusedPartition, TOPIC_IDS_FROM_VERSION } from '../data/fetch.ts'
+import { failedPartition, TOPIC_IDS_FROM_VERSION } from '../data/fetch.ts'
 import { errorIfMissing, requestedName, wantsAllTopics } from '../data/metadata.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -28,7 +28,7 @@ export const DATA_POLICIES: readonly Policy[] = [
     ACTIONS.initProducerId,
     ({ request: { transactionalId }, check, permissions, serve }) => {
       const denial = transactionalId
-        ? permissions.refusal('write', 'transactional-id', transactionalId)
+        ? permissions.check('write', 'transactional-id', transactionalId)
         : check()
       if (denial === null) return serve()
       const errorCode = transactionalId ? denial.code : KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
@@ -59,7 +59,7 @@ async function checkProduce({
   const { transactionalId, topicData, acks } = request
   checkPartitionsCount(topicData.map(({ partitionData }) => partitionData))
   const transactionDenial = transactionalId
-    ? permissions.refusal('write', 'transactional-id', transactionalId)
+    ? permissions.check('write', 'transactional-id', transactionalId)
     : null
   const [allowed, denied] = splitAuthorized(
     topicData,
@@ -89,14 +89,14 @@ async function checkFetch({
   }) => check(version >= TOPIC_IDS_FROM_VERSION ? { topicId } : topic)
   const [topics, denied] = splitAuthorized(request.topics, checkTopic, (requested, { errorCode }) => ({
     ...requested,
-    partitions: requested.partitions.map(({ partition }) => refusedPartition(partition, errorCode)),
+    partitions: requested.partitions.map(({ partition }) => failedPartition(partition, errorCode)),
   }))
   const served = await serve({ topics, maxWaitMs: denied.length > 0 ? 0 : request.maxWaitMs })
   // Check again: an ACL may have been removed while the fetch was waiting (SEC-28).
   const [kept, revoked] = splitAuthorized(served.responses ?? [], checkTopic, (result, { errorCode }) => ({
     ...result,
     partitions: result.partitions?.map(({ partitionIndex = 0 }) =>
-      refusedPartition(partitionIndex, errorCode),
+      failedPartition(partitionIndex, errorCode),
     ),
   }))
   return { ...served, responses: [...kept, ...revoked, ...denied] }
@@ -111,7 +111,7 @@ async function checkMetadata(call: PolicyCall<typeof metadataApi>): Promise<Resp
       const name = requestedName(requested)
       if (name === null) return check({ topicId: requested.topicId })
       const willCreate = errorIfMissing(broker, name, mayCreate) === null
-      return check(name) ?? (willCreate ? permissions.refusal('create', 'topic', name) : null)
+      return check(name) ?? (willCreate ? permissions.check('create', 'topic', name) : null)
     },
     (requested, { errorCode }) => ({ name: requestedName(requested), topicId: requested.topicId, errorCode }),
   )

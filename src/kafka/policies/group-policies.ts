@@ -35,7 +35,7 @@ const MEMBERS: readonly Policy[] = [
       const isGroup = request.keyType === GROUP_KEY_TYPE
       const [coordinatorKeys, denied] = splitAuthorized(
         version < 4 ? [request.key] : new Set(request.coordinatorKeys),
-        (key) => (isGroup ? check(key) : permissions.refusal('describe', 'transactional-id', key)),
+        (key) => (isGroup ? check(key) : permissions.check('describe', 'transactional-id', key)),
         (key, error) => ({ key, ...NO_NODE, ...error }),
       )
       if (version < 4) return denied[0] ?? (await serve())
@@ -64,7 +64,7 @@ const OFFSETS: readonly Policy[] = [
       return { topics: request.topics.map((topic) => partitionErrors(topic, toErrorFields(denial))) }
     const [allowed, denied] = splitAuthorized(
       request.topics,
-      ({ name }) => permissions.refusal('read', 'topic', name),
+      ({ name }) => permissions.check('read', 'topic', name),
       partitionErrors,
     )
     const { topics = [] } = await serve({ topics: allowed })
@@ -75,7 +75,7 @@ const OFFSETS: readonly Policy[] = [
     if (denial !== null) return toErrorFields(denial)
     const [topics, denied] = splitAuthorized(
       request.topics,
-      ({ name }) => permissions.refusal('read', 'topic', name),
+      ({ name }) => permissions.check('read', 'topic', name),
       partitionErrors,
     )
     const served = await serve({ topics })
@@ -127,7 +127,7 @@ export const GROUP_POLICIES: readonly Policy[] = [...MEMBERS, ...OFFSETS, ...ADM
 
 function checkDescribable(permissions: Permissions, topics: readonly string[]): WireError | null {
   const hidden = topics.find((name) => !permissions.mayDescribe(name))
-  return hidden === undefined ? null : permissions.refusal('describe', 'topic', hidden)
+  return hidden === undefined ? null : permissions.check('describe', 'topic', hidden)
 }
 
 function splitGroups(
@@ -183,7 +183,7 @@ function visibleOffsets(
 ): Offsets {
   if (named === null) return served.filter(({ name = '' }) => permissions.mayDescribe(name))
   return served.map(({ name = '', partitions = [] }) => {
-    const denial = permissions.refusal('describe', 'topic', name)
+    const denial = permissions.check('describe', 'topic', name)
     if (denial === null) return { name, partitions }
     return noOffsets(
       name,

@@ -4,7 +4,7 @@ import { ACTIONS, type QuotaClass } from '../../guard/rules/actions.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
 import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import type { KafkaHandler } from '../serving/call.ts'
 import { ADMIN_POLICIES } from './admin-policies.ts'
 import { DATA_POLICIES } from './data-policies.ts'
@@ -34,9 +34,9 @@ export function kafkaAuthorization(broker: BrokerFlows): KafkaAuthorization {
     const policy = KAFKA_POLICIES.get(api)
     return (call) => {
       const { request, version, connection } = call
-      if (!authorizer.binds(connection.login)) return handler(call)
-      const permissions = authorizer.rightsOf(connection, 'kafka', api.name)
-      if (policy === undefined) throw errorOfWire(permissions.denyApi())
+      if (!authorizer.restricts(connection.login)) return handler(call)
+      const permissions = authorizer.permissionsFor(connection, 'kafka', api.name)
+      if (policy === undefined) throw fromWireError(permissions.denyApi())
       const serve = (changes?: object): unknown =>
         handler({ ...call, permissions, request: { ...(request as object), ...changes } })
       return policy.authorize({

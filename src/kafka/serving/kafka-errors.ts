@@ -1,7 +1,7 @@
 // Maps errors to Kafka's codes. Clients treat an unknown code as fatal, and Java throws on one that it does not expect from the
 // API. So each transient error must become a code that clients retry for that kind of request.
-import { partitionErrorOf } from '../../broker/common/partition-error.ts'
-import { ERRORS, type ErrorName, errorNameOf } from '../../model/error-codes.ts'
+import { toPartitionError } from '../../broker/common/partition-error.ts'
+import { ERRORS, type ErrorName, errorNameForCode } from '../../model/error-codes.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 
 /** Native error codes below this equal Kafka's. */
@@ -70,9 +70,12 @@ export interface KafkaError {
 }
 
 /** @param failure a thrown value or a native wire error. An AssertionError is rethrown. */
-export function kafkaErrorOf(failure: unknown, kind: RequestKind): KafkaError {
-  const { code, detail } = isWireError(failure) ? failure : partitionErrorOf(failure)
-  return { errorCode: KAFKA_ERRORS[translate(errorNameOf(code), TRANSLATIONS[kind])], errorMessage: detail }
+export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
+  const { code, detail } = isWireError(failure) ? failure : toPartitionError(failure)
+  return {
+    errorCode: KAFKA_ERRORS[translate(errorNameForCode(code), TRANSLATIONS[kind])],
+    errorMessage: detail,
+  }
 }
 
 function translate(name: ErrorName, { known, retry, except }: Translation): ErrorName {

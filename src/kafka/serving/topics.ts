@@ -15,7 +15,7 @@ export interface PartitionMetadata {
   readonly offlineReplicas: readonly NodeId[]
 }
 
-export function topicNamed({ topics, topicIds }: ClusterImage, name: string): TopicImage | null {
+export function findTopic({ topics, topicIds }: ClusterImage, name: string): TopicImage | null {
   return topics.get(topicIds.get(name) ?? '') ?? null
 }
 

@@ -3,7 +3,7 @@
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerHealth } from '../broker-health.ts'
 import { type ClusterImage, isEligible, type PartitionImage, votersOf } from '../cluster-image.ts'
-import { minIsrsOf } from '../eligible-replicas.ts'
+import { minIsrLookup } from '../eligible-replicas.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { brokerView, changePartition, type PartitionTarget } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
@@ -41,7 +41,7 @@ export function decideHandOvers(context: DecisionContext, health: BrokerHealth):
   const records: MetadataRecord[] = []
   if (health.allHealthy) return { records, response: null }
   for (const topic of context.image.topics.values()) {
-    const minIsrOf = minIsrsOf(topic)
+    const minIsrOf = minIsrLookup(topic)
     for (const partition of topic.partitions) {
       const record = handOver(context, { target: { topic, partition }, health, minIsrOf })
       if (record !== null) records.push(record)

@@ -8,7 +8,7 @@ import {
   quotaChangeProblem,
   quotaKey,
   quotaMatcher,
-  quotaValuesOf,
+  toQuotaValues,
   withCanonicalIp,
 } from '../../model/quotas.ts'
 import type { ClusterImage } from '../cluster-image.ts'
@@ -25,10 +25,10 @@ export function decideAlterQuotas(
   const { quotas } = context.image
   const entity = storedEntity(context.image, withCanonicalIp(change.entity))
   const before = quotas.get(quotaKey(entity))?.values
-  const values = listedQuotaValues({ ...before, ...quotaValuesOf(change.values) }).filter(
+  const values = listedQuotaValues({ ...before, ...toQuotaValues(change.values) }).filter(
     ({ name }) => !change.removed.includes(name),
   )
-  const after = quotaValuesOf(values)
+  const after = toQuotaValues(values)
   if (QUOTA_NAMES.every((name) => before?.[name] === after[name])) return accessDecision(context, [])
   if (before === undefined) checkLimit('entities with quotas', quotas.size + 1, QUOTAS_MAX)
   return accessDecision(context, change.validateOnly ? [] : [{ type: 'quota-changed', entity, values }])

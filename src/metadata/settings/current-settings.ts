@@ -1,20 +1,20 @@
 import type { NodeId } from '../../model/ids.ts'
 import {
   allowedNumbers,
+  DYNAMIC_SETTING_NAMES,
   type DynamicSettingName,
   type IntegerSettingName,
-  isLiveSetting,
-  LIVE_SETTING_NAMES,
+  isDynamicSetting,
   NODE_SETTINGS,
   type NodeSetting,
   type NodeSettingName,
-  numberWithin,
+  parseBoundedInteger,
   type SettingsOf,
   type TextSettingName,
 } from './node-settings.ts'
 
 /** A node's static settings, as given at startup. */
-export interface StartSettings {
+export interface StaticSettings {
   readonly integers: Readonly<Record<IntegerSettingName, number>>
   readonly texts: Readonly<Record<TextSettingName, string | null>>
   /** The settings given explicitly by flag, environment variable or file. */
@@ -53,11 +53,11 @@ const HIDDEN = '(hidden)'
 
 /** A node's effective settings. Precedence: per-node dynamic config, cluster-wide dynamic config, static setting. */
 export class CurrentSettings {
-  readonly #static: StartSettings
+  readonly #static: StaticSettings
   #configs: DynamicConfigs = new Map()
   #dynamic: ReadonlyMap<NodeSettingName, CurrentSetting & { readonly value: number }> = new Map()
 
-  constructor(start: StartSettings) {
+  constructor(start: StaticSettings) {
     this.#static = start
   }
 
@@ -96,10 +96,10 @@ export class CurrentSettings {
   }
 
   /** Applies the dynamic configs of an image. Unknown names and invalid values, e.g. from a newer release, are ignored. */
-  follow({ brokerConfigs }: { readonly brokerConfigs: DynamicConfigs }): SettingsUpdate {
+  onImage({ brokerConfigs }: { readonly brokerConfigs: DynamicConfigs }): SettingsUpdate {
     if (brokerConfigs === this.#configs) return NO_UPDATE
     this.#configs = brokerConfigs
-    const before = LIVE_SETTING_NAMES.map((name) => this.value(name))
+    const before = DYNAMIC_SETTING_NAMES.map((name) => this.value(name))
     const dynamic = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
     const ignored: IgnoredSetting[] = []
     // In increasing order of precedence.
@@ -109,8 +109,8 @@ export class CurrentSettings {
     ] as const
     for (const { nodeId, source } of levels) {
       for (const [name, text] of brokerConfigs.get(nodeId) ?? []) {
-        const row = isLiveSetting(name) ? NODE_SETTINGS[name] : null
-        const value = row === null ? null : numberWithin(row, text)
+        const row = isDynamicSetting(name) ? NODE_SETTINGS[name] : null
+        const value = row === null ? null : parseBoundedInteger(row, text)
         if (value !== null) dynamic.set(name as DynamicSettingName, { value, source })
         else {
           const allowed =
@@ -120,7 +120,7 @@ export class CurrentSettings {
       }
     }
     this.#dynamic = dynamic
-    const changed = LIVE_SETTING_NAMES.map((name, i) => ({ name, from: before[i]!, to: this.value(name) }))
+    const changed = DYNAMIC_SETTING_NAMES.map((name, i) => ({ name, from: before[i]!, to: this.value(name) }))
     return { changed: changed.filter(({ from, to }) => from !== to), ignored }
   }
 }

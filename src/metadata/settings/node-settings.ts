@@ -454,13 +454,13 @@ export type SettingsOf<Part extends string> = {
 }
 
 export const NODE_SETTING_NAMES = Object.keys(NODE_SETTINGS) as readonly NodeSettingName[]
-export const LIVE_SETTING_NAMES = NODE_SETTING_NAMES.filter(isLiveSetting)
+export const DYNAMIC_SETTING_NAMES = NODE_SETTING_NAMES.filter(isDynamicSetting)
 
 export function isNodeSetting(name: string): name is NodeSettingName {
   return Object.hasOwn(NODE_SETTINGS, name)
 }
 
-export function isLiveSetting(name: string): name is DynamicSettingName {
+export function isDynamicSetting(name: string): name is DynamicSettingName {
   const row: NodeSetting | null = isNodeSetting(name) ? NODE_SETTINGS[name] : null
   return row?.type === 'integer' && row.isLive
 }
@@ -481,7 +481,7 @@ export function allowedNodeValues(setting: NodeSetting): string {
 }
 
 /** Parses an integer; null if it is malformed or out of bounds. */
-export function numberWithin({ min, max }: Bounds, text: string): number | null {
+export function parseBoundedInteger({ min, max }: Bounds, text: string): number | null {
   const value = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   return value >= min && value <= max ? value : null
 }
@@ -491,7 +491,7 @@ export function numberWithin({ min, max }: Bounds, text: string): number | null 
  * @throws VltavaError INVALID_CONFIG that names the setting, the value and the allowed range
  */
 export function checkedDynamicValue(name: DynamicSettingName, text: string): string {
-  const value = numberWithin(NODE_SETTINGS[name], text.trim())
+  const value = parseBoundedInteger(NODE_SETTINGS[name], text.trim())
   if (value !== null) return String(value)
   throw new VltavaError(
     'INVALID_CONFIG',
@@ -501,8 +501,8 @@ export function checkedDynamicValue(name: DynamicSettingName, text: string): str
 
 /** @throws VltavaError INVALID_CONFIG if the setting is unknown or not dynamic */
 export function checkedDynamicName(name: string): DynamicSettingName {
-  if (isLiveSetting(name)) return name
-  const known = `While nodes run, ${LIVE_SETTING_NAMES.join(', ')} can be changed.`
+  if (isDynamicSetting(name)) return name
+  const known = `While nodes run, ${DYNAMIC_SETTING_NAMES.join(', ')} can be changed.`
   throw new VltavaError(
     'INVALID_CONFIG',
     isNodeSetting(name)

@@ -25,14 +25,14 @@ export const AUTHORIZER_SETTINGS = {
   },
 } as const
 
-export interface RuleSettings {
+export interface AuthorizerSettings {
   readonly isOn: boolean
   readonly superUsers: ReadonlySet<string>
 }
 
-export function ruleSettingsOf(
+export function parseAuthorizerSettings(
   texts: Readonly<Record<keyof typeof AUTHORIZER_SETTINGS, string | null>>,
-): RuleSettings {
+): AuthorizerSettings {
   const named = (texts['super.users'] ?? '').split(';').map((principal) => principal.trim())
   return {
     isOn: texts.authorizer === 'on',

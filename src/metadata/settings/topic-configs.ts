@@ -1,10 +1,10 @@
 // The supported topic configs, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are
 // generated from this table.
 import { unreachable } from '../../base/assert.ts'
-import { listEntries } from '../../base/text-list.ts'
+import { splitList } from '../../base/text-list.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT, REPLICAS_MAX } from '../../model/limits.ts'
-import { allowedNumbers, numberWithin } from './node-settings.ts'
+import { allowedNumbers, parseBoundedInteger } from './node-settings.ts'
 
 interface SettingBase {
   readonly doc: string
@@ -283,7 +283,7 @@ function parsedValue(setting: TopicSetting, given: string): string | null {
   const value = given.trim()
   switch (setting.type) {
     case 'integer': {
-      const number = numberWithin(setting, value)
+      const number = parseBoundedInteger(setting, value)
       return number === null ? null : String(number)
     }
     case 'ratio': {
@@ -292,7 +292,7 @@ function parsedValue(setting: TopicSetting, given: string): string | null {
     }
     case 'choice': {
       // Lists are order-insensitive and case-insensitive.
-      const normal = listEntries(value.toLowerCase()).toSorted().join(',')
+      const normal = splitList(value.toLowerCase()).toSorted().join(',')
       return setting.values.includes(normal) ? normal : null
     }
     default:

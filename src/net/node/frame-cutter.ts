@@ -5,7 +5,7 @@ const SIZE_BYTES = 4
 type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 
 /** Splits socket reads into size-prefixed frames. A frame within one read is a view of it; a longer one is copied once. */
-export class FrameCutter {
+export class FrameSplitter {
   maxBytes: number
   /** The first bytes of an incomplete frame, including its size prefix. */
   #partial: Buffer | null = null
@@ -32,7 +32,7 @@ export class FrameCutter {
   }
 
   /** @returns whether a frame ended in this read. */
-  take(read: Buffer, receiver: Receiver): boolean {
+  push(read: Buffer, receiver: Receiver): boolean {
     const bytes = this.#continueWith(read)
     let at = 0
     const frame = this.#frame

@@ -8,7 +8,7 @@ const IS_MASKED = 0x80
 const IS_CONTROL = 0x08
 
 /** Parses WebSocket frame headers (RFC 6455 section 5.2) to learn the size of a message before all of it has arrived. */
-export class FrameHeads {
+export class FrameHeaderParser {
   readonly #header = new Uint8Array(HEADER_MAX_BYTES)
   #headerBytes = 0
   #payloadBytes = 0
@@ -27,7 +27,7 @@ export class FrameHeads {
   }
 
   /** Payload bytes of the latest frame that have not arrived yet. */
-  get leftBytes(): number {
+  get remainingBytes(): number {
     return this.#remainingBytes
   }
 

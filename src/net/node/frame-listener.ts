@@ -1,11 +1,11 @@
 import { createServer, type Socket } from 'node:net'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import { KEEPALIVE_TIMEOUT_MS } from '../../model/limits.ts'
 import type { FrameListenerFactory, FrameListenOptions } from '../frame-stream.ts'
 import type { Listener } from '../transport.ts'
 import { FrameSocket } from './frame-socket.ts'
-import { capacityOf, type ListenerSettings, listenOn } from './listening.ts'
-import { type Accepted, TlsGate } from './tls-gate.ts'
+import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
+import { type Accepted, TlsTerminator } from './tls-gate.ts'
 
 const NEEDS_TLS = 'this port requires TLS; set security.protocol of the client to SSL or SASL_SSL.'
 
@@ -19,8 +19,8 @@ export class TcpListenerFactory implements FrameListenerFactory {
 
   async listen(options: FrameListenOptions): Promise<Listener> {
     const { clock, log } = this.#settings
-    const { places: slots, intake: memoryPool, outputBuffers, connectionsMax } = capacityOf(this.#settings)
-    const warnings = new LimitedLog(this.#settings)
+    const { slots, memoryPool, outputBuffers, connectionsMax } = resolveCapacity(this.#settings)
+    const warnings = new RateLimitedLog(this.#settings)
     const sockets = new Set<Socket>()
     const server = createServer({
       noDelay: true,
@@ -54,15 +54,15 @@ export class TcpListenerFactory implements FrameListenerFactory {
       )
     }
     const terminator =
-      options.tls === undefined ? null : new TlsGate({ tls: options.tls, clock, warnings, onAccepted })
+      options.tls === undefined ? null : new TlsTerminator({ tls: options.tls, clock, warnings, onAccepted })
     // Slots are acquired only after the TLS handshake and authentication, so limit the raw sockets as well.
     if (terminator !== null || options.needsLogin) server.maxConnections = connectionsMax
     server.on('connection', (socket) => {
       // 'close' follows every error.
       socket.on('error', () => {})
-      slots.enter(socket)
+      slots.add(socket)
       if (terminator === null) onAccepted({ socket, tcp: socket, tls: null })
-      else terminator.enter(socket)
+      else terminator.accept(socket)
     })
     const close = async (): Promise<void> => {
       terminator?.close()

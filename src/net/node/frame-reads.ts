@@ -3,7 +3,7 @@
 // consumers), and not for TLS over a resettable socket (tls-dialer.ts).
 import { connect, type Socket } from 'node:net'
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { FrameHeads } from './frame-heads.ts'
+import { FrameHeaderParser } from './frame-heads.ts'
 
 /** The read buffer between frames. Its contents are copied, so it is small. */
 const SCRATCH_BYTES = 16 * 1024
@@ -12,7 +12,7 @@ const SCRATCH_BYTES = 16 * 1024
 export class FrameReads {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   /** null while the stream is still HTTP. */
-  #headers: FrameHeads | null = null
+  #headers: FrameHeaderParser | null = null
   /** The partly received payload. It is not zeroed, so it is forwarded only when full. */
   #payload: Buffer | null = null
   #target: Buffer = this.#scratch
@@ -23,7 +23,7 @@ export class FrameReads {
 
   /** Called after the HTTP upgrade: the next read starts with a WebSocket frame. */
   beginFrames(): void {
-    this.#headers = new FrameHeads()
+    this.#headers = new FrameHeaderParser()
   }
 
   /** Called after a read into `target`. @returns the bytes to forward; null while a payload is incomplete */
@@ -41,10 +41,10 @@ export class FrameReads {
       return payload
     }
     // Forward each frame header immediately, so that ws can reject an oversized frame.
-    if (headers === null || headers.leftBytes === 0 || headers.payloadBytes > MESSAGE_MAX_BYTES) {
+    if (headers === null || headers.remainingBytes === 0 || headers.payloadBytes > MESSAGE_MAX_BYTES) {
       return this.#copy(readBytes)
     }
-    const receivedBytes = headers.payloadBytes - headers.leftBytes
+    const receivedBytes = headers.payloadBytes - headers.remainingBytes
     this.#payload = Buffer.allocUnsafeSlow(headers.payloadBytes)
     this.#scratch.copy(this.#payload, 0, readBytes - receivedBytes, readBytes)
     this.#target = this.#payload.subarray(receivedBytes)

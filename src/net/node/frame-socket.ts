@@ -5,14 +5,14 @@ import { setImmediate } from '../../platform/node/real-timers.ts'
 import type { FrameHandlers, FrameStream } from '../frame-stream.ts'
 import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
-import { FrameCutter } from './frame-cutter.ts'
-import { type Intake, IntakeReader } from './intake.ts'
+import { FrameSplitter } from './frame-cutter.ts'
+import { PooledReader, type RequestMemoryPool } from './intake.ts'
 import type { OutputBuffers } from './output-buffers.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
 
 export interface FrameSocketOptions {
   readonly clock: Clock
-  readonly memoryPool: Intake
+  readonly memoryPool: RequestMemoryPool
   readonly outputBuffers: OutputBuffers
   readonly frameMaxBytes: number
   readonly admit?: FrameStream['admit']
@@ -23,12 +23,12 @@ export class FrameSocket implements FrameStream {
   readonly remoteHost: string
   readonly localHost: string
   readonly tls: TlsInfo | null
-  readonly requestBytes: IntakeReader
+  readonly requestBytes: PooledReader
   readonly sendQueue: SocketSendQueue
   readonly admit: FrameStream['admit']
   readonly #socket: Socket
   readonly #clock: Clock
-  readonly #splitter: FrameCutter
+  readonly #splitter: FrameSplitter
   readonly #outputBuffers: OutputBuffers
   readonly #requestMaxBytes: number
   readonly #pausedBy = { owner: false, memoryPool: false }
@@ -44,15 +44,15 @@ export class FrameSocket implements FrameStream {
     this.#clock = clock
     this.#outputBuffers = outputBuffers
     this.#requestMaxBytes = memoryPool.requestMaxBytes
-    this.#splitter = new FrameCutter(Math.min(frameMaxBytes, this.#requestMaxBytes))
+    this.#splitter = new FrameSplitter(Math.min(frameMaxBytes, this.#requestMaxBytes))
     this.remoteHost = plainAddress(socket.remoteAddress)
     this.localHost = plainAddress(socket.localAddress)
-    this.requestBytes = new IntakeReader(memoryPool, {
+    this.requestBytes = new PooledReader(memoryPool, {
       pause: () => this.#pause('memoryPool', true),
       resume: () => this.#pause('memoryPool', false),
       // Kafka's protocol has no pings.
-      showLife: () => {},
-      cut: () => socket.destroy(),
+      sendKeepalive: () => {},
+      abort: () => socket.destroy(),
     })
   }
 
@@ -71,7 +71,7 @@ export class FrameSocket implements FrameStream {
       return
     }
     socket.on('data', (read: Buffer) => {
-      const hasFrameEnded = this.#splitter.take(read, handlers)
+      const hasFrameEnded = this.#splitter.push(read, handlers)
       this.requestBytes.read(this.#splitter.unfinishedBytes, hasFrameEnded)
     })
     socket.on('drain', () => handlers.onDrain())
@@ -103,8 +103,8 @@ export class FrameSocket implements FrameStream {
     this.#pause('owner', isPaused)
   }
 
-  setAside(isThrottled: boolean): void {
-    this.requestBytes.setAside(isThrottled)
+  setThrottled(isThrottled: boolean): void {
+    this.requestBytes.setThrottled(isThrottled)
   }
 
   close(): void {

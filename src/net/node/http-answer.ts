@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Log } from '../../base/log.ts'
 import type { TlsInfo } from '../tls.ts'
-import { type HttpAnswer, type HttpHandler, SUBPROTOCOL } from '../transport.ts'
+import { type AnyHttpResponse, type HttpHandler, SUBPROTOCOL } from '../transport.ts'
 import type { OutputBuffers } from './output-buffers.ts'
-import { pathOf } from './upgrade-check.ts'
+import { requestPath } from './upgrade-check.ts'
 
 /** A weight of q=0 rejects the encoding (RFC 9110, 12.4.2). */
 const ACCEPTED_ENCODINGS = /\b(br|gzip)\b(?! ?; ?q=0(?!\.0*[1-9]))/g
@@ -18,10 +18,10 @@ interface HttpExchange {
 }
 
 /** Serves a plain HTTP request. Only GET and HEAD are supported, and bodies are not read. */
-export function answerHttp(exchange: HttpExchange): void {
+export function serveHttp(exchange: HttpExchange): void {
   const { request, response, log } = exchange
   const onError = (error: unknown): void => {
-    log.error('http-request-failed', { path: pathOf(request), error })
+    log.error('http-request-failed', { path: requestPath(request), error })
     if (response.headersSent) response.destroy()
     else send(exchange, textResponse(500, 'the node hit an unexpected error; its log has the details'))
   }
@@ -34,7 +34,7 @@ export function answerHttp(exchange: HttpExchange): void {
   }
 }
 
-function handleRequest(exchange: HttpExchange): HttpAnswer | Promise<HttpAnswer> {
+function handleRequest(exchange: HttpExchange): AnyHttpResponse | Promise<AnyHttpResponse> {
   const { request, response, handler } = exchange
   const { method } = request
   if (method !== 'GET' && method !== 'HEAD') {
@@ -43,8 +43,8 @@ function handleRequest(exchange: HttpExchange): HttpAnswer | Promise<HttpAnswer>
     response.setHeader('Connection', 'close')
     return textResponse(405, 'only GET and HEAD are served')
   }
-  const path = pathOf(request)
-  const orDefault = (result: HttpAnswer | null): HttpAnswer => {
+  const path = requestPath(request)
+  const orDefault = (result: AnyHttpResponse | null): AnyHttpResponse => {
     if (result !== null) return result
     if (path !== '/') return textResponse(404, 'there is nothing at this path')
     response.setHeader('Upgrade', 'websocket')
@@ -65,11 +65,11 @@ function handleRequest(exchange: HttpExchange): HttpAnswer | Promise<HttpAnswer>
   return result instanceof Promise ? result.then(orDefault) : orDefault(result)
 }
 
-function textResponse(status: number, body: string): HttpAnswer {
+function textResponse(status: number, body: string): AnyHttpResponse {
   return { status, body: `${body}\n`, contentType: 'text/plain; charset=utf-8' }
 }
 
-function send(exchange: HttpExchange, result: HttpAnswer): void {
+function send(exchange: HttpExchange, result: AnyHttpResponse): void {
   const { request, response, outputBuffers } = exchange
   const { socket } = request
   const body = request.method === 'HEAD' ? '' : result.body

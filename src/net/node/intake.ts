@@ -10,7 +10,7 @@ import type { RequestBytes } from '../transport.ts'
  * How often paused clients get a keepalive. A client that hears nothing for 500 ms tries another connection (net/stuck-watch.ts),
  * and gives up after KEEPALIVE_TIMEOUT_MS.
  */
-export const SIGN_INTERVAL_MS = 200
+export const PAUSED_KEEPALIVE_MS = 200
 /** How long one slow upload may keep other clients waiting; less than the clients' request timeout. */
 const RECEIVE_MAX_MS = KEEPALIVE_TIMEOUT_MS
 
@@ -18,9 +18,9 @@ export interface PausableSocket {
   pause(): void
   resume(): void
   /** Sends a keepalive, since a paused socket cannot read and respond to pings. */
-  showLife(): void
+  sendKeepalive(): void
   /** Aborts the connection because its upload is too slow. */
-  cut(): void
+  abort(): void
 }
 
 export interface RequestMemoryOptions {
@@ -32,13 +32,13 @@ export interface RequestMemoryOptions {
  * Cannot deadlock, because admitted requests never wait for memory: an admitted message is received completely (or aborted if it
  * is slow while others wait), and every request eventually completes.
  */
-export class Intake {
+export class RequestMemoryPool {
   readonly #clock: Clock
   readonly #maxBytes: number
   #bytes = 0
-  readonly #waiting = new Set<IntakeReader>()
+  readonly #waiting = new Set<PooledReader>()
   /** When each message that is being received began, oldest first. */
-  readonly #receivingSinceMs = new Map<IntakeReader, number>()
+  readonly #receivingSinceMs = new Map<PooledReader, number>()
   #isTickScheduled = false
 
   constructor({ clock, maxBytes }: RequestMemoryOptions) {
@@ -77,30 +77,30 @@ export class Intake {
     }
   }
 
-  began(reader: IntakeReader): void {
+  began(reader: PooledReader): void {
     this.#receivingSinceMs.set(reader, this.#clock.monotonicMs())
   }
 
-  ended(reader: IntakeReader): void {
+  ended(reader: PooledReader): void {
     this.#receivingSinceMs.delete(reader)
   }
 
   /** Queues a reader; its `admit` is called once memory is free. */
-  wait(reader: IntakeReader): void {
+  wait(reader: PooledReader): void {
     this.#waiting.add(reader)
     this.#scheduleTick()
   }
 
-  cancelWait(reader: IntakeReader): void {
+  cancelWait(reader: PooledReader): void {
     this.#waiting.delete(reader)
   }
 
   #scheduleTick(): void {
     if (this.#isTickScheduled) return
     this.#isTickScheduled = true
-    setTimerAfterIo(this.#clock, SIGN_INTERVAL_MS, () => {
+    setTimerAfterIo(this.#clock, PAUSED_KEEPALIVE_MS, () => {
       this.#isTickScheduled = false
-      for (const reader of this.#waiting) reader.source.showLife()
+      for (const reader of this.#waiting) reader.source.sendKeepalive()
       if (this.#waiting.size > 0) this.#abortSlowest()
       if (this.#waiting.size > 0) this.#scheduleTick()
     })
@@ -110,21 +110,21 @@ export class Intake {
     const [first] = this.#receivingSinceMs
     if (first === undefined) return
     const [reader, sinceMs] = first
-    if (this.#clock.monotonicMs() - sinceMs >= RECEIVE_MAX_MS) reader.source.cut()
+    if (this.#clock.monotonicMs() - sinceMs >= RECEIVE_MAX_MS) reader.source.abort()
   }
 }
 
 /** One client's share of the pool: its partly received message and its requests in progress. */
-export class IntakeReader implements RequestBytes {
+export class PooledReader implements RequestBytes {
   readonly source: PausableSocket
-  readonly #pool: Intake
+  readonly #pool: RequestMemoryPool
   #receivingBytes = 0
   #servedBytes = 0
   /** The size of the message that is waiting for memory; null if there is none. */
   #waitingBytes: number | null = null
   #isThrottled = false
 
-  constructor(pool: Intake, source: PausableSocket) {
+  constructor(pool: RequestMemoryPool, source: PausableSocket) {
     this.#pool = pool
     this.source = source
   }
@@ -162,7 +162,7 @@ export class IntakeReader implements RequestBytes {
   }
 
   /** While a quota pauses the socket, its partial message neither counts against the pool nor times out. It requeues after. */
-  setAside(isThrottled: boolean): void {
+  setThrottled(isThrottled: boolean): void {
     this.#isThrottled = isThrottled
     if (isThrottled) {
       this.#pool.cancelWait(this)

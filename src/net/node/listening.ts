@@ -1,13 +1,13 @@
 // Code shared by the native and Kafka listeners.
 import type { AddressInfo, Server } from 'node:net'
 import type { Clock } from '../../base/clock.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CONNECTIONS_MAX } from '../../model/limits.ts'
-import { Intake } from './intake.ts'
+import { RequestMemoryPool } from './intake.ts'
 import { OutputBuffers } from './output-buffers.ts'
-import { Places } from './places.ts'
+import { ConnectionSlots } from './places.ts'
 
 export interface ListenerSettings {
   readonly clock: Clock
@@ -27,21 +27,24 @@ export interface ListenerSettings {
 /** The file descriptors and memory that connections may use. */
 export interface Capacity {
   readonly connectionsMax: number
-  readonly places: Places
-  readonly intake: Intake
+  readonly slots: ConnectionSlots
+  readonly memoryPool: RequestMemoryPool
   readonly outputBuffers: OutputBuffers
 }
 
-export function capacityOf(settings: ListenerSettings): Capacity {
+export function resolveCapacity(settings: ListenerSettings): Capacity {
   if (settings.capacity !== undefined) return settings.capacity
   const { clock, connectionsMax = CONNECTIONS_MAX, peerConnectionsMin = 0 } = settings
   return {
     connectionsMax,
-    places: new Places({ total: connectionsMax, forPeers: peerConnectionsMin }),
-    intake: new Intake({ clock, maxBytes: settings.requestsMaxBytes ?? Number.POSITIVE_INFINITY }),
+    slots: new ConnectionSlots({ total: connectionsMax, forPeers: peerConnectionsMin }),
+    memoryPool: new RequestMemoryPool({
+      clock,
+      maxBytes: settings.requestsMaxBytes ?? Number.POSITIVE_INFINITY,
+    }),
     outputBuffers: new OutputBuffers(
       settings.outputBuffersMaxBytes ?? Number.POSITIVE_INFINITY,
-      new LimitedLog(settings),
+      new RateLimitedLog(settings),
     ),
   }
 }

@@ -2,7 +2,7 @@
 // and stop reading could still exhaust a small container. Record batches are excluded: they count against the fetch response
 // budget, and many connections may share one.
 
-import type { LimitedLog } from '../../base/limited-log.ts'
+import type { RateLimitedLog } from '../../base/limited-log.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 
 /** Approximate size of the objects that Node allocates per queued write. */
@@ -30,11 +30,11 @@ interface UnsentBytes {
 /** A write only increments a counter. Sockets are inspected when the total exceeds the limit. */
 export class OutputBuffers {
   readonly #limitBytes: number
-  readonly #warnings: Pick<LimitedLog, 'warn'>
+  readonly #warnings: Pick<RateLimitedLog, 'warn'>
   readonly #queues = new Map<SendingSocket, UnsentBytes>()
   #countedBytes = 0
 
-  constructor(limitBytes: number, warnings: Pick<LimitedLog, 'warn'>) {
+  constructor(limitBytes: number, warnings: Pick<RateLimitedLog, 'warn'>) {
     this.#limitBytes = limitBytes
     this.#warnings = warnings
   }

@@ -10,7 +10,7 @@ export interface ConnectionSlotsOptions {
  * Reserves connection slots for peers, so that idle clients cannot lock other nodes out. Sockets with a pending handshake may use
  * the reserved slots too; when none is left, the oldest of them is disconnected.
  */
-export class Places {
+export class ConnectionSlots {
   readonly #options: ConnectionSlotsOptions
   /** Oldest first. Plain HTTP sockets stay in this set. */
   readonly #pendingHandshakes = new Set<Socket>()
@@ -30,7 +30,7 @@ export class Places {
     }
   }
 
-  enter(socket: Socket): void {
+  add(socket: Socket): void {
     this.#sockets.add(socket)
     this.#pendingHandshakes.add(socket)
     socket.once('close', () => this.#remove(socket))

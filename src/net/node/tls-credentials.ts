@@ -11,11 +11,11 @@ const CERTIFICATE_LABEL = /^(?:TRUSTED |X509 )?CERTIFICATE$/
 /** PEM blocks that tools often store next to certificates, and that can safely be ignored. */
 const UNRELATED_LABEL = /(?:KEY|PARAMETERS|REQUEST)$/
 
-export interface CertificateFacts {
+export interface CertificateInfo {
   readonly serialNumber: string
   readonly validFrom: string
   readonly validTo: string
-  readonly suitsClients: boolean
+  readonly allowsClientAuth: boolean
 }
 
 export interface CredentialsCheck {
@@ -95,11 +95,11 @@ export function parseCredentials(
 }
 
 /** @param cert comes from `parseCredentials` */
-export function factsOf(cert: string): CertificateFacts {
+export function certificateInfo(cert: string): CertificateInfo {
   const { serialNumber, validFrom, validTo, keyUsage } = new X509Certificate(cert)
   // `keyUsage` holds the extended usages. A certificate without them serves every purpose.
   const allowsClientAuth = (keyUsage as string[] | undefined)?.includes(CLIENT_AUTH_USAGE) ?? true
-  return { serialNumber, validFrom, validTo, suitsClients: allowsClientAuth }
+  return { serialNumber, validFrom, validTo, allowsClientAuth }
 }
 
 function validityProblem({ validFrom, validTo }: X509Certificate, nowMs: number): string | null {

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls'
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { LimitedLog } from '../../base/limited-log.ts'
+import type { RateLimitedLog } from '../../base/limited-log.ts'
 import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../model/limits.ts'
 import { nextTick } from '../../platform/node/real-timers.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
@@ -26,11 +26,11 @@ export interface Accepted {
 export interface TlsTerminatorOptions {
   readonly tls: ListenerTls
   readonly clock: Clock
-  readonly warnings: LimitedLog
+  readonly warnings: RateLimitedLog
   /** Also called for plaintext sockets, which each protocol rejects in its own way. */
   readonly onAccepted: (accepted: Accepted) => void
   /** Builds the response to a client whose certificate is rejected. Absent if the protocol has none. */
-  readonly refusalText?: (problem: string) => string
+  readonly rejectionResponse?: (problem: string) => string
 }
 
 interface PendingHandshake {
@@ -38,7 +38,7 @@ interface PendingHandshake {
   readonly deadline: Timer
 }
 
-export class TlsGate {
+export class TlsTerminator {
   readonly #options: TlsTerminatorOptions
   /** Never listens. Needed because a tls.Server verifies client certificates and a bare TLSSocket does not. */
   readonly #server: Server
@@ -54,14 +54,14 @@ export class TlsGate {
       requestCert: clientAuth !== 'none',
       // #secured checks every certificate. Node rejects without giving a reason, so use that only if the protocol cannot send
       // one.
-      rejectUnauthorized: clientAuth === 'required' && options.refusalText === undefined,
+      rejectUnauthorized: clientAuth === 'required' && options.rejectionResponse === undefined,
     })
     this.#useCredentials()
     this.#server.on('secureConnection', (socket) => this.#secured(socket))
     this.#server.on('tlsClientError', (error, socket) => this.#failed(error, socket))
   }
 
-  enter(tcp: Socket): void {
+  accept(tcp: Socket): void {
     // 'close' follows every error.
     tcp.on('error', () => {})
     const { remoteAddress } = tcp
@@ -153,7 +153,7 @@ export class TlsGate {
   #reject(socket: TLSSocket, problem: string): void {
     this.#warn('certificate', socket.remoteAddress, problem)
     // Keep reading: closing with unread bytes would reset the connection before the response arrives. The deadline still applies.
-    socket.end(this.#options.refusalText?.(problem) ?? '').resume()
+    socket.end(this.#options.rejectionResponse?.(problem) ?? '').resume()
   }
 
   #failed(error: NodeJS.ErrnoException, socket: TLSSocket): void {

@@ -1,12 +1,12 @@
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { isWildcardUrl, readServerAddress } from '../server-address.ts'
+import { isWildcardUrl, parseServerAddress } from '../server-address.ts'
 import { type ListenOptions, SUBPROTOCOL } from '../transport.ts'
 
 const ORIGIN_SHOWN_CHARACTERS = 300
 
-export interface UpgradeRefusal {
+export interface UpgradeRejection {
   readonly status: 400 | 403 | 404 | 503
   readonly problem: string
   readonly isAboutTls?: true
@@ -16,11 +16,11 @@ export interface UpgradeRefusal {
  * Validates a WebSocket upgrade request; returns null if it is allowed. ws itself checks method, version and key.
  * @param pages the web origins that may connect, in addition to this server's own
  */
-export function refusalOf(
+export function checkUpgrade(
   request: IncomingMessage,
   pages: Pick<ListenOptions, 'allowedOrigins' | 'consoleOrigins' | 'tls'>,
-): UpgradeRefusal | null {
-  if (pathOf(request) !== '/') {
+): UpgradeRejection | null {
+  if (requestPath(request) !== '/') {
     return { status: 404, problem: 'WebSockets are served at / only' }
   }
   if (!offersSubprotocol(request)) {
@@ -43,7 +43,7 @@ export function refusalOf(
   return null
 }
 
-export function pathOf(request: IncomingMessage): string {
+export function requestPath(request: IncomingMessage): string {
   const url = request.url ?? '/'
   const query = url.indexOf('?')
   return query === -1 ? url : url.slice(0, query)
@@ -54,11 +54,11 @@ export function pathOf(request: IncomingMessage): string {
  * port differs from the listener's. The URL affects only the responses to this client.
  * @returns null if the header is invalid or a wildcard address
  */
-export function dialedUrlOf({ headers, socket }: IncomingMessage): string | null {
+export function dialedUrlFromHeaders({ headers, socket }: IncomingMessage): string | null {
   const { host = '' } = headers
   const isSecure =
     socket instanceof TLSSocket || /^(https|wss)$/i.test(String(headers['x-forwarded-proto'] ?? ''))
-  const url = host.includes('/') ? null : readServerAddress(`${isSecure ? 'wss' : 'ws'}://${host}`)
+  const url = host.includes('/') ? null : parseServerAddress(`${isSecure ? 'wss' : 'ws'}://${host}`)
   return url === null || isWildcardUrl(url) ? null : url
 }
 

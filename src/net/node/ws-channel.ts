@@ -4,15 +4,15 @@ import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { CLOSE_CODES, closeReasonText } from '../close-codes.ts'
+import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
 import type { TlsInfo } from '../tls.ts'
-import type { Channel, ChannelHandlers, CloseReason, Pulse, RequestBytes } from '../transport.ts'
-import { FrameHeads } from './frame-heads.ts'
-import { type Intake, IntakeReader, SIGN_INTERVAL_MS } from './intake.ts'
+import type { Channel, ChannelHandlers, CloseReason, Liveness, RequestBytes } from '../transport.ts'
+import { FrameHeaderParser } from './frame-heads.ts'
+import { PAUSED_KEEPALIVE_MS, PooledReader, type RequestMemoryPool } from './intake.ts'
 import { Keepalive } from './keepalive.ts'
 import type { OutputBuffers } from './output-buffers.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
-import { type Gathering, WsFrameWriter } from './ws-frame-writer.ts'
+import { type CorkMode, WsFrameWriter } from './ws-frame-writer.ts'
 
 /** The masking of sent frames. A server never masks. */
 export type Masking = 'none' | 'zero-key' | 'random-key'
@@ -26,12 +26,12 @@ export interface WsChannelOptions {
   readonly tcp: Socket
   readonly tls?: TlsInfo | null
   readonly masking: Masking
-  readonly corkMode: Gathering
+  readonly corkMode: CorkMode
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
   readonly clock: Clock
   /** Limits the memory of incoming requests. Set only on the server side. */
-  readonly memoryPool?: Intake
+  readonly memoryPool?: RequestMemoryPool
   readonly outputBuffers?: OutputBuffers
   /** Reserves a connection slot. @returns false if none is free */
   readonly admit?: (caller: 'client' | 'peer') => boolean
@@ -47,7 +47,7 @@ const MASK_BYTES = 4
 const READ_MAX_BYTES = 64 * 1024
 
 /** A `Channel` over a ws WebSocket, on the client or the server side. */
-export class WsChannel implements Channel, Pulse {
+export class WsChannel implements Channel, Liveness {
   readonly remoteAddress: string
   readonly dialedUrl: string | null
   readonly tls: TlsInfo | null
@@ -60,11 +60,11 @@ export class WsChannel implements Channel, Pulse {
   readonly #keepalive: Keepalive
   readonly #admit: WsChannelOptions['admit']
   readonly #onClosed: ((channel: WsChannel) => void) | undefined
-  readonly #memoryPool: Intake | undefined
+  readonly #memoryPool: RequestMemoryPool | undefined
   readonly #outputBuffers: OutputBuffers | undefined
-  readonly #frameHeaders = new FrameHeads()
+  readonly #frameHeaders = new FrameHeaderParser()
   /** Set only on the server side of client connections. */
-  #reader: IntakeReader | null = null
+  #reader: PooledReader | null = null
   #handlers: ChannelHandlers | null = null
   /** False once this end has closed; no more messages are delivered. */
   #isDelivering = true
@@ -72,7 +72,7 @@ export class WsChannel implements Channel, Pulse {
   #bytesSinceMessage = 0
   #pongs = 0
   readonly #clock: Clock
-  readonly #pausedBy = { owner: false, intake: false }
+  readonly #pausedBy = { owner: false, memoryPool: false }
   #pausedTimer: Timer | null = null
   #closeTimer: Timer | null = null
   #localReason: CloseReason | null = null
@@ -125,7 +125,7 @@ export class WsChannel implements Channel, Pulse {
     return this.#socket.writableLength
   }
 
-  get pulse(): Pulse {
+  get liveness(): Liveness {
     return this
   }
 
@@ -152,11 +152,11 @@ export class WsChannel implements Channel, Pulse {
   admit(caller: 'client' | 'peer'): boolean {
     if (this.#admit?.(caller) === false) return false
     if (caller === 'client' && this.#memoryPool !== undefined) {
-      this.#reader = new IntakeReader(this.#memoryPool, {
-        pause: () => this.#pause('intake', true),
-        resume: () => this.#pause('intake', false),
-        showLife: () => this.#sendKeepalive(),
-        cut: () =>
+      this.#reader = new PooledReader(this.#memoryPool, {
+        pause: () => this.#pause('memoryPool', true),
+        resume: () => this.#pause('memoryPool', false),
+        sendKeepalive: () => this.#sendKeepalive(),
+        abort: () =>
           this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: 'a message came in too slowly' }),
       })
     }
@@ -172,20 +172,20 @@ export class WsChannel implements Channel, Pulse {
   setPaused(isPaused: boolean): void {
     if (isPaused === this.#pausedBy.owner || !this.#isDelivering) return
     this.#pause('owner', isPaused)
-    this.#reader?.setAside(isPaused)
+    this.#reader?.setThrottled(isPaused)
     if (isPaused) this.#keepAliveWhilePaused()
     else this.#pausedTimer?.cancel()
   }
 
-  #pause(cause: 'owner' | 'intake', isPaused: boolean): void {
+  #pause(cause: 'owner' | 'memoryPool', isPaused: boolean): void {
     this.#pausedBy[cause] = isPaused
-    if (this.#pausedBy.owner || this.#pausedBy.intake) this.#ws.pause()
+    if (this.#pausedBy.owner || this.#pausedBy.memoryPool) this.#ws.pause()
     else this.#ws.resume()
   }
 
   #keepAliveWhilePaused(): void {
     this.#sendKeepalive()
-    this.#pausedTimer = this.#clock.setTimer(SIGN_INTERVAL_MS, () => this.#keepAliveWhilePaused())
+    this.#pausedTimer = this.#clock.setTimer(PAUSED_KEEPALIVE_MS, () => this.#keepAliveWhilePaused())
   }
 
   limitMessages(maxBytes: number): void {
@@ -211,7 +211,7 @@ export class WsChannel implements Channel, Pulse {
   close(code: number, reason: string): void {
     this.setPaused(false)
     this.#isDelivering = false
-    this.#ws.close(code, closeReasonText(reason))
+    this.#ws.close(code, sanitizeCloseReason(reason))
     // ws has the same timeout, but on the global timers, which a test runner may have faked.
     if (this.#ws.readyState === this.#ws.CLOSING)
       this.#closeTimer ??= this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#socket.destroy())
@@ -240,9 +240,9 @@ export class WsChannel implements Channel, Pulse {
   readonly #watchReads = (chunk: Buffer): void => {
     const { messages } = this.#frameHeaders
     this.#frameHeaders.read(chunk)
-    const { unfinishedBytes, leftBytes } = this.#frameHeaders
+    const { unfinishedBytes, remainingBytes } = this.#frameHeaders
     this.#reader?.read(unfinishedBytes, this.#frameHeaders.messages !== messages)
-    if (this.#isDelivering) this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - leftBytes))
+    if (this.#isDelivering) this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - remainingBytes))
   }
 
   #sendKeepalive(): void {
@@ -273,7 +273,7 @@ export class WsChannel implements Channel, Pulse {
     this.#pausedTimer?.cancel()
     this.#closeTimer?.cancel()
     this.#reader?.stop()
-    const closeReason = this.#localReason ?? { code, reason: closeReasonText(reason.toString('latin1')) }
+    const closeReason = this.#localReason ?? { code, reason: sanitizeCloseReason(reason.toString('latin1')) }
     this.#handlers?.onClose(this.#error === undefined ? closeReason : { ...closeReason, error: this.#error })
     this.#onClosed?.(this)
   }

@@ -16,16 +16,16 @@ const MASK_BYTES = 4
  * `turn`: until the next setImmediate. Suits nodes, which send many responses per event loop iteration on a few sockets.
  * `microtask`: until the running code returns. Suits clients, whose next fetch must leave before a loop over records blocks.
  */
-export type Gathering = 'turn' | 'microtask'
+export type CorkMode = 'turn' | 'microtask'
 
 export class WsFrameWriter {
   readonly #socket: Socket
   readonly #hasZeroMask: boolean
-  readonly #corkMode: Gathering
+  readonly #corkMode: CorkMode
   #isCorked = false
 
   /** @param hasZeroMask true for a client, whose frames have a masking key of zeros; false for a server */
-  constructor(socket: Socket, hasZeroMask: boolean, corkMode: Gathering) {
+  constructor(socket: Socket, hasZeroMask: boolean, corkMode: CorkMode) {
     this.#corkMode = corkMode
     this.#socket = socket
     this.#hasZeroMask = hasZeroMask

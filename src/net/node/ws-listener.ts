@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import {
   CLOSE_TIMEOUT_MS,
@@ -16,13 +16,13 @@ import { CLOSE_CODES } from '../close-codes.ts'
 import { guessProtocol } from '../protocol-guess.ts'
 import { type ListenerTls, TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Listener, type ListenerFactory, type ListenOptions, SUBPROTOCOL } from '../transport.ts'
-import { answerHttp } from './http-answer.ts'
-import type { Intake } from './intake.ts'
-import { capacityOf, type ListenerSettings, listenOn } from './listening.ts'
+import { serveHttp } from './http-answer.ts'
+import type { RequestMemoryPool } from './intake.ts'
+import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
 import type { OutputBuffers } from './output-buffers.ts'
-import type { Places } from './places.ts'
-import { type Accepted, TlsGate } from './tls-gate.ts'
-import { dialedUrlOf, pathOf, refusalOf, type UpgradeRefusal } from './upgrade-check.ts'
+import type { ConnectionSlots } from './places.ts'
+import { type Accepted, TlsTerminator } from './tls-gate.ts'
+import { checkUpgrade, dialedUrlFromHeaders, requestPath, type UpgradeRejection } from './upgrade-check.ts'
 import { WsChannel } from './ws-channel.ts'
 import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
 
@@ -42,16 +42,16 @@ export class WsListenerFactory implements ListenerFactory {
 class WsListener implements Listener {
   readonly #clock: Clock
   readonly #log: Log
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
   readonly #options: ListenOptions
   readonly #server: Server
   readonly #wss: WebSocketServer
-  readonly #slots: Places
-  readonly #memoryPool: Intake
+  readonly #slots: ConnectionSlots
+  readonly #memoryPool: RequestMemoryPool
   readonly #outputBuffers: OutputBuffers
   /** The open channels, tracked here because ws's clientTracking is off. Bounded by the connection limit. */
   readonly #channels = new Set<WsChannel>()
-  readonly #tlsTerminator: TlsGate | null
+  readonly #tlsTerminator: TlsTerminator | null
   readonly #secured = new WeakMap<Duplex, Accepted>()
   #port = 0
   #closed: Deferred<void> | null = null
@@ -60,7 +60,7 @@ class WsListener implements Listener {
   constructor(settings: ListenerSettings, options: ListenOptions) {
     this.#clock = settings.clock
     this.#log = settings.log
-    this.#warnings = new LimitedLog(settings)
+    this.#warnings = new RateLimitedLog(settings)
     this.#options = options
     this.#wss = new WebSocketServer({
       ...WS_OPTIONS,
@@ -77,20 +77,20 @@ class WsListener implements Listener {
     })
     this.#tlsTerminator = options.tls === undefined ? null : this.#terminateTls(options.tls)
     this.#server.maxHeadersCount = HTTP_HEADERS_MAX
-    const { connectionsMax, places, intake, outputBuffers } = capacityOf(settings)
-    this.#slots = places
-    this.#memoryPool = intake
+    const { connectionsMax, slots, memoryPool, outputBuffers } = resolveCapacity(settings)
+    this.#slots = slots
+    this.#memoryPool = memoryPool
     this.#outputBuffers = outputBuffers
     this.#server.maxConnections = connectionsMax
-    this.#server.on('connection', (socket) => this.#slots.enter(socket))
+    this.#server.on('connection', (socket) => this.#slots.add(socket))
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket))
     this.#server.on('drop', () => this.#warnDropped())
     this.#server.on('request', (request, response) => {
-      const rejection = PROBE_PATHS.has(pathOf(request)) ? null : this.#checkPlaintext(request.socket)
+      const rejection = PROBE_PATHS.has(requestPath(request)) ? null : this.#checkPlaintext(request.socket)
       const tls = this.#secured.get(request.socket)?.tls ?? null
       if (rejection !== null)
         response.writeHead(rejection.status, { Connection: 'close' }).end(`${rejection.problem}\n`)
-      else answerHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
+      else serveHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
     })
     this.#server.on('upgrade', (request, socket, head) => this.#upgrade({ request, socket, head }))
   }
@@ -131,24 +131,24 @@ class WsListener implements Listener {
    * Terminates TLS by replacing the HTTP server's 'connection' handler. The server must itself listen, or its timeouts stop
    * working.
    */
-  #terminateTls(tls: ListenerTls): TlsGate {
+  #terminateTls(tls: ListenerTls): TlsTerminator {
     const server = this.#server
     const handlers = server.listeners('connection')
-    const terminator = new TlsGate({
+    const terminator = new TlsTerminator({
       tls,
       clock: this.#clock,
       warnings: this.#warnings,
-      refusalText: (problem) => rejectionResponse({ status: 403, problem, isAboutTls: true }),
+      rejectionResponse: (problem) => rejectionResponse({ status: 403, problem, isAboutTls: true }),
       onAccepted: (accepted) => {
         if (accepted.tls !== null) this.#secured.set(accepted.socket, accepted)
         for (const handler of handlers) handler.call(server, accepted.socket)
       },
     })
-    server.removeAllListeners('connection').on('connection', (tcp) => terminator.enter(tcp))
+    server.removeAllListeners('connection').on('connection', (tcp) => terminator.accept(tcp))
     return terminator
   }
 
-  #checkPlaintext(socket: Socket): UpgradeRefusal | null {
+  #checkPlaintext(socket: Socket): UpgradeRejection | null {
     if (this.#options.tls?.allowsPlain !== false || this.#secured.has(socket)) return null
     this.#warnings.warn('tls-refused', { remoteAddress: socket.remoteAddress, reason: NEEDS_TLS.problem })
     return NEEDS_TLS
@@ -190,7 +190,7 @@ class WsListener implements Listener {
     const { request, socket, head } = upgrade
     const rejection =
       this.#checkPlaintext(request.socket) ??
-      (this.#closed === null ? refusalOf(request, this.#options) : SHUTTING_DOWN)
+      (this.#closed === null ? checkUpgrade(request, this.#options) : SHUTTING_DOWN)
     if (rejection !== null) {
       // Log the reason, because browsers hide it from the page.
       if (rejection.status === 403)
@@ -214,7 +214,7 @@ class WsListener implements Listener {
       masking: 'none',
       corkMode: 'turn',
       remoteAddress: `${socket.remoteAddress}:${socket.remotePort}`,
-      dialedUrl: dialedUrlOf(request),
+      dialedUrl: dialedUrlFromHeaders(request),
       clock: this.#clock,
       memoryPool: this.#memoryPool,
       outputBuffers: this.#outputBuffers,
@@ -246,9 +246,9 @@ const REMEDIES = {
   'a Kafka client': "This port speaks WebSocket and HTTP. Kafka's clients connect to kafka.listener.port.",
 } as const
 
-const SHUTTING_DOWN: UpgradeRefusal = { status: 503, problem: 'this node is stopping' }
+const SHUTTING_DOWN: UpgradeRejection = { status: 503, problem: 'this node is stopping' }
 
-const NEEDS_TLS: UpgradeRefusal = {
+const NEEDS_TLS: UpgradeRejection = {
   status: 400,
   problem:
     'this port requires TLS; use wss:// or https://, and name the authority of the cluster (tls.ca, --ca).',
@@ -258,7 +258,7 @@ const NEEDS_TLS: UpgradeRefusal = {
 /** Served without TLS too: they are public, and health probes have no certificates. */
 const PROBE_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
 
-function rejectionResponse({ status, problem, isAboutTls }: UpgradeRefusal): string {
+function rejectionResponse({ status, problem, isAboutTls }: UpgradeRejection): string {
   const body = `${problem}\n`
   const lines = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
@@ -270,7 +270,7 @@ function rejectionResponse({ status, problem, isAboutTls }: UpgradeRefusal): str
   return `${lines.join('\r\n')}\r\n\r\n${body}`
 }
 
-function rejectUpgrade(socket: Duplex, rejection: UpgradeRefusal): void {
+function rejectUpgrade(socket: Duplex, rejection: UpgradeRejection): void {
   // After an upgrade, the HTTP server's error handler and timeouts no longer apply to the socket.
   socket.on('error', () => socket.destroy())
   socket.once('finish', () => socket.destroy())

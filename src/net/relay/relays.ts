@@ -45,7 +45,7 @@ export class Relays {
   transportTo(nodeId: NodeId, carrier: Connection): Transport {
     return {
       connect: async (url, { timeoutMs }) => {
-        if (!carrier.knows(openRelay))
+        if (!carrier.supports(openRelay))
           throw new VltavaError(
             'CONNECTION_FAILED',
             `${carrier.remoteAddress} runs a release without relays.`,

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { isArrayBuffer } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { CLOSE_CODES, closeReasonText } from '../close-codes.ts'
+import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
 import { parseServerUrl } from '../server-address.ts'
 import {
   type Channel,
@@ -109,7 +109,7 @@ class WebChannel implements Channel {
     this.#clock = options.clock
     this.remoteAddress = options.remoteAddress
     this.#ws.onmessage = (event) => this.#received(event.data)
-    this.#ws.onclose = ({ code, reason }) => this.#onClosed({ code, reason: closeReasonText(reason) })
+    this.#ws.onclose = ({ code, reason }) => this.#onClosed({ code, reason: sanitizeCloseReason(reason) })
   }
 
   get bufferedBytes(): number {
@@ -140,7 +140,7 @@ class WebChannel implements Channel {
   close(code: number, reason: string): void {
     if (this.#state !== 'open') return
     this.#state = 'closing'
-    this.#ws.close(code, closeReasonText(reason))
+    this.#ws.close(code, sanitizeCloseReason(reason))
     // Browsers wait for the close handshake until TCP times out.
     const { code: abnormal } = CLOSE_CODES.ABNORMAL
     this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () =>

@@ -15,7 +15,7 @@ export function createNodeHashing(): Hashing {
 }
 
 /** For the simulation: virtual time does not wait for the thread pool. */
-export function createThreadlessHashing(): Hashing {
+export function createSyncHashing(): Hashing {
   return {
     ...createNodeHashing(),
     stretch: (hash, password, { salt, iterations }) =>

@@ -3,8 +3,8 @@ import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../..
 import {
   GROUP_NAME_MAX_CHARACTERS,
   GROUPS_PER_PARTITION_MAX,
+  LAG_METRIC_PARTITIONS_MAX,
   MEMBERS_PER_GROUP_MAX,
-  METERED_POSITIONS_MAX,
   PARTITIONS_PER_TOPIC_MAX,
   RACK_MAX_CHARACTERS,
   REPLICAS_MAX,
@@ -25,10 +25,10 @@ import { defineApi } from '../api.ts'
 import {
   assignmentSchema,
   COORDINATOR_ERRORS,
+  committedOffsetsSchema,
   groupIdSchema,
   memberEpochSchema,
   memberIdSchema,
-  storedPositionsSchema,
   topicNamesSchema,
   wallTimeSchema,
 } from './group-schemas.ts'
@@ -102,7 +102,7 @@ export const describeGroup = defineApi({
       MEMBERS_PER_GROUP_MAX,
     ),
     /** All committed offsets of the group. */
-    positions: storedPositionsSchema,
+    positions: committedOffsetsSchema,
     /** `classic` if its current or most recent members use Kafka's classic protocol. */
     kind: oneOf(GROUP_KINDS),
     /** The lag trend of each partition that the coordinator has observed for long enough. */
@@ -116,7 +116,7 @@ export const describeGroup = defineApi({
           /** Offsets per second by which the lag grows; negative while it shrinks. */
           growthPerSecond: decimal(),
         }),
-        METERED_POSITIONS_MAX,
+        LAG_METRIC_PARTITIONS_MAX,
       ),
       [],
     ),

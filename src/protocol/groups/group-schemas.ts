@@ -38,7 +38,7 @@ export const assignmentSchema = list(
   TOPICS_PER_GROUP_MAX,
 )
 
-export const storedPositionsSchema = list(
+export const committedOffsetsSchema = list(
   struct({
     /** The name of the topic. */
     topic: text(TOPIC_NAME_MAX_CHARACTERS),

@@ -1,6 +1,6 @@
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { boolean, integer, list, nullable, struct, withUnwrittenFallback } from '../../schema/schema.ts'
+import { boolean, integer, list, nullable, struct, withOmittedFallback } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 
 export const measureLag = defineApi({
@@ -25,7 +25,7 @@ export const measureLag = defineApi({
       PARTITIONS_PER_REQUEST_MAX,
     ),
     /** Whether to skip the time lag. The leader then reads no records, and `lagMs` may be null. */
-    skipsAges: withUnwrittenFallback(boolean(), false),
+    skipsAges: withOmittedFallback(boolean(), false),
   }),
   response: struct({
     /** In the order of the request. null if no leader with a confirmed high watermark responded in time. */

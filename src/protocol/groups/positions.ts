@@ -10,11 +10,11 @@ import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import {
   COORDINATOR_ERRORS,
+  committedOffsetsSchema,
   groupIdSchema,
   memberEpochSchema,
   memberIdSchema,
   partitionSetSchema,
-  storedPositionsSchema,
 } from './group-schemas.ts'
 
 export const commitPositions = defineApi({
@@ -87,7 +87,7 @@ export const fetchPositions = defineApi({
   }),
   response: struct({
     /** Only partitions with a committed offset. Unknown groups and deleted topics have none. */
-    positions: storedPositionsSchema,
+    positions: committedOffsetsSchema,
   }),
   errors: COORDINATOR_ERRORS,
 })

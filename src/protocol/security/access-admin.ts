@@ -94,7 +94,7 @@ export const alterUser = defineApi({
   key: 106,
   name: 'alter-user',
   ...FORWARDED,
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   doc: 'Creates, changes or deletes a user. The client derives the keys, so the password is never sent.',
   request: struct({
     /** The user, without `User:`. */
@@ -142,7 +142,7 @@ export const createAcls = defineApi({
   key: 108,
   name: 'create-acls',
   ...FORWARDED,
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   doc: 'Creates ACLs atomically.',
   request: struct({
     /** An ACL that already exists is not an error. */
@@ -157,7 +157,7 @@ export const deleteAcls = defineApi({
   key: 109,
   name: 'delete-acls',
   ...FORWARDED,
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   doc: 'Atomically deletes all ACLs that match any of the filters.',
   request: struct({
     /** A filter that matches nothing is not an error. */
@@ -206,7 +206,7 @@ export const alterQuotas = defineApi({
   key: 111,
   name: 'alter-quotas',
   ...FORWARDED,
-  answersOnceApplied: true,
+  respondsAfterApply: true,
   doc: 'Sets and removes quotas of one entity. Its other quotas stay.',
   request: struct({
     /** The clients that the quotas apply to. */

@@ -1,7 +1,7 @@
 // Summary APIs for the console. Each replaces a request per partition or group, so that an open page puts little load on brokers.
 import { GROUP_KINDS, GROUP_STATES } from '../../model/group-names.ts'
 import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
-import { METERED_POSITIONS_MAX, SURVEY_ROWS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { LAG_METRIC_PARTITIONS_MAX, SURVEY_ROWS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import {
   boolean,
   integer,
@@ -10,7 +10,7 @@ import {
   oneOf,
   struct,
   text,
-  withUnwrittenFallback,
+  withOmittedFallback,
 } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { groupIdSchema } from '../groups/group-schemas.ts'
@@ -173,12 +173,12 @@ export const surveyLags = defineApi({
             /** The age of the oldest unprocessed record; null if unknown. */
             lagMs: nullable(amount),
           }),
-          METERED_POSITIONS_MAX,
+          LAG_METRIC_PARTITIONS_MAX,
         ),
         /** Whether the verdict is `falling behind`; `verdict` is then `catching up`. */
-        isFallingBehind: withUnwrittenFallback(boolean(), false),
+        isFallingBehind: withOmittedFallback(boolean(), false),
       }),
-      METERED_POSITIONS_MAX,
+      LAG_METRIC_PARTITIONS_MAX,
     ),
     /** The number of committed offsets measured, which indicates the cost of the request. */
     positions: amount,

@@ -1,10 +1,10 @@
 // Measures the lag of the groups that this broker coordinates, for /metrics and the console.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { descriptionOf, type GroupDescription } from '../../client/admin/group-description.ts'
+import { buildDescription, type GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
-import { placesOfGroup, topicsOfGroup } from '../../model/group-lag.ts'
+import { groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
 import type { TopicId } from '../../model/ids.ts'
-import { METERED_POSITIONS_MAX, SURVEYED_POSITIONS_MAX } from '../../model/limits.ts'
+import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
 
 export interface GroupSurvey {
   /** As `group describe` reports them, so that all views of a lag agree. */
@@ -23,7 +23,7 @@ export async function surveyGroups(
     broker.image.topics.get(topicId)?.partitions.length ?? 0
   const { chosen, isTruncated } = chooseGroups(views ?? broker.groups.views(), partitionsCount)
   const nowMs = environment.clock.wallMs()
-  const offsetsByGroup = chosen.map((view) => placesOfGroup(view, partitionsCount))
+  const offsetsByGroup = chosen.map((view) => groupOffsets(view, partitionsCount))
   const lags = await broker.lagMeter.measure({
     relay: true,
     positions: offsetsByGroup.flat(),
@@ -33,10 +33,10 @@ export async function surveyGroups(
   const groups = chosen.map((view, i) => {
     const places = offsetsByGroup[i]!
     end += places.length
-    return descriptionOf({
+    return buildDescription({
       group: view.groupId,
       coordinator: nodeId,
-      answer: { ...view, nowMs, lagTrends: broker.lagTrends.of(view.groupId) },
+      response: { ...view, nowMs, lagTrends: broker.lagTrends.forGroup(view.groupId) },
       places,
       lags: lags.slice(end - places.length, end),
     })
@@ -58,15 +58,15 @@ export function chooseGroups(
     )
     seen.push({ view, size })
     total += size
-    if (total >= SURVEYED_POSITIONS_MAX) break
+    if (total >= LAG_SCAN_PARTITIONS_MAX) break
   }
   const rank = ({ members }: GroupView): number => (members.length > 0 ? 0 : 1)
   const chosen: GroupView[] = []
-  let left = METERED_POSITIONS_MAX
+  let left = LAG_METRIC_PARTITIONS_MAX
   for (const { view, size } of seen.toSorted((a, b) => rank(a.view) - rank(b.view) || a.size - b.size)) {
     if (size > left) continue
     left -= size
     chosen.push(view)
   }
-  return { chosen, isTruncated: total > METERED_POSITIONS_MAX }
+  return { chosen, isTruncated: total > LAG_METRIC_PARTITIONS_MAX }
 }

@@ -42,7 +42,7 @@ export class MetricsEndpoint {
   }
 
   /** The current values in the Prometheus text format. */
-  async answer(): Promise<HttpResponse> {
+  async scrape(): Promise<HttpResponse> {
     this.#registry ??= this.#makeRegistry()
     const registry = this.#registry
     // Concurrent scrapes share one rendering, to bound memory.

@@ -1,6 +1,6 @@
 // Per-partition metrics with kafka_exporter's names. The leader reports them, so that each appears once per cluster.
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
-import { replicaLags, replicaPlaces } from '../../broker/partition/replica-lag.ts'
+import { replicaLags, replicaOffsets } from '../../broker/partition/replica-lag.ts'
 import { votersOf } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
@@ -93,7 +93,7 @@ export const PARTITION_METRICS: readonly MetricRow[] = [
       name: 'vltava_replica_lag_records',
       help: 'Records of the leader that the follower has not fetched yet.',
     },
-    replicaPlaces,
+    replicaOffsets,
     ({ lagRecords }) => lagRecords,
   ),
   replicaMetric(
@@ -109,7 +109,7 @@ export const PARTITION_METRICS: readonly MetricRow[] = [
       name: 'vltava_replica_lag_seconds',
       help: 'How long the follower has lacked what counts of the log end; 0 when it has it.',
     },
-    replicaPlaces,
+    replicaOffsets,
     ({ lagMs }) => (lagMs === null ? null : lagMs / 1_000),
   ),
   {

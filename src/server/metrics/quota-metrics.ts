@@ -7,7 +7,7 @@ export const QUOTA_METRICS: readonly MetricRow[] = [
     type: 'counter',
     labels: ['usage'],
     samples: ({ guard }) =>
-      Object.entries(guard?.quotas.room.waits ?? {}).map(([usage, { count }]) => ({
+      Object.entries(guard?.quotas.delayed.waits ?? {}).map(([usage, { count }]) => ({
         labels: { usage },
         value: count,
       })),
@@ -18,7 +18,7 @@ export const QUOTA_METRICS: readonly MetricRow[] = [
     type: 'counter',
     labels: ['usage'],
     samples: ({ guard }) =>
-      Object.entries(guard?.quotas.room.waits ?? {}).map(([usage, { totalMs }]) => ({
+      Object.entries(guard?.quotas.delayed.waits ?? {}).map(([usage, { totalMs }]) => ({
         labels: { usage },
         value: totalMs / 1_000,
       })),
@@ -29,7 +29,7 @@ export const QUOTA_METRICS: readonly MetricRow[] = [
     type: 'counter',
     labels: ['limit'],
     samples: ({ guard }) =>
-      Object.entries(guard?.quotas.connections.refusals ?? {}).map(([limit, value]) => ({
+      Object.entries(guard?.quotas.connections.rejections ?? {}).map(([limit, value]) => ({
         labels: { limit },
         value,
       })),

@@ -5,9 +5,9 @@ import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
-import type { GuardedSurvey } from '../../guard/rules/native-table.ts'
+import type { AuthorizedSurvey } from '../../guard/rules/native-table.ts'
 import { type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
-import { minIsrsOf } from '../../metadata/eligible-replicas.ts'
+import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
 import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Router } from '../../net/router.ts'
@@ -47,7 +47,7 @@ export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: Surveyed
   // Concurrent requests share one measurement.
   let lags: Promise<Lags> | null = null
   router.handle(surveyLags, async ({ body }) => {
-    const { mayDescribe }: GuardedSurvey = body
+    const { mayDescribe }: AuthorizedSurvey = body
     if (mayDescribe !== undefined)
       return { body: await groupLags(node, visibleGroups(node.broker.groups.views(), mayDescribe)) }
     lags ??= groupLags(node, node.broker.groups.views()).finally(() => {
@@ -80,7 +80,7 @@ function brokerStats({
     diskBytes: safeOrNull(directory.space?.totalBytes),
     diskFreeBytes: safeOrNull(directory.space?.availableBytes),
     memoryBytes: environment.process.memoryBytes ?? null,
-    isRoomScarce: directory.isRoomScarce,
+    isRoomScarce: directory.isDiskSpaceLow,
     isDiskFull: directory.readOnlyReason !== null,
     offlineLogs: broker.registry.offlineLogs?.length ?? 0,
     leaders: countWhere(broker.registry.hosted, ({ leader }) => leader !== null),
@@ -91,7 +91,7 @@ function brokerStats({
 
 function topicHealth(topic: TopicImage): TopicRow {
   const { name, topicId, partitions } = topic
-  const minIsrOf = minIsrsOf(topic)
+  const minIsrOf = minIsrLookup(topic)
   const counts = { offline: 0, underReplicated: 0, atMinimum: 0, belowMinimum: 0 }
   let worst: Pick<TopicRow, 'condition' | 'worstPartition'> = { condition: 'healthy', worstPartition: 0 }
   for (const image of partitions) {

@@ -1,8 +1,8 @@
 // Security checks and warnings for a node that listens on a non-loopback address (SEC-06).
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
-import type { KnownMetadata } from '../../guard/common/known-metadata.ts'
-import type { StartSettings } from '../../metadata/settings/current-settings.ts'
+import type { MetadataCache } from '../../guard/common/known-metadata.ts'
+import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { isLoopbackHost } from '../../net/server-address.ts'
 
@@ -10,12 +10,12 @@ const REMEDY =
   'Set ssl.certificate.location and ssl.key.location, or allow.plaintext.listeners=true on a trusted network.'
 
 export class Exposure {
-  readonly #texts: StartSettings['texts']
+  readonly #texts: StaticSettings['texts']
   readonly #host: string
   #hasUsersOrAcls = false
 
   /** @throws VltavaError INVALID_CONFIG if the settings forbid this node to listen without TLS */
-  constructor({ texts }: StartSettings) {
+  constructor({ texts }: StaticSettings) {
     this.#texts = texts
     this.#host = texts['listener.host'] ?? '127.0.0.1'
     if (!this.#isImplicitPlaintext) return
@@ -35,7 +35,7 @@ export class Exposure {
    * so that creating the first user does not stop the whole cluster.
    */
   watch(
-    metadata: KnownMetadata,
+    metadata: MetadataCache,
     { log, process }: { readonly log: Log; readonly process: Pick<Process, 'fail'> },
   ): void {
     for (const reason of this.warnings) log.warn('node-exposed', { reason })

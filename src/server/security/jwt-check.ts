@@ -1,7 +1,7 @@
 // Verifies JWTs from an identity provider. Keys come only from the configured JWKS URL; a token's `jku`, `x5u` and `jwk` headers
 // are ignored (SEC-27).
 
-import { loginRefused } from '../../access/sasl-messages.ts'
+import { authenticationFailed } from '../../access/sasl-messages.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { CheckJwt } from '../../guard/login/tokens.ts'
@@ -32,7 +32,10 @@ export interface Provider extends KeysSource {
 }
 
 /** jose is loaded lazily, on the first token. */
-export function jwtCheckOf(provider: Provider, deps: { readonly clock: Clock; readonly log: Log }): CheckJwt {
+export function createJwtCheck(
+  provider: Provider,
+  deps: { readonly clock: Clock; readonly log: Log },
+): CheckJwt {
   const { issuer, audiences, userClaim } = provider
   let loading: Promise<{ readonly jose: Jose; readonly keys: ProviderKeys }> | null = null
   return async (token) => {
@@ -51,11 +54,11 @@ export function jwtCheckOf(provider: Provider, deps: { readonly clock: Clock; re
         currentDate: new Date(deps.clock.wallMs()),
       })
       .catch((error: Error) => {
-        throw error instanceof VltavaError ? error : loginRefused(failureReason(jose, error))
+        throw error instanceof VltavaError ? error : authenticationFailed(failureReason(jose, error))
       })
     const user = payload[userClaim]
     if (typeof user !== 'string')
-      throw loginRefused(
+      throw authenticationFailed(
         `The token names no user in its claim ${userClaim} (sasl.oauthbearer.sub.claim.name).`,
       )
     return { user, expiresAtMs: Math.min(payload.exp! * 1_000, Number.MAX_SAFE_INTEGER) }

@@ -1,6 +1,6 @@
 import { decodeText } from '../../base/text-encoding.ts'
 import type { LoginMode } from '../../guard/login/authenticator.ts'
-import type { StartSettings } from '../../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import { readBoundedFileSync } from './bounded-file.ts'
@@ -26,7 +26,7 @@ const splitCommas = (text: string | null): string[] =>
     .filter((item) => item !== '')
 
 /** @throws VltavaError INVALID_CONFIG for inconsistent settings, or a JWKS file without keys */
-export function loginConfigOf({ texts, named }: StartSettings): LoginConfig {
+export function readLoginConfig({ texts, named }: StaticSettings): LoginConfig {
   const mode = texts.login as LoginMode
   const unused = [...named].find((name) => name.startsWith('sasl.'))
   // An operator used to Kafka would wrongly assume that sasl.* settings turn authentication on.

@@ -1,32 +1,34 @@
 // Access control for /metrics, whose labels reveal all topic and group names (SEC-25, SEC-37).
-import { bearerOf, loginRefused } from '../../access/sasl-messages.ts'
+import { authenticationFailed, buildBearer } from '../../access/sasl-messages.ts'
 import { assert } from '../../base/assert.ts'
-import { remoteIpOf } from '../../guard/common/remote-ip.ts'
+import { remoteIp } from '../../guard/common/remote-ip.ts'
 import type { Guard } from '../../guard/guard.ts'
-import type { Attempt, Authenticator } from '../../guard/login/authenticator.ts'
-import { certificateRefusal, grantOfCertificate } from '../../guard/login/grant.ts'
-import type { StartSettings } from '../../metadata/settings/current-settings.ts'
+import type { Authenticator, LoginAttempt } from '../../guard/login/authenticator.ts'
+import { certificateGrant, certificateProblem } from '../../guard/login/grant.ts'
+import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
 import type { HttpRequest, HttpResponse } from '../../net/transport.ts'
-import { errorOfWire } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 
 const NEEDS_LOGIN =
   'The metrics need a login: a user and password (Basic, over TLS), a Bearer token or a certificate. metrics.access=anyone opens them.'
 
 export function guardedMetrics(
   { authenticator, authorizer }: Guard,
-  { texts }: StartSettings,
+  { texts }: StaticSettings,
   scrape: () => Promise<HttpResponse>,
 ): (request: HttpRequest) => Promise<HttpResponse> {
   const isSecured = authenticator.mode === 'required' || authorizer.isOn
   if ((texts['metrics.access'] ?? (isSecured ? 'login' : 'anyone')) === 'anyone') return scrape
   return async (request) => {
-    const host = remoteIpOf({ host: request.host ?? '' })
+    const host = remoteIp({ host: request.host ?? '' })
     try {
       const login = await authenticate(authenticator, request, host)
-      const denial = authorizer.rightsOf({ login, host }, 'http', '/metrics').refusal('describe', 'cluster')
-      if (denial !== null) return text(403, errorOfWire(denial).message)
+      const denial = authorizer
+        .permissionsFor({ login, host }, 'http', '/metrics')
+        .check('describe', 'cluster')
+      if (denial !== null) return text(403, fromWireError(denial).message)
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
       if (error.retriable) return text(503, error.message)
@@ -43,10 +45,10 @@ async function authenticate(
   { tls = null, authorization }: HttpRequest,
   remoteAddress: string,
 ): Promise<Login> {
-  const certified = grantOfCertificate(tls, authenticator.clock.wallMs())
+  const certified = certificateGrant(tls, authenticator.clock.wallMs())
   if (certified !== null && authorization === undefined) return certified.login
   const sasl = toSaslMessage(authorization ?? '')
-  const attempt: Attempt = {
+  const attempt: LoginAttempt = {
     protocol: 'http',
     remoteAddress,
     tls,
@@ -54,12 +56,12 @@ async function authenticate(
     user: null,
   }
   try {
-    if (sasl === null) throw loginRefused(certificateRefusal(tls) ?? NEEDS_LOGIN)
+    if (sasl === null) throw authenticationFailed(certificateProblem(tls) ?? NEEDS_LOGIN)
     const step = await authenticator.begin(attempt, sasl.message)
     assert('grant' in step, 'PLAIN and OAUTHBEARER have one step')
     return step.grant.login
   } catch (error) {
-    authenticator.noteFailure(attempt, error)
+    authenticator.auditFailure(attempt, error)
     throw error
   }
 }
@@ -70,7 +72,7 @@ function toSaslMessage(
 ): { readonly mechanism: string; readonly message: string } | null {
   const [, scheme, value = ''] = /^(Basic|Bearer) +(\S+)$/i.exec(authorization) ?? []
   if (scheme === undefined) return null
-  if (scheme.toLowerCase() === 'bearer') return { mechanism: 'OAUTHBEARER', message: bearerOf(value) }
+  if (scheme.toLowerCase() === 'bearer') return { mechanism: 'OAUTHBEARER', message: buildBearer(value) }
   return { mechanism: 'PLAIN', message: `\0${Buffer.from(value, 'base64').toString().replace(':', '\0')}` }
 }
 

@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type CertificateFacts, factsOf } from '../../net/node/tls-credentials.ts'
+import { type CertificateInfo, certificateInfo } from '../../net/node/tls-credentials.ts'
 import type { ListenerTls, TlsCredentials } from '../../net/tls.ts'
 import { onlyTls, withCredentials } from '../../net/tls-transport.ts'
 import type { Transport } from '../../net/transport.ts'
@@ -26,7 +26,7 @@ interface Loaded {
   readonly source: TlsCredentials
   readonly credentials: TlsCredentials
   readonly outgoing: TlsCredentials
-  readonly certificate: CertificateFacts
+  readonly certificate: CertificateInfo
 }
 
 export class NodeTls {
@@ -128,9 +128,9 @@ function isSame(a: TlsCredentials, b: TlsCredentials): boolean {
 
 function load(source: TlsCredentials, options: NodeTlsOptions): Loaded {
   const credentials = parseTlsFiles(tlsFiles(options), source, options.clock.wallMs())
-  const certificate = factsOf(credentials.cert!)
-  const { suitsClients } = certificate
-  if (!suitsClients && options.hasPeers && options.config.clientAuth === 'required') {
+  const certificate = certificateInfo(credentials.cert!)
+  const { allowsClientAuth } = certificate
+  if (!allowsClientAuth && options.hasPeers && options.config.clientAuth === 'required') {
     throw new VltavaError(
       'INVALID_CONFIG',
       'ssl.certificate.location: lacks the extended key usage clientAuth, which the other nodes need with ssl.client.auth=required; issue it with serverAuth and clientAuth.',
@@ -141,6 +141,6 @@ function load(source: TlsCredentials, options: NodeTlsOptions): Loaded {
     source,
     credentials,
     certificate,
-    outgoing: suitsClients ? credentials : { ca: credentials.ca },
+    outgoing: allowsClientAuth ? credentials : { ca: credentials.ca },
   }
 }

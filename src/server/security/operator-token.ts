@@ -1,4 +1,4 @@
-import { TokenSeal } from '../../guard/login/token-seal.ts'
+import { TokenSigner } from '../../guard/login/token-seal.ts'
 import { OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeMac } from '../../platform/node/node-crypto.ts'
@@ -10,6 +10,6 @@ const LIFETIME_S = 300
  * Signs a super user token with the cluster secret. Nodes accept it in every authentication mode, even before they have metadata.
  */
 export function operatorToken(secret: Uint8Array, nowMs: number): Promise<string> {
-  const seal = new TokenSeal({ cpu: createNodeCpu(), mac: createNodeMac() }, secret)
+  const seal = new TokenSigner({ cpu: createNodeCpu(), mac: createNodeMac() }, secret)
   return Promise.resolve(seal.sign({ sub: OPERATOR_PRINCIPAL, exp: Math.floor(nowMs / 1_000) + LIFETIME_S }))
 }

@@ -1,10 +1,10 @@
 // Caches an identity provider's public keys. As in Kafka, a failed refresh keeps the last good keys, so that a provider outage
 // does not block logins. A successful refresh replaces all keys, so a revoked key stops working.
 import type { JWTVerifyGetKey } from 'jose'
-import { loginRefused } from '../../access/sasl-messages.ts'
+import { authenticationFailed } from '../../access/sasl-messages.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock } from '../../base/clock.ts'
-import { LimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { requestJwks } from './jwks-request.ts'
@@ -39,7 +39,7 @@ export class ProviderKeys {
   readonly #jose: Jose
   readonly #deps: Dependencies
   readonly #url: URL
-  readonly #warnings: LimitedLog
+  readonly #warnings: RateLimitedLog
   /** Fetches and validates the key set, and tracks its age. */
   readonly #remote: ReturnType<Jose['createRemoteJWKSet']>
   #lastGood: JWTVerifyGetKey | null = null
@@ -51,7 +51,7 @@ export class ProviderKeys {
     this.#jose = jose
     this.#deps = deps
     this.#url = url
-    this.#warnings = new LimitedLog(deps)
+    this.#warnings = new RateLimitedLog(deps)
     this.#remote = jose.createRemoteJWKSet(url, {
       timeoutDuration: REQUEST_TIMEOUT_MS,
       cooldownDuration: COOLDOWN_MS,
@@ -74,7 +74,7 @@ export class ProviderKeys {
     if (key !== null) return key
     // The key may be a new one that the node could not fetch, so return a retriable error.
     if (this.#failedAtMs !== null) throw unavailable()
-    throw loginRefused('The token is signed with a key that the identity provider does not list.')
+    throw authenticationFailed('The token is signed with a key that the identity provider does not list.')
   }
 
   async #lookUp(lookup: Lookup): Promise<Key | null> {
@@ -85,7 +85,9 @@ export class ProviderKeys {
     } catch (error) {
       if (error instanceof errors.JWKSNoMatchingKey) return null
       if (error instanceof errors.JWKSMultipleMatchingKeys)
-        throw loginRefused('The identity provider has several keys, so the token must name one in kid.')
+        throw authenticationFailed(
+          'The identity provider has several keys, so the token must name one in kid.',
+        )
       this.#warn(error, false)
       throw unavailable()
     }

@@ -1,4 +1,4 @@
-import type { StartSettings } from '../../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ListenerTls } from '../../net/tls.ts'
 
@@ -17,7 +17,7 @@ export interface TlsConfig extends Omit<ListenerTls, 'credentials'> {
  * @returns null for a node without TLS
  * @throws VltavaError INVALID_CONFIG for settings that contradict each other
  */
-export function readTlsConfig({ texts }: StartSettings): TlsConfig | null {
+export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
   const { [TLS_FILE_SETTINGS.cert]: cert, [TLS_FILE_SETTINGS.key]: key, [TLS_FILE_SETTINGS.ca]: ca } = texts
   const clientAuth = texts['ssl.client.auth'] as TlsConfig['clientAuth']
   const dialled = texts['security.inter.broker.protocol']

@@ -27,7 +27,7 @@ export class LogProducers implements DerivedState {
   }
 
   /** Forgets batches that may never have been committed, so that a retry of one is not treated as a duplicate. */
-  distrust(fromOffset: Offset, endOffset: Offset): void {
+  forgetUncommitted(fromOffset: Offset, endOffset: Offset): void {
     if (this.state.forget(fromOffset, endOffset)) this.manager.markStale()
   }
 

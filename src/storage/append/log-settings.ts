@@ -63,7 +63,7 @@ export interface LogObserver {
   onWritten?(endOffset: Offset): void
   onFlushed?(flushedOffset: Offset): void
   /** The log start offset has advanced durably. */
-  onStartMoved?(startOffset: Offset): void
+  onLogStartAdvanced?(startOffset: Offset): void
   /** The set of corrupt ranges in `PartitionLog.health` has changed. */
-  onDamaged?(): void
+  onCorruptionChanged?(): void
 }

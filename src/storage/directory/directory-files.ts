@@ -5,7 +5,7 @@ import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
 import { AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
-import { type FileSystem, isPassing, joinPath } from '../files/file-system.ts'
+import { type FileSystem, isTransientError, joinPath } from '../files/file-system.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { LogStartCheckpoint } from '../upkeep/log-trim.ts'
 import {
@@ -211,7 +211,7 @@ export class DirectoryFiles {
       this.#unsaved.delete(checkpoint)
     } catch (error) {
       this.#unsaved.add(checkpoint)
-      if (isPassing(error) && !failure.isTripped) throw storageError(error)
+      if (isTransientError(error) && !failure.isTripped) throw storageError(error)
       failure.trip(error)
     }
     failure.check()

@@ -126,7 +126,7 @@ export class DirectoryLock {
     const { fileSystem, cpu } = this.#options
     const bytes = await readSmallFile(fileSystem, path)
     if (bytes === null) return null
-    const owner = parseHolder(cpu.decodeUtf8(bytes))
+    const owner = parseLockOwner(cpu.decodeUtf8(bytes))
     if (owner !== null) return owner
     throw new VltavaError(
       'INVALID_REQUEST',
@@ -168,7 +168,7 @@ export class DirectoryLock {
   }
 }
 
-export function parseHolder(json: string): LockOwner | null {
+export function parseLockOwner(json: string): LockOwner | null {
   let content: unknown
   try {
     content = JSON.parse(json)
@@ -199,6 +199,6 @@ export async function readLock(
   dataPath: string,
 ): Promise<number | null> {
   const bytes = await readSmallFile(dependencies.fileSystem, joinPath(dataPath, LOCK_NAME))
-  const owner = bytes === null ? null : parseHolder(dependencies.cpu.decodeUtf8(bytes))
+  const owner = bytes === null ? null : parseLockOwner(dependencies.cpu.decodeUtf8(bytes))
   return owner !== null && dependencies.process.isRunning(owner) ? owner.pid : null
 }

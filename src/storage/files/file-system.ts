@@ -86,7 +86,7 @@ export function fileErrorCodeOf(thrown: unknown): string | undefined {
 const TRANSIENT_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'])
 
 /** Whether a call failed only for a temporary lack of space or descriptors. Not for fsyncs: any failed fsync is fatal. */
-export function isPassing(thrown: unknown): boolean {
+export function isTransientError(thrown: unknown): boolean {
   const code = fileErrorCodeOf(thrown)
   return code !== undefined && TRANSIENT_CODES.has(code)
 }

@@ -2,7 +2,7 @@
 // which bytes reached the disk, and a successful retry proves nothing (STO-12).
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { fileErrorCodeOf, isPassing } from './file-system.ts'
+import { fileErrorCodeOf, isTransientError } from './file-system.ts'
 
 export class StorageFailure {
   readonly #listeners = new Set<(error: unknown) => void>()
@@ -44,14 +44,14 @@ export class StorageFailure {
 }
 
 /** Like `isTransientError`, but also looks at the cause of a VltavaError. */
-export function isPassingFailure(thrown: unknown): boolean {
-  return isPassing(thrown) || (thrown instanceof VltavaError && isPassing(thrown.cause))
+export function isTransientFailure(thrown: unknown): boolean {
+  return isTransientError(thrown) || (thrown instanceof VltavaError && isTransientError(thrown.cause))
 }
 
 /** Whether an operator can fix the cause without a restart: disk space, descriptors or permissions. */
-export function isMendable(thrown: unknown): boolean {
+export function isOperatorFixable(thrown: unknown): boolean {
   const code = fileErrorCodeOf(thrown instanceof VltavaError ? thrown.cause : thrown)
-  return isPassingFailure(thrown) || code === 'EACCES' || code === 'EPERM'
+  return isTransientFailure(thrown) || code === 'EACCES' || code === 'EPERM'
 }
 
 export function storageError(thrown: unknown): unknown {

@@ -9,7 +9,7 @@ import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_KEY } fr
 import { type Finding, type FindingCounts, FindingList } from './findings.ts'
 import { type VerifiedLog, type VerifyContext, verifyLog } from './log-verifier.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
-import { checkpointOffsets, readStateFile, type SmallFile } from './small-files.ts'
+import { checkpointOffsets, readStateFile, type StateFile } from './small-files.ts'
 
 interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem
@@ -172,7 +172,7 @@ class DirectoryCheck {
     }
   }
 
-  async #checkStateFile(directory: string, name: string): Promise<SmallFile> {
+  async #checkStateFile(directory: string, name: string): Promise<StateFile> {
     const file = await readStateFile(this.#context, { directory, name })
     const path = joinPath(directory, name)
     if (file.status === 'damaged') {
@@ -191,7 +191,7 @@ class DirectoryCheck {
     return file
   }
 
-  async #readDataFile(name: string): Promise<SmallFile> {
+  async #readDataFile(name: string): Promise<StateFile> {
     const { dataPath } = this.#layout
     if (dataPath === null) return { status: 'absent' }
     return readStateFile(this.#context, { directory: dataPath, name })

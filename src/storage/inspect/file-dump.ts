@@ -11,7 +11,7 @@ import { type FoundBatch, walkBatches } from './batch-walk.ts'
 import { type DirectoryOverview, readOverview } from './directory-overview.ts'
 import { type OffsetEntry, parseOffsetEntries, parseTimeEntries, type TimeEntry } from './index-check.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
-import { isStateFile, readStateFile, type SmallFile } from './small-files.ts'
+import { isStateFile, readStateFile, type StateFile } from './small-files.ts'
 
 interface DumpOptions {
   readonly fileSystem: FileSystem
@@ -36,7 +36,7 @@ export type DumpItem =
   | { readonly type: 'garbage'; readonly position: number; readonly bytes: number; readonly reason: string }
   | { readonly type: 'offset-entry'; readonly entry: OffsetEntry }
   | { readonly type: 'time-entry'; readonly entry: TimeEntry }
-  | { readonly type: 'small-file'; readonly name: string; readonly content: SmallFile }
+  | { readonly type: 'small-file'; readonly name: string; readonly content: StateFile }
   | { readonly type: 'lock'; readonly text: string }
   | { readonly type: 'directory'; readonly overview: DirectoryOverview }
 

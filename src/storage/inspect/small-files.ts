@@ -141,7 +141,7 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
   ],
 ])
 
-export type SmallFile =
+export type StateFile =
   | { readonly status: 'absent' }
   | { readonly status: 'ok'; readonly data: unknown }
   | { readonly status: 'newer'; readonly version: number }
@@ -159,7 +159,7 @@ export function isStateFile(name: string): boolean {
 export async function readStateFile(
   { fileSystem, cpu }: { readonly fileSystem: FileSystem; readonly cpu: Cpu },
   location: { readonly directory: string; readonly name: string; readonly as?: string },
-): Promise<SmallFile> {
+): Promise<StateFile> {
   const { directory, name, as = name } = location
   const kind = STATE_FILES.get(as)!
   const { format, version, isVital, whenDamaged } = kind
@@ -173,7 +173,7 @@ export async function readStateFile(
 }
 
 /** The offsets in a checkpoint file by partition key; empty if the file is absent or corrupt. */
-export function checkpointOffsets(file: SmallFile): ReadonlyMap<string, Offset> {
+export function checkpointOffsets(file: StateFile): ReadonlyMap<string, Offset> {
   return new Map(file.status === 'ok' && isOffsets(file.data) ? file.data : [])
 }
 

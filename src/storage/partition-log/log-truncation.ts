@@ -167,7 +167,7 @@ export class LogTruncation {
     const segment = localLog.floor(offset)
     assert(segment !== undefined, `offset ${offset} is below the start of the log`)
     for (let isChecked = false; ; isChecked = true) {
-      const corrupt = health.damagedRanges.find((range) => range.offset <= offset && offset < range.endOffset)
+      const corrupt = health.corruptRanges.find((range) => range.offset <= offset && offset < range.endOffset)
       if (corrupt !== undefined && corrupt.segmentBaseOffset === segment.baseOffset) return corrupt
       const resume = health.resumePoint(segment, offset)
       try {

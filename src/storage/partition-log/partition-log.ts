@@ -206,7 +206,7 @@ export class PartitionLog {
   }
 
   /** Delays the next write until pending socket reads are handled, so that their appends share it. */
-  gatherAppends(): void {
+  coalesceAppends(): void {
     this.#writer.coalesceAppends()
   }
 
@@ -402,7 +402,7 @@ export class PartitionLog {
       const { startOffset } = this.#trim
       if (startOffset > before) {
         this.health.onLogStartAdvanced(startOffset)
-        this.#observer.onStartMoved?.(startOffset)
+        this.#observer.onLogStartAdvanced?.(startOffset)
       }
     }
   }

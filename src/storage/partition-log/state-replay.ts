@@ -28,7 +28,7 @@ export async function replayState(
   while (offset < endOffset) {
     const parts = await readValidBatches(log, offset)
     if (parts.length === 0) {
-      const corrupt = log.health.damagedRanges.find(
+      const corrupt = log.health.corruptRanges.find(
         (range) => range.offset <= offset && offset < range.endOffset,
       )
       offset = corrupt?.endOffset ?? segments.floor(offset)!.endOffset

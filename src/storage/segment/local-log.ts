@@ -5,7 +5,7 @@ import { deferred } from '../../base/async/deferred.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { DelayedRemovals } from '../files/delayed-removals.ts'
 import { removeIfPresent, writeFully } from '../files/file-io.ts'
-import { isPassing } from '../files/file-system.ts'
+import { isTransientError } from '../files/file-system.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import type { LogSegment, LogSegments, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
@@ -352,7 +352,7 @@ async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<v
     if (open.offsetIndex.count === 0) await open.loadIndexes(end.offset)
   } catch (error) {
     // Without the indexes the scan below only takes longer.
-    if (!isPassing(error)) throw error
+    if (!isTransientError(error)) throw error
   }
   const lastIndexed = open.truncateIndexes(end.offset)
   // Other records will get these offsets, and the old time index would be wrong about them.

@@ -10,7 +10,7 @@ import { type FileSystem, joinPath } from '../files/file-system.ts'
 import type { ScanPoint } from '../segment/batch-scan.ts'
 import type { Corruption } from '../segment/batch-verifier.ts'
 
-export interface DamagedRange extends Corruption {
+export interface CorruptRange extends Corruption {
   readonly segmentBaseOffset: Offset
   /** The path of the segment's log file. */
   readonly path: string
@@ -18,21 +18,21 @@ export interface DamagedRange extends Corruption {
 
 /** Sorted by offset. Linear search suffices, because the list is short and usually empty. */
 export class CorruptRanges {
-  #ranges: readonly DamagedRange[]
+  #ranges: readonly CorruptRange[]
 
-  constructor(ranges: readonly DamagedRange[]) {
+  constructor(ranges: readonly CorruptRange[]) {
     this.#ranges = ranges
   }
 
-  get all(): readonly DamagedRange[] {
+  get all(): readonly CorruptRange[] {
     return this.#ranges
   }
 
-  has(range: DamagedRange): boolean {
+  has(range: CorruptRange): boolean {
     return this.#ranges.includes(range)
   }
 
-  at(offset: Offset): DamagedRange | undefined {
+  at(offset: Offset): CorruptRange | undefined {
     return this.#ranges.find((range) => range.offset <= offset && offset < range.endOffset)
   }
 
@@ -55,7 +55,7 @@ export class CorruptRanges {
    * repair in flight continues.
    * @returns the added ranges.
    */
-  replaceSegment(segmentBaseOffset: Offset, found: readonly DamagedRange[]): readonly DamagedRange[] {
+  replaceSegment(segmentBaseOffset: Offset, found: readonly CorruptRange[]): readonly CorruptRange[] {
     const before = this.#ranges.filter((range) => range.segmentBaseOffset === segmentBaseOffset)
     const updated = found.map((range) => before.find((known) => isSame(known, range)) ?? range)
     this.#set([...this.#ranges.filter((range) => range.segmentBaseOffset !== segmentBaseOffset), ...updated])
@@ -71,7 +71,7 @@ export class CorruptRanges {
     this.#set(this.#ranges.filter((range) => range.endOffset > startOffset))
   }
 
-  #set(ranges: readonly DamagedRange[]): boolean {
+  #set(ranges: readonly CorruptRange[]): boolean {
     const changed =
       ranges.length !== this.#ranges.length || ranges.some((range) => !this.#ranges.includes(range))
     if (changed) this.#ranges = [...ranges].sort((a, b) => a.offset - b.offset)
@@ -79,7 +79,7 @@ export class CorruptRanges {
   }
 }
 
-function isSame(a: DamagedRange, b: DamagedRange): boolean {
+function isSame(a: CorruptRange, b: CorruptRange): boolean {
   return (
     a.offset === b.offset &&
     a.endOffset === b.endOffset &&

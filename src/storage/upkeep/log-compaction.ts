@@ -88,12 +88,12 @@ export class LogCompaction {
   }
 
   /** Whether `cleanup.policy` includes `compact`. */
-  get isWanted(): boolean {
+  get isEnabled(): boolean {
     return this.#options.writer.settings.cleanupCompacts
   }
 
   /** Raises `compactedBelow` durably. A follower calls this before it appends batches that the leader has compacted. */
-  async noteCompactedBelow(offset: Offset): Promise<void> {
+  async raiseCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
     await this.#options.writer.run(() => this.#options.compactionState.raiseCompactedBelow(offset))
   }

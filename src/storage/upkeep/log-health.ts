@@ -13,12 +13,12 @@ import {
 import { type Corruption, verifyBatches } from '../segment/batch-verifier.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
-import { CorruptRanges, type CorruptRangesFile, type DamagedRange } from './damaged-ranges.ts'
+import { type CorruptRange, CorruptRanges, type CorruptRangesFile } from './damaged-ranges.ts'
 import type { LogTrim } from './log-trim.ts'
 
 export interface LoadedCorruption {
   readonly file: CorruptRangesFile
-  readonly ranges: readonly DamagedRange[]
+  readonly ranges: readonly CorruptRange[]
   /** See `LogHealth.isEndLost`; may stem from an earlier run. */
   readonly endLost: boolean
   /** See `LogHealth.isTailDropped`; may stem from an earlier run. */
@@ -63,7 +63,7 @@ export class LogHealth {
   }
 
   /** The corrupt ranges in offset order, except those entirely below the log start offset. */
-  get damagedRanges(): readonly DamagedRange[] {
+  get corruptRanges(): readonly CorruptRange[] {
     const { all } = this.#ranges
     return all.every((range) => this.#isAboveLogStart(range))
       ? all
@@ -87,7 +87,7 @@ export class LogHealth {
   }
 
   /** Clears `isEndLost`. Call once the replica has left the ISR, so that it refetches the missing records. */
-  async endLossReported(): Promise<void> {
+  async clearEndLost(): Promise<void> {
     this.#endLost = false
     this.#save()
     await this.#saving
@@ -102,7 +102,7 @@ export class LogHealth {
   }
 
   /** Clears `isTailDropped`. Call once the controller has committed the report of the dropped tail. */
-  async tailReported(): Promise<void> {
+  async clearTailDropped(): Promise<void> {
     this.#tailDropped = false
     this.#save()
     await this.#saving
@@ -114,7 +114,7 @@ export class LogHealth {
   }
 
   /** Whether the range is still corrupt and the log still open. */
-  isCorrupt(range: DamagedRange): boolean {
+  isCorrupt(range: CorruptRange): boolean {
     return !this.#isClosed && this.#ranges.has(range) && this.#isAboveLogStart(range)
   }
 
@@ -208,11 +208,11 @@ export class LogHealth {
     return found.some((range) => this.#isAboveLogStart(range))
   }
 
-  #isAboveLogStart({ endOffset }: DamagedRange): boolean {
+  #isAboveLogStart({ endOffset }: CorruptRange): boolean {
     return endOffset > this.startOffset
   }
 
-  #logCorruption({ path, position, endPosition, offset, endOffset, reason }: DamagedRange): void {
+  #logCorruption({ path, position, endPosition, offset, endOffset, reason }: CorruptRange): void {
     this.#options.segments.context.log.error('log-damaged', {
       path,
       position,
@@ -227,7 +227,7 @@ export class LogHealth {
   #changed(): void {
     this.#changes++
     this.#save()
-    this.#options.observer.onDamaged?.()
+    this.#options.observer.onCorruptionChanged?.()
   }
 
   #save(): void {
@@ -250,7 +250,7 @@ export class LogHealth {
 export async function findCorruption(
   segment: LogSegment,
   validation: ValidationContext,
-): Promise<readonly DamagedRange[]> {
+): Promise<readonly CorruptRange[]> {
   const { corruptions } = await segment.use((open) =>
     verifyBatches({
       ...validation,
@@ -302,14 +302,14 @@ async function verifyStep(
   })
 }
 
-export function toCorruptRange(segment: LogSegment, corruption: Corruption): DamagedRange {
+export function toCorruptRange(segment: LogSegment, corruption: Corruption): CorruptRange {
   const endOffset = segment.isActive
     ? corruption.endOffset
     : Math.min(corruption.endOffset, segment.endOffset)
   return { ...corruption, endOffset, segmentBaseOffset: segment.baseOffset, path: segment.path }
 }
 
-function corruptRangeError({ path, position, offset, endOffset, reason }: DamagedRange): VltavaError {
+function corruptRangeError({ path, position, offset, endOffset, reason }: CorruptRange): VltavaError {
   return new VltavaError(
     'CORRUPT_MESSAGE',
     `Offsets ${offset} to ${endOffset} (exclusive) are damaged on this replica (${path} at position ${position}: ` +

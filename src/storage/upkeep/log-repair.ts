@@ -15,7 +15,7 @@ import { parseBatchHeader, type ScannedBatch, validateStoredBatch } from '../seg
 import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import type { CompactionState } from './compaction-state.ts'
-import type { DamagedRange } from './damaged-ranges.ts'
+import type { CorruptRange } from './damaged-ranges.ts'
 import type { LogHealth } from './log-health.ts'
 
 const COPY_BYTES = 1024 * 1024
@@ -41,7 +41,7 @@ export interface RepairBatches {
 export type RepairSource = (offset: Offset) => Promise<RepairBatches>
 
 interface RepairPlan {
-  readonly range: DamagedRange
+  readonly range: CorruptRange
   readonly source: RepairSource
   /** The base offset of the first replacement batch: the start of the range, unless that lies below the log start offset. */
   readonly beginOffset: Offset
@@ -66,7 +66,7 @@ export class LogRepair {
    * @returns true if the range is now valid or no longer in the log; false if the file was corrupted further meanwhile.
    * @throws VltavaError CORRUPT_MESSAGE if the source's batches do not match, STORAGE_ERROR, and errors of the source.
    */
-  async repair(range: DamagedRange, source: RepairSource): Promise<boolean> {
+  async repair(range: CorruptRange, source: RepairSource): Promise<boolean> {
     try {
       return await this.#repair(range, source)
     } catch (error) {
@@ -76,7 +76,7 @@ export class LogRepair {
     }
   }
 
-  async #repair(range: DamagedRange, source: RepairSource): Promise<boolean> {
+  async #repair(range: CorruptRange, source: RepairSource): Promise<boolean> {
     const segment = this.#options.localLog.floor(range.offset)
     if (segment === undefined || !this.#options.health.isCorrupt(range)) return true
     const plan = { range, source, beginOffset: await this.#beginOffset(range, source) }
@@ -92,7 +92,7 @@ export class LogRepair {
    * longer matters.
    * @throws VltavaError CORRUPT_MESSAGE
    */
-  async #beginOffset(range: DamagedRange, source: RepairSource): Promise<Offset> {
+  async #beginOffset(range: CorruptRange, source: RepairSource): Promise<Offset> {
     const { startOffset } = this.#options.health
     if (startOffset <= range.offset) return range.offset
     const { bytes } = await source(startOffset)
@@ -218,7 +218,7 @@ export class LogRepair {
    * @throws VltavaError CORRUPT_MESSAGE if the first batch does not match.
    */
   #validateReplacement(
-    range: DamagedRange,
+    range: CorruptRange,
     { bytes, ...fetched }: { readonly bytes: Uint8Array; readonly offset: Offset },
   ): ReplacementBatches {
     const { cpu } = this.#options.localLog.context
@@ -245,7 +245,7 @@ export class LogRepair {
   /** Why a fetched batch cannot be the one at `offset`; null if it can. */
   #validateBatch(
     batch: ScannedBatch,
-    { range, offset }: { readonly range: DamagedRange; readonly offset: Offset },
+    { range, offset }: { readonly range: CorruptRange; readonly offset: Offset },
   ): string | null {
     const { bytes, at, baseOffset, nextOffset, sizeBytes } = batch
     if (sizeBytes > bytes.length - at) return 'the batch is cut off'

@@ -76,7 +76,7 @@ export class LogScrub {
       } catch (error) {
         log.warn('scrub-failed', { topicId: scrubbed.topicId, partition: scrubbed.partition, error })
       }
-      if (scrubbed.health.damagedRanges.length > 0) damagedLogs++
+      if (scrubbed.health.corruptRanges.length > 0) damagedLogs++
     }
     if (this.#sleeper.isStopped) return
     this.#passes++

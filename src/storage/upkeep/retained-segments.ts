@@ -38,14 +38,14 @@ export class RetainedSegments {
    */
   async list(options: {
     readonly sizes: boolean
-    readonly goesOn: (segment: RetainedSegment) => boolean
+    readonly needsNext: (segment: RetainedSegment) => boolean
   }): Promise<RetainedSegment[]> {
     const listed: RetainedSegment[] = []
     let wantsTime = true
     for (const segment of [...this.#segments.all]) {
       const retained = await this.#describe(segment, { size: options.sizes, time: wantsTime })
       listed.push(retained)
-      wantsTime &&= options.goesOn(retained)
+      wantsTime &&= options.needsNext(retained)
     }
     return listed
   }

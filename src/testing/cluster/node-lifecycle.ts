@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeMac } from '../../platform/node/node-crypto.ts'
-import { createThreadlessHashing } from '../../platform/node/node-hashing.ts'
+import { createSyncHashing } from '../../platform/node/node-hashing.ts'
 import { readConfig } from '../../server/config.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { Environment } from '../../server/node-environment.ts'
@@ -61,7 +61,7 @@ export function startServer(
       clock: run.timers,
       process: run.process,
       cpu: createNodeCpu(),
-      hashing: createThreadlessHashing(),
+      hashing: createSyncHashing(),
       mac: createNodeMac(),
     },
   })

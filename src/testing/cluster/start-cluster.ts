@@ -3,8 +3,8 @@ import { LOG_OPTION } from '../../client/common/client-options.ts'
 import {
   choiceOption,
   customOption,
-  type Given,
   integerOption,
+  type OptionsInput,
   resolveOptions,
 } from '../../client/common/options.ts'
 import { checkRealTimers } from './real-timers-check.ts'
@@ -51,7 +51,7 @@ const START_CLUSTER_OPTIONS = {
   settings: settingsOption,
 } as const
 
-export type StartClusterOptions = Given<typeof START_CLUSTER_OPTIONS>
+export type StartClusterOptions = OptionsInput<typeof START_CLUSTER_OPTIONS>
 
 /**
  * Starts a cluster of real brokers in this process. Resolves when all are ready, usually within half a second. Call `stop()` when

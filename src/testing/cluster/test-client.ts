@@ -5,7 +5,7 @@ import type { Auth } from '../../client/common/auth.ts'
 import { type CreateClientOptions, resolveEntryOptions } from '../../client/common/client-options.ts'
 import type { Transport } from '../../net/transport.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
-import { createThreadlessHashing } from '../../platform/node/node-hashing.ts'
+import { createSyncHashing } from '../../platform/node/node-hashing.ts'
 
 /** The options of `createClient`, without `bootstrap`, which the cluster supplies. */
 export type TestClientOptions = Omit<CreateClientOptions, 'bootstrap'>
@@ -29,7 +29,7 @@ export function createTestClient(options: TestClientOptions, context: TestClient
   const { bootstrap, settings, log } = resolveEntryOptions({ ...options, auth, bootstrap: context.bootstrap })
   const platform = {
     cpu: createNodeCpu(),
-    hashing: createThreadlessHashing(),
+    hashing: createSyncHashing(),
     transport: context.transport(),
   }
   return new Client({ bootstrap, settings, environment: { ...platform, clock, random, log } })

@@ -17,7 +17,7 @@ import { createNodeRandom } from '../../platform/node/node-crypto.ts'
 import { makeTemporaryDirectory, removeTemporaryDirectory } from '../../platform/node/temporary-directory.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
-import { originsIn } from '../../server/setting-readers.ts'
+import { parseOrigins } from '../../server/setting-readers.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { MemoryFileSystemOptions, PowerLoss } from '../../storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../storage/files/node-file-system.ts'
@@ -323,7 +323,7 @@ async function createResources(parts: TestClusterParts): Promise<Resources> {
   const seed = parts.seed ?? null
   const random = seed === null ? createNodeRandom() : seededRandom(seed)
   const listeners = new WsListenerFactory({ clock, log: parts.log ?? silentLog })
-  const allowedOrigins = originsIn(String(parts.settings?.['allowed.origins'] ?? ''))
+  const allowedOrigins = parseOrigins(String(parts.settings?.['allowed.origins'] ?? ''))
   const ports = await Promise.all(
     Array.from({ length: parts.sockets ? nodeCount(parts) : 0 }, () =>
       NodePort.reserve({ clock, listeners, host: HOST, allowedOrigins }),

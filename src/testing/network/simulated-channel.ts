@@ -2,9 +2,9 @@ import { assert, unreachable } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { CLOSE_CODES, closeReasonText } from '../../net/close-codes.ts'
+import { CLOSE_CODES, sanitizeCloseReason } from '../../net/close-codes.ts'
 import { Keepalive } from '../../net/node/keepalive.ts'
-import type { Channel, ChannelHandlers, CloseReason, Pulse } from '../../net/transport.ts'
+import type { Channel, ChannelHandlers, CloseReason, Liveness } from '../../net/transport.ts'
 import type { NetworkContext } from './network-context.ts'
 import { type Party, setPartyTimer } from './party.ts'
 import type { Pipe } from './pipe.ts'
@@ -25,7 +25,7 @@ export interface SimulatedChannelOptions {
 const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 
 /** One end of a simulated WebSocket, with closing handshake and keepalive. Its pipes simulate TCP. */
-export class SimulatedChannel implements Channel, Pulse, PipeEnd {
+export class SimulatedChannel implements Channel, Liveness, PipeEnd {
   readonly party: Party
   readonly remoteAddress: string
   readonly #context: NetworkContext
@@ -97,7 +97,7 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
     if (this.#state !== 'open') return
     this.#state = 'closing'
     this.#context.trace?.event(`close ${this.#outgoing.route} ${code}`)
-    this.#outgoing.put({ kind: 'close', reason: { code, reason: closeReasonText(reason) } })
+    this.#outgoing.put({ kind: 'close', reason: { code, reason: sanitizeCloseReason(reason) } })
     const callback = (): void => this.abort()
     this.#closeTimer = setPartyTimer(this.party, { delayMs: CLOSE_TIMEOUT_MS, callback })
   }
@@ -186,7 +186,7 @@ export class SimulatedChannel implements Channel, Pulse, PipeEnd {
     this.#keepalive?.controlReceived(CONTROL_BYTES)
   }
 
-  get pulse(): Pulse {
+  get liveness(): Liveness {
     return this
   }
 

@@ -2,9 +2,9 @@
 import type { CreateTopicOptions } from '../../client/admin/admin-options.ts'
 import {
   customOption,
-  type Given,
   integerOption,
   type Option,
+  type OptionsInput,
   type Resolved,
   resolveOptions,
   showValue,
@@ -102,7 +102,7 @@ function isCount(value: unknown): boolean {
 }
 
 /** The options shared by `simulate` and `simulateMany`. */
-export type ScenarioOptions = Given<typeof SCENARIO_OPTIONS>
+export type ScenarioOptions = OptionsInput<typeof SCENARIO_OPTIONS>
 /** Only `seed` is required: an integer from 0 to 2^32-1. The same seed gives the same run, event by event. */
 export type SimulateOptions = ScenarioOptions & { readonly seed: number }
 /** Only `seeds` is required. */

@@ -25,7 +25,7 @@ function asking(kinds: readonly Voter[]) {
     kinds.map((kind, i) => ({ nodeId: i + 1, url: null, isVoter: kind !== 'no-voter' }))
   const voterTimes = new VoterTimes({ clock, connectPeer, controllers })
   const told = async (asking: ReturnType<VoterTimes['query']>) =>
-    (await asking).map(({ nodeId, answer }) => [nodeId, answer?.wallMs ?? null])
+    (await asking).map(({ nodeId, response }) => [nodeId, response?.wallMs ?? null])
   return { clock, asked, voterTimes, told }
 }
 
@@ -51,8 +51,8 @@ describe('the times of the voters', () => {
       [2, null],
       [3, 3],
     ]
-    const isMajority = (voters: readonly { readonly answer: unknown }[]): boolean =>
-      voters.filter(({ answer }) => answer !== null).length === 2
+    const isMajority = (voters: readonly { readonly response: unknown }[]): boolean =>
+      voters.filter(({ response }) => response !== null).length === 2
     expect(await told(voterTimes.query(isMajority))).toEqual(expected)
     const all = told(voterTimes.query(() => false))
     await setImmediate()

@@ -1,7 +1,7 @@
 // The group "billing" of a virtual cluster, spoken to request by request: no client retries or hides anything.
 import { expect, onTestFinished } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import { errorNameOf } from '../../../src/model/error-codes.ts'
+import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import { openConnection } from '../../../src/net/open-connection.ts'
@@ -144,7 +144,7 @@ export class WiredGroup {
   async commit(memberId: string | null, offset: number, topic = this.orders): Promise<string | null> {
     const { error } = (await this.wire.ask(commitPositions, this.commitOf(memberId, offset, topic)))
       .positions[0]!
-    return error === null ? null : errorNameOf(error.code)
+    return error === null ? null : errorNameForCode(error.code)
   }
 
   async offsets(): Promise<readonly number[]> {

@@ -19,7 +19,7 @@ import { partitionKey } from '../../../src/model/ids.ts'
 import { FETCH_SESSION_REQUESTS_MAX, FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import { wireError } from '../../../src/protocol/error-schema.ts'
-import { endsStatement } from '../../../src/protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../../src/protocol/fetch-session.ts'
 import { FetchSessionReader, type SessionRequest } from '../../../src/protocol/fetch-session-reader.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
@@ -75,7 +75,7 @@ class Leader {
 
   fetch(connection: Connection, request: SessionRequest<Position>) {
     const { session, forgotten } = request
-    const partitions = request.stated.map(({ statement }) => statement)
+    const partitions = request.updates.map(({ fetchState: statement }) => statement)
     const { maxBytes } = this
     const bounds = { maxWaitMs: MAX_WAIT_MS, minBytes: 1, maxBytes }
     return this.handler.handle({ ...bounds, partitions, session, forgotten }, connection)
@@ -191,7 +191,7 @@ class Follower {
     if (this.inFlight > 0 && !this.reader.isOpen) return
     const { link } = this
     const request = this.reader.nextRequest((key) => this.#position(Number(key.split('/')[1])))
-    this.lastStated = request.stated.length
+    this.lastStated = request.updates.length
     this.inFlight++
     Promise.resolve()
       .then(() => this.leader.fetch(link.asConnection, request))
@@ -240,16 +240,16 @@ class Follower {
     const { about, sessionId, partitions } = body
     this.lastAbout = about.length
     const bytes = payload.flatMap((batch) => [...batch])
-    const answered = this.reader.takeAnswer(request, {
+    const answered = this.reader.handleResponse(request, {
       about,
       sessionId,
-      ends: partitions.map(endsStatement),
+      needsNewOffset: partitions.map(needsNewFetchOffset),
     })
     for (const [i, response] of partitions.entries()) {
       const records = bytes.splice(0, response.batchesBytes)
       const one = answered?.[i] ?? null
       if (one === null) continue
-      const { partition, offset, epoch } = one.statement
+      const { partition, offset, epoch } = one.fetchState
       // The safety of it all: what comes begins where the statement says.
       if (records.length > 0) expect(records[0]).toBe(offset % 256)
       const followed = this.followed.get(partition)
@@ -423,7 +423,7 @@ describe('FetchSessions', () => {
   const request = (epoch: number, id = 1): SessionRequest<Position> => ({
     number: epoch,
     session: { id, epoch },
-    stated: [],
+    updates: [],
     forgotten: [],
   })
 
@@ -491,8 +491,11 @@ describe('FetchSessions', () => {
     expect(leader.fetch(asConnection, beyond)).toMatchObject({ body: { sessionId: null } })
     leader.move(0, (led) => led.end++)
     const position = { topicId: TOPIC, partition: 0, offset: 0, epoch: 1 }
-    const stated = Array.from({ length: 1_001 }, () => ({ key: partitionKey(TOPIC, 0), statement: position }))
-    const large = leader.fetch(new Link().asConnection, { ...request(0), stated })
+    const stated = Array.from({ length: 1_001 }, () => ({
+      key: partitionKey(TOPIC, 0),
+      fetchState: position,
+    }))
+    const large = leader.fetch(new Link().asConnection, { ...request(0), updates: stated })
     expect(large).toMatchObject({ body: { sessionId: null } })
     expect(leader.sessions.count).toBe(FETCH_SESSIONS_PER_CONNECTION_MAX)
   })
@@ -502,8 +505,8 @@ describe('FetchSessions', () => {
     leader.isCold = true
     const { asConnection } = new Link()
     const position = { topicId: TOPIC, partition: 0, offset: 0, epoch: 1 }
-    const stated = [{ key: partitionKey(TOPIC, 0), statement: position }]
-    const answers: unknown[] = [leader.fetch(asConnection, { ...request(0), stated })]
+    const stated = [{ key: partitionKey(TOPIC, 0), fetchState: position }]
+    const answers: unknown[] = [leader.fetch(asConnection, { ...request(0), updates: stated })]
     for (let epoch = 1; epoch <= FETCH_SESSION_REQUESTS_MAX; epoch++)
       answers.push(leader.fetch(asConnection, request(epoch)))
     const last = FETCH_SESSION_REQUESTS_MAX + 1

@@ -16,7 +16,7 @@ describe('ReplicaFetcher', () => {
       },
       nextFetch: (): object | null => (role.backoffMs > 0 ? null : {}),
       replica: { setLeaderContact: () => {} },
-      log: { health: { damagedRanges: [] } },
+      log: { health: { corruptRanges: [] } },
     }
     const fetcher = new ReplicaFetcher({
       environment: { clock },

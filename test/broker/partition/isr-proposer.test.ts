@@ -11,8 +11,8 @@ import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { alterPartition } from '../../../src/protocol/alter-partition.ts'
 import type { RequestOf, ResponseOf } from '../../../src/protocol/api.ts'
-import { wireErrorOf } from '../../../src/protocol/error-schema.ts'
-import type { IsrAnswer, IsrProposal } from '../../../src/replication/isr.ts'
+import { toWireError } from '../../../src/protocol/error-schema.ts'
+import type { IsrProposal, IsrResponse } from '../../../src/replication/isr.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 type Request = RequestOf<typeof alterPartition>
@@ -31,7 +31,7 @@ class Controller {
 
   answer(...codes: (ErrorName | null)[]): void {
     const partitions = codes.map((code) => ({
-      error: code === null ? null : wireErrorOf(new VltavaError(code)),
+      error: code === null ? null : toWireError(new VltavaError(code)),
       leaderEpoch: 4,
       partitionEpoch: 8,
       isr: [1, 2],
@@ -48,7 +48,7 @@ class Controller {
 class Leader implements ProposingLeader {
   readonly topicId = 'topic'
   readonly partition: number
-  readonly answers: IsrAnswer[] = []
+  readonly answers: IsrResponse[] = []
   hasEnded = false
   readonly #proposer: () => IsrProposer
 
@@ -57,7 +57,7 @@ class Leader implements ProposingLeader {
     this.#proposer = proposer
   }
 
-  onIsrResult(proposal: IsrProposal, answer: IsrAnswer): void {
+  onIsrResult(proposal: IsrProposal, answer: IsrResponse): void {
     this.answers.push(answer)
     const isUncertain =
       answer.kind === 'error' && ['REQUEST_TIMED_OUT', 'CONNECTION_LOST'].includes(answer.code)
@@ -104,7 +104,7 @@ const proposal = (change: IsrProposal['change'] = 'expand'): IsrProposal => ({
   change,
   reason: 'a test',
 })
-const committed: IsrAnswer = { kind: 'committed', leaderEpoch: 4, partitionEpoch: 8, isr: [1, 2] }
+const committed: IsrResponse = { kind: 'committed', leaderEpoch: 4, partitionEpoch: 8, isr: [1, 2] }
 
 describe('REP-21: proposals on their way', () => {
   it('REP-21: others come while one is under way -> they wait for its answer and go together', async () => {

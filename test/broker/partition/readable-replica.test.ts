@@ -6,7 +6,7 @@ import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
 import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/follower-role.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
-import { errorOfWire } from '../../../src/protocol/error-schema.ts'
+import { fromWireError } from '../../../src/protocol/error-schema.ts'
 import type { fetch } from '../../../src/protocol/fetch.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../../src/record/batch-format.ts'
 import { forEachBatch } from '../../../src/record/batch-reader.ts'
@@ -24,7 +24,7 @@ const SILENCE_MAX_MS = 30_000
 function seenIn({ body, payload }: FetchResult): unknown {
   const [one] = body.partitions
   if (one === undefined) return 'nothing'
-  if (one.error !== null) return errorOfWire(one.error).code
+  if (one.error !== null) return fromWireError(one.error).code
   if (one.diverging !== null) return one.diverging
   const offsets: number[] = []
   for (const bytes of payload)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { DecompressionScheduler } from '../../../src/broker/requests/expansion-turns.ts'
-import { EXPANSIONS_WAITING_MAX, EXPANSIONS_WAITING_MAX_BYTES } from '../../../src/model/limits.ts'
+import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../../src/model/limits.ts'
 import { sampleBatch } from '../../compression/samples.ts'
 import { batchOf, errorOf, record } from '../../record/batches.ts'
 
@@ -46,8 +46,8 @@ describe('appends of compressed batches', () => {
   })
 
   it.each([
-    [EXPANSIONS_WAITING_MAX, 0],
-    [64, EXPANSIONS_WAITING_MAX_BYTES / 64],
+    [DECOMPRESSION_QUEUE_MAX, 0],
+    [64, DECOMPRESSION_QUEUE_MAX_BYTES / 64],
   ])('%d wait, with %d more bytes each -> SERVER_BUSY until they are done', async (count, moreBytes) => {
     const { send, finish } = slowAppends()
     const batches = concatBytes([COMPRESSED, new Uint8Array(moreBytes)])

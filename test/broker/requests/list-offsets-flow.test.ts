@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { ListOffsetsFlow } from '../../../src/broker/requests/list-offsets-flow.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
-import { errorOfWire } from '../../../src/protocol/error-schema.ts'
+import { fromWireError } from '../../../src/protocol/error-schema.ts'
 import type { listOffsets } from '../../../src/protocol/list-offsets.ts'
 import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
@@ -24,7 +24,7 @@ async function newLeader() {
         partitions: [{ topicId: TOPIC_ID, partition: 0, currentLeaderEpoch, spec }],
       })
       const { error, offset } = partitions[0]!
-      return error === null ? offset : errorOfWire(error).code
+      return error === null ? offset : fromWireError(error).code
     },
   }
 }
@@ -34,7 +34,11 @@ describe('ListOffsetsFlow', () => {
     const leader = await newLeader()
     const { find, partition } = leader
     const { core } = partition.requireLeader()
-    expect([core.highWatermark, core.leaderEpochStartOffset, core.isSettled]).toEqual([2, 5, false])
+    expect([core.highWatermark, core.leaderEpochStartOffset, core.isHighWatermarkCurrent]).toEqual([
+      2,
+      5,
+      false,
+    ])
 
     expect(await find(latest)).toBe('OFFSET_NOT_AVAILABLE')
     expect(await find(earliest)).toBe(0)

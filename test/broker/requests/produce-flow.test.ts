@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { ProduceFlow } from '../../../src/broker/requests/produce-flow.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { errorOfWire } from '../../../src/protocol/error-schema.ts'
+import { fromWireError } from '../../../src/protocol/error-schema.ts'
 import { BAD_BATCHES, sampleBatch } from '../../compression/samples.ts'
 import { settled } from '../../storage/append/gated-disk.ts'
 import { type BatchSpec, batchOf, TOPIC_ID, textsOf } from '../../storage/fixtures.ts'
@@ -33,7 +33,7 @@ async function serving(
 }
 
 function codeOf({ partitions }: Awaited<ReturnType<ProduceFlow['handle']>>): string {
-  return errorOfWire(partitions[0]!.error!).code
+  return fromWireError(partitions[0]!.error!).code
 }
 
 describe('a batch of a leader epoch that the broker has not heard of', () => {

@@ -41,7 +41,7 @@ async function bench(line: string, interruptAt?: RegExp): Promise<Ran> {
     isInputTty: true,
     env: {},
     interrupted: controller.signal,
-    stopInOrder: () => {},
+    requireGracefulStop: () => {},
     isOutputClosed: () => false,
   })
   return ran

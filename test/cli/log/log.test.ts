@@ -42,7 +42,7 @@ async function run(args: readonly string[], options: Partial<Terminal> = {}): Pr
     isInputTty: false,
     env: {},
     interrupted: new AbortController().signal,
-    stopInOrder: () => {},
+    requireGracefulStop: () => {},
     isOutputClosed: () => false,
     ...options,
   })

@@ -66,7 +66,7 @@ const unknown = (error: ErrorName = 'UNKNOWN_TOPIC_OR_PARTITION'): Answer['topic
 
 describe('cluster view', () => {
   let view: ClusterView
-  const apply = (answer: Answer, nowMs = 0): boolean => view.applyAnswer(answer, nowMs, () => true)
+  const apply = (answer: Answer, nowMs = 0): boolean => view.applyResponse(answer, nowMs, () => true)
   const leaders = (): readonly unknown[] =>
     view.topic('orders')?.partitions.map(({ leader, leaderEpoch }) => [leader, leaderEpoch]) ?? []
 
@@ -243,7 +243,7 @@ describe('cluster view', () => {
   })
 
   it('topics that the client does not want: not kept', () => {
-    view.applyAnswer(answerOf(9, [topicOf([[1, 0]])]), 0, () => false)
+    view.applyResponse(answerOf(9, [topicOf([[1, 0]])]), 0, () => false)
     expect([view.topic('orders'), view.brokers().length]).toEqual([null, 2])
   })
 

@@ -49,11 +49,11 @@ describe('connections', () => {
     await clock.rest()
     expect(asked[0]!.value).toBe(asked[1]!.value)
     const known = { url: 'ws://broker-1.example:9092', brokerId: 1 }
-    expect(connections.openTo(known)).toBe(asked[0]!.value)
+    expect(connections.connectedTo(known)).toBe(asked[0]!.value)
     const again = watch(connections.dial(known))
     await clock.rest()
     expect([again.value === asked[0]!.value, dials.length]).toEqual([true, 1])
-    expect(connections.openTo({ url: cluster.broker(2).url, brokerId: 2 })).toBeNull()
+    expect(connections.connectedTo({ url: cluster.broker(2).url, brokerId: 2 })).toBeNull()
   })
 
   it('dial: another node than expected -> CONNECTION_FAILED that names both', async () => {
@@ -65,7 +65,7 @@ describe('connections', () => {
       expect(asked.error).toMatchObject({ code: 'CONNECTION_FAILED', definite: true })
       expect(asked.error.message).toBe('ws://broker-1:9092 should be broker 7, but node 1 answered.')
     }
-    expect(connections.openTo(wrong)).toBeNull()
+    expect(connections.connectedTo(wrong)).toBeNull()
   })
 
   it('dial after failures: never sooner than the back-off, however often a caller asks', async () => {
@@ -109,7 +109,7 @@ describe('connections', () => {
       await clock.run(1_000)
       broker.breakConnections()
       await clock.rest()
-      expect(connections.openTo(broker1(broker.url))).toBeNull()
+      expect(connections.connectedTo(broker1(broker.url))).toBeNull()
     }
   })
 

@@ -6,7 +6,7 @@ it('failures at one leader, then one at its successor -> the pause starts from t
   const retry = new LeaderRetry()
   const failAt = (leaderEpoch: number): number => {
     retry.tried(leaderEpoch)
-    return retry.pauseAfterFailureMs({ retryBackoffMs: 50, retryBackoffMaxMs: 1_000 }, seededRandom(1))
+    return retry.nextBackoffMs({ retryBackoffMs: 50, retryBackoffMaxMs: 1_000 }, seededRandom(1))
   }
   expect([0, 0, 0, 0, 0, 0].map(failAt).at(-1)).toBeGreaterThanOrEqual(500)
   expect(failAt(1)).toBeLessThanOrEqual(50)

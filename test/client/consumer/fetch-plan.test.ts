@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { ClusterView } from '../../../src/client/cluster/cluster-view.ts'
 import {
-  querySpecOf,
   readsAllPartitions,
+  resolveStartOffset,
   type StartPosition,
   startingPositions,
-  startOffsetOf,
+  toOffsetSpec,
 } from '../../../src/client/cluster/start-position.ts'
 import { fetchBytes, planFetches } from '../../../src/client/consumer/fetch-plan.ts'
 import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
@@ -15,7 +15,7 @@ import { VltavaError } from '../../../src/model/errors.ts'
 /** A topic whose partitions have these leaders, each in epoch 5; brokers 1 and 2 are known. */
 function viewOf(leaders: readonly (number | null)[]): ClusterView {
   const view = new ClusterView()
-  view.applyAnswer(
+  view.applyResponse(
     {
       clusterId: 'AAAAAAAAAAAAAAAAAAAAAA',
       metadataOffset: 1,
@@ -171,12 +171,12 @@ describe('start positions', () => {
     [{ last: 50 }, 'latest', 10],
     [{ timestampMs: 5 }, 'timestamp', 15],
   ])('%j: asks for %s, starts at %d', (position, spec, offset) => {
-    expect(querySpecOf(position)?.type ?? null).toBe(spec)
-    expect(startOffsetOf(position, bounds)).toBe(offset)
+    expect(toOffsetSpec(position)?.type ?? null).toBe(spec)
+    expect(resolveStartOffset(position, bounds)).toBe(offset)
   })
 
   it('a time after the last record: the end', () => {
-    expect(startOffsetOf({ timestampMs: 5 }, { ...bounds, offset: null })).toBe(20)
+    expect(resolveStartOffset({ timestampMs: 5 }, { ...bounds, offset: null })).toBe(20)
   })
 
   it('one for all, a map, chosen partitions', () => {

@@ -30,18 +30,18 @@ function watching() {
   const made = sessionOf()
   const states = [0, 1].map((partition) => new PartitionState(partition, { offset: 7, leaderEpoch: 3 }))
   for (const state of states) ask(made.session, state)
-  made.session.handleResponse(made.session.nextRequest(), { sessionId: 1, about: [], ends: [] })
+  made.session.handleResponse(made.session.nextRequest(), { sessionId: 1, about: [], needsNewOffset: [] })
   return { ...made, states }
 }
 
 const partitionsOf = (request: ReturnType<FetchSessionHandler['nextRequest']>): readonly number[] =>
-  request.stated.map(({ statement }) => statement.body.partition)
+  request.updates.map(({ fetchState: statement }) => statement.body.partition)
 
 describe('FetchSessionHandler', () => {
   it('the request for a partition: offsets, epochs and bounds', () => {
     const { session } = sessionOf()
     ask(session, new PartitionState(0, { offset: 7, leaderEpoch: 3 }))
-    expect(session.nextRequest().stated.map(({ statement }) => statement.body)).toEqual([
+    expect(session.nextRequest().updates.map(({ fetchState: statement }) => statement.body)).toEqual([
       {
         ...target(0),
         currentLeaderEpoch: 5,
@@ -61,9 +61,9 @@ describe('FetchSessionHandler', () => {
 
   it('a partition got records: asked for again, or forgotten where the consumer wants no more of it now', () => {
     const { session, states } = watching()
-    const served = { sessionId: 1, about: [target(1)], ends: [true] }
+    const served = { sessionId: 1, about: [target(1)], needsNewOffset: [true] }
     const answered = session.handleResponse(session.nextRequest(), served)
-    expect(answered![0]!.statement.state).toBe(states[1])
+    expect(answered![0]!.fetchState.state).toBe(states[1])
     ask(session, states[1]!)
     const next = session.nextRequest()
     expect([partitionsOf(next), next.forgotten]).toEqual([[1], []])
@@ -87,9 +87,11 @@ describe('FetchSessionHandler', () => {
     states[0]!.position.moveTo({ offset: 2, leaderEpoch: 1 })
     ask(session, states[0]!)
     const next = session.nextRequest()
-    expect(next.stated.map(({ statement }) => statement.body.fetchOffset)).toEqual([2])
+    expect(next.updates.map(({ fetchState: statement }) => statement.body.fetchOffset)).toEqual([2])
     expect(next.forgotten).toEqual([])
-    expect(session.handleResponse(before, { sessionId: 1, about: [target(0)], ends: [true] })).toEqual([null])
+    expect(
+      session.handleResponse(before, { sessionId: 1, about: [target(0)], needsNewOffset: [true] }),
+    ).toEqual([null])
   })
 
   it('paused: not watched any more, and it can be asked for again', () => {
@@ -141,11 +143,11 @@ describe('FetchSessionHandler', () => {
 describe('SessionIds', () => {
   it('numbers from 1, none twice, none beyond what a connection takes; one that was given back is taken again', () => {
     const ids = new SessionIds()
-    const taken = Array.from({ length: FETCH_SESSIONS_PER_CONNECTION_MAX }, () => ids.take())
+    const taken = Array.from({ length: FETCH_SESSIONS_PER_CONNECTION_MAX }, () => ids.acquire())
     expect(taken).toEqual(Array.from({ length: FETCH_SESSIONS_PER_CONNECTION_MAX }, (_, i) => i + 1))
-    expect(ids.take()).toBeNull()
-    ids.giveBack(3)
-    ids.giveBack(null)
-    expect([ids.take(), ids.take()]).toEqual([3, null])
+    expect(ids.acquire()).toBeNull()
+    ids.release(3)
+    ids.release(null)
+    expect([ids.acquire(), ids.acquire()]).toEqual([3, null])
   })
 })

@@ -38,7 +38,7 @@ function contextOf(known: Known, readFrom: ReadFrom, seed = 1) {
       },
     ],
   }
-  view.applyAnswer(answer, 0, () => true)
+  view.applyResponse(answer, 0, () => true)
   return { view, topic: view.topic('orders')!, nowMs: 100, readFrom, rack: null, random: seededRandom(seed) }
 }
 

@@ -1,9 +1,9 @@
-import { bearerOf, clientFirstOf } from '../../../src/access/sasl-messages.ts'
+import { buildBearer, buildClientFirst } from '../../../src/access/sasl-messages.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { makeScramCredential } from '../../../src/client/common/auth.ts'
 import { ScramClient } from '../../../src/client/common/scram-client.ts'
 import { AuditLog } from '../../../src/guard/common/audit-log.ts'
-import { KnownMetadata } from '../../../src/guard/common/known-metadata.ts'
+import { MetadataCache } from '../../../src/guard/common/known-metadata.ts'
 import { Authenticator, type AuthenticatorOptions } from '../../../src/guard/login/authenticator.ts'
 import { LoginSession } from '../../../src/guard/login/login-session.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
@@ -12,7 +12,7 @@ import type { ScramCredential, ScramMechanism } from '../../../src/model/users.t
 import type { TlsInfo } from '../../../src/net/tls.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import { createNodeMac } from '../../../src/platform/node/node-crypto.ts'
-import { createThreadlessHashing } from '../../../src/platform/node/node-hashing.ts'
+import { createSyncHashing } from '../../../src/platform/node/node-hashing.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { settle } from '../../net/settle.ts'
@@ -30,9 +30,9 @@ export class LoginRig {
     random: seededRandom(1),
     cpu: createNodeCpu(),
     mac: createNodeMac(),
-    hashing: createThreadlessHashing(),
+    hashing: createSyncHashing(),
   }
-  readonly metadata = new KnownMetadata()
+  readonly metadata = new MetadataCache()
   readonly audit = new AuditLog(this)
   readonly authenticator: Authenticator
   /** The reasons for which logins ended. */
@@ -46,7 +46,7 @@ export class LoginRig {
       mode: 'required',
       mechanisms: ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN', 'OAUTHBEARER'],
       secret: SECRET,
-      askCommitted: () => Promise.resolve(0),
+      fetchCommitOffset: () => Promise.resolve(0),
       checkJwt: null,
       ...options,
     })
@@ -55,7 +55,7 @@ export class LoginRig {
   store(name: string, credential: ScramCredential): void {
     const image = this.metadata.image ?? { ...EMPTY_IMAGE, clusterId: CLUSTER }
     const users = new Map(image.users).set(name, { name, credentials: [credential] })
-    this.metadata.follow({ ...image, users, metadataOffset: image.metadataOffset + 1 })
+    this.metadata.update({ ...image, users, metadataOffset: image.metadataOffset + 1 })
   }
 
   async withUser(
@@ -86,7 +86,7 @@ export class LoginRig {
     const session = this.session()
     const client = new ScramClient(this.environment.hashing, { user, password })
     return client.prove(
-      clientFirstOf(user, 'nonce'),
+      buildClientFirst(user, 'nonce'),
       async (message) => (await session.step(client.mechanism, await onTheWay(message))).message,
     )
   }
@@ -98,7 +98,7 @@ export class LoginRig {
   /** @returns the principal */
   async bearer(token: string): Promise<string> {
     const session = this.session()
-    await session.step('OAUTHBEARER', bearerOf(token))
+    await session.step('OAUTHBEARER', buildBearer(token))
     return session.grant!.login.principal
   }
 

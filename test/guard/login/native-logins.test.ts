@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
-import { bearerOf } from '../../../src/access/sasl-messages.ts'
-import { NativeLogins } from '../../../src/guard/login/native-logins.ts'
+import { buildBearer } from '../../../src/access/sasl-messages.ts'
+import { NativeAuthentication } from '../../../src/guard/login/native-logins.ts'
 import {
   HELLO_TIMEOUT_MS,
   MESSAGE_MAX_BYTES,
@@ -25,7 +25,7 @@ const router = new Router(rig.log)
 const accept = registerHandshake({
   ...rig.environment,
   router,
-  doorkeeper: new NativeLogins(rig, router),
+  admission: new NativeAuthentication(rig, router),
   nodeId: 1,
   incarnationId: incarnationOf(1),
   isBroker: false,
@@ -44,7 +44,7 @@ function greeted(body: Wire, channel = new FakeChannel()): FakeChannel {
 async function showToken(channel: FakeChannel): Promise<void> {
   channel.deliver({
     apiKey: logIn.key,
-    body: ['OAUTHBEARER', bearerOf(await operatorToken(SECRET, rig.clock.wallMs()))],
+    body: ['OAUTHBEARER', buildBearer(await operatorToken(SECRET, rig.clock.wallMs()))],
   })
   await settle(rig.clock)
 }

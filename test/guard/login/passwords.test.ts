@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { clientFirstOf, readClientFirst, readServerFirst } from '../../../src/access/sasl-messages.ts'
+import { buildClientFirst, readClientFirst, readServerFirst } from '../../../src/access/sasl-messages.ts'
 import { fromBase64 } from '../../../src/base/bytes.ts'
 import { createClient } from '../../../src/client/browser.ts'
 import { ScramClient } from '../../../src/client/common/scram-client.ts'
 import { Passwords } from '../../../src/guard/login/passwords.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { STRETCHES_WAITING_MAX } from '../../../src/model/limits.ts'
-import { keysOfPassword } from '../../../src/net/scram-keys.ts'
+import { PBKDF2_QUEUE_MAX } from '../../../src/model/limits.ts'
+import { keysFromPassword } from '../../../src/net/scram-keys.ts'
 import { createNodeHashing } from '../../../src/platform/node/node-hashing.ts'
 import { createWebHashing } from '../../../src/platform/web/web-hashing.ts'
 import { SECRET } from '../../net/test-node.ts'
@@ -29,7 +29,7 @@ const PENCIL = { user: 'user', password: 'pencil', salt: fromBase64(SALT), itera
 
 async function sentFor(answers: readonly string[], hashing = createNodeHashing()): Promise<string[]> {
   const sent: string[] = []
-  await new ScramClient(hashing, PENCIL).prove(clientFirstOf('user', OF_CLIENT), (message) =>
+  await new ScramClient(hashing, PENCIL).prove(buildClientFirst('user', OF_CLIENT), (message) =>
     Promise.resolve(answers[sent.push(message) - 1]!),
   )
   return sent
@@ -46,7 +46,7 @@ describe('the client of SCRAM', () => {
   it('SHA-512 and a password beyond ASCII -> the same keys in Node and in a browser', async () => {
     const [node, web] = await Promise.all(
       [createNodeHashing(), createWebHashing()!].map((hashing) =>
-        keysOfPassword(hashing, 'SHA-512', { ...PENCIL, password: 'tužka 🖉' }),
+        keysFromPassword(hashing, 'SHA-512', { ...PENCIL, password: 'tužka 🖉' }),
       ),
     )
     expect([...web!.storedKey]).toEqual([...node!.storedKey])
@@ -93,7 +93,7 @@ describe('passwords at a node', () => {
     rig.store('user', {
       mechanism: 'SCRAM-SHA-256',
       ...PENCIL,
-      ...(await keysOfPassword(environment.hashing, 'SHA-256', PENCIL)),
+      ...(await keysFromPassword(environment.hashing, 'SHA-256', PENCIL)),
     })
     const passwords = new Passwords({
       environment,
@@ -187,7 +187,7 @@ describe('passwords at a node', () => {
       for (const mechanism of ['SCRAM-SHA-256', 'PLAIN', 'OAUTHBEARER'])
         await expect(rig.session().step(mechanism, message)).rejects.toThrow(/^This is no (?!.*hunter2)/)
     }
-    expect(rig.audit.refusedLogins).toBe(3 * messages.length)
+    expect(rig.audit.failedLogins).toBe(3 * messages.length)
     expect(JSON.stringify(rig.log.events)).not.toContain('hunter2')
   })
 
@@ -214,7 +214,7 @@ describe('passwords at a node', () => {
   it('more passwords than may wait -> SERVER_BUSY, and one thread works', async () => {
     const rig = await new LoginRig().withUser()
     const stretch = vi.spyOn(rig.environment.hashing, 'stretch').mockReturnValue(new Promise(() => {}))
-    const logins = Array.from({ length: STRETCHES_WAITING_MAX + 2 }, () => rig.plain('alice', 'right'))
+    const logins = Array.from({ length: PBKDF2_QUEUE_MAX + 2 }, () => rig.plain('alice', 'right'))
     await expect(logins.at(-1)).rejects.toMatchObject({ code: 'SERVER_BUSY' })
     expect(stretch).toHaveBeenCalledOnce()
   })
@@ -225,7 +225,7 @@ describe('a node that lags', () => {
     ['no controller', () => Promise.reject(new VltavaError('REQUEST_TIMED_OUT'))],
     ['metadata that does not come', () => Promise.resolve(9)],
   ])('SEC-38: %s -> a known password gets in, and no other is refused for good', async (_, askCommitted) => {
-    const rig = new LoginRig({ askCommitted })
+    const rig = new LoginRig({ fetchCommitOffset: askCommitted })
     await expect(rig.scram('alice', 'right')).rejects.toMatchObject(UNAVAILABLE)
     await (await rig.withUser()).scram('alice', 'right')
     await expect(rig.done(rig.scram('alice', 'new'))).rejects.toMatchObject(UNAVAILABLE)
@@ -236,7 +236,7 @@ describe('a node that lags', () => {
       rig.clock.setTimer(500, () => void rig.withUser('bob'))
       return Promise.resolve(rig.metadata.image!.metadataOffset + 1)
     })
-    const rig: LoginRig = await new LoginRig({ askCommitted }).withUser()
+    const rig: LoginRig = await new LoginRig({ fetchCommitOffset: askCommitted }).withUser()
     const tries = Promise.allSettled([rig.scram('bob', 'right'), rig.scram('eve', 'right')])
     expect(await rig.done(tries)).toMatchObject([{ reason: UNAVAILABLE }, { reason: REFUSED }])
     expect(askCommitted).toHaveBeenCalledOnce()

@@ -7,8 +7,8 @@ import { type JWTHeaderParameters, jwtVerify, type KeyObject, SignJWT, Unsecured
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { readBearer } from '../../../src/access/sasl-messages.ts'
 import { readConfig } from '../../../src/server/config.ts'
-import { jwtCheckOf } from '../../../src/server/security/jwt-check.ts'
-import { type LoginConfig, loginConfigOf } from '../../../src/server/security/login-config.ts'
+import { createJwtCheck } from '../../../src/server/security/jwt-check.ts'
+import { type LoginConfig, readLoginConfig } from '../../../src/server/security/login-config.ts'
 import { operatorToken } from '../../../src/server/security/operator-token.ts'
 import { CLUSTER, mac, OTHER_CLUSTER, SECRET } from '../../net/test-node.ts'
 import { LoginRig } from './login-rig.ts'
@@ -57,7 +57,7 @@ describe('tokens of the cluster', () => {
   })
 
   it('SEC-27: replayed in another cluster with the same secret and users -> refused', async () => {
-    rig.metadata.follow({ ...rig.metadata.image!, clusterId: OTHER_CLUSTER })
+    rig.metadata.update({ ...rig.metadata.image!, clusterId: OTHER_CLUSTER })
     await expect(rig.bearer(token)).rejects.toMatchObject(refused('another cluster'))
   })
 
@@ -74,7 +74,7 @@ describe('tokens of the cluster', () => {
 
   it('SEC-28: a certificate expires -> its login ends, and so does its token', async () => {
     const session = rig.session({ subject: 'CN=billing', expiresAtMs: rig.clock.wallMs() + 200_000 })
-    session.enterWithoutExchange()
+    session.authenticateWithoutSasl()
     expect(await rig.bearer(rig.authenticator.tokens.create(session.grant!, WISH).token)).toBe(
       'User:CN=billing',
     )
@@ -83,7 +83,7 @@ describe('tokens of the cluster', () => {
     rig.clock.advance(1_000)
     expect(rig.ends).toEqual([expect.stringContaining('expired'), expect.stringContaining('expired')])
     expect(() =>
-      rig.session({ subject: 'CN=billing', expiresAtMs: rig.clock.wallMs() }).enterWithoutExchange(),
+      rig.session({ subject: 'CN=billing', expiresAtMs: rig.clock.wallMs() }).authenticateWithoutSasl(),
     ).toThrow('expired')
   })
 
@@ -114,12 +114,12 @@ describe('tokens of an identity provider', () => {
     'sasl.oauthbearer.expected.audience': 'logs, vltava',
   }
   const configOf = (flags: Record<string, string>): LoginConfig =>
-    loginConfigOf(readConfig({ flags, environment: {}, file: null }))
+    readLoginConfig(readConfig({ flags, environment: {}, file: null }))
   const publish = (kid: string, { publicKey } = own): void =>
     writeFileSync(file, JSON.stringify({ keys: [{ ...publicKey.export({ format: 'jwk' }), kid }] }))
   const ports = new LoginRig()
   const rigOf = (more = {}): LoginRig =>
-    new LoginRig({ checkJwt: jwtCheckOf(configOf({ ...SETTINGS, ...more }).provider!, ports) })
+    new LoginRig({ checkJwt: createJwtCheck(configOf({ ...SETTINGS, ...more }).provider!, ports) })
   const now = Math.floor(ports.clock.wallMs() / 1_000)
   const CLAIMS = { sub: 'carol', iss: 'issuer', aud: 'vltava', exp: now + 60 }
   const signed = (

@@ -1,5 +1,5 @@
-import { KnownMetadata } from '../../../src/guard/common/known-metadata.ts'
-import { QuotaKeeper } from '../../../src/guard/quotas/quota-keeper.ts'
+import { MetadataCache } from '../../../src/guard/common/known-metadata.ts'
+import { QuotaManager } from '../../../src/guard/quotas/quota-keeper.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { type Quota, type QuotaEntity, type QuotaValues, quotaKey } from '../../../src/model/quotas.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
@@ -21,17 +21,17 @@ export function quotasOf(...rows: readonly Row[]): ReadonlyMap<string, Quota> {
 export class KeeperRig {
   readonly clock = new ManualClock()
   readonly log = new RecordingLog()
-  readonly metadata = new KnownMetadata()
+  readonly metadata = new MetadataCache()
   readonly heldMaxBytes = HELD_MAX_BYTES
   readonly settings: Record<'perAddressMax' | 'perUserMax' | 'perSecondMax', number | null> = {
     perAddressMax: null,
     perUserMax: null,
     perSecondMax: null,
   }
-  readonly keeper: QuotaKeeper = new QuotaKeeper(this)
+  readonly keeper: QuotaManager = new QuotaManager(this)
 
   /** Replaces all quotas. */
   set(...rows: readonly Row[]): void {
-    this.metadata.follow({ ...EMPTY_IMAGE, quotas: quotasOf(...rows) })
+    this.metadata.update({ ...EMPTY_IMAGE, quotas: quotasOf(...rows) })
   }
 }

@@ -64,7 +64,7 @@ beforeEach(() => {
   appended = []
   isDiskStuck = false
   router = new Router(rig.log)
-  router.meterBy(new NativeQuotas(rig.keeper))
+  router.setQuotas(new NativeQuotas(rig.keeper))
   router.handle(produce, ({ payload }) => {
     appended.push(payload.length)
     return isDiskStuck ? new Promise(() => {}) : { body: { partitions: [] } }
@@ -92,7 +92,7 @@ describe('bytes of producers', () => {
   it('a debt -> binds a new connection of that user, but no other user and no peer', () => {
     new Caller().produce([9 * RATE]).channel.gone()
     const peer = new Caller()
-    peer.connection.proveIdentity({ nodeId: 2, incarnationId: incarnationOf(2) })
+    peer.connection.admitPeer({ nodeId: 2, incarnationId: incarnationOf(2) })
     const callers = [new Caller(), new Caller('User:bob'), peer]
     expect(callers.map((caller) => caller.produce([9 * RATE, 1]).codes().length)).toEqual([0, 1, 2])
   })
@@ -114,7 +114,7 @@ describe('bytes of producers', () => {
       body: expect.stringContaining('producer_byte_rate'),
     })
     rig.clock.advance(9_000)
-    expect([appended.length, rig.keeper.room.bytes]).toEqual([1, 0])
+    expect([appended.length, rig.keeper.delayed.bytes]).toEqual([1, 0])
   })
 
   it('SEC-40: more waits than the memory allows -> refused at once', () => {
@@ -142,7 +142,7 @@ describe('bytes of producers', () => {
 
   it('acks=0 that no pause stops -> bounded memory, and nothing is lost', () => {
     new Caller().produce(times(40, RATE), 0)
-    expect(rig.keeper.room.bytes).toBeLessThanOrEqual(2 * HELD_MAX_BYTES)
+    expect(rig.keeper.delayed.bytes).toBeLessThanOrEqual(2 * HELD_MAX_BYTES)
     rig.clock.advance(40_000)
     expect(appended).toHaveLength(40)
   })
@@ -228,7 +228,7 @@ describe('SEC-39: connections', () => {
       true,
       false,
     ])
-    expect(rig.keeper.connections.refusals).toMatchObject({
+    expect(rig.keeper.connections.rejections).toMatchObject({
       connection_creation_rate: 2,
       'max.connection.creation.rate': 1,
     })

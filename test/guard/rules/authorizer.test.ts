@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import type { BrokerFlows } from '../../../src/broker/broker-flows.ts'
 import { AuditLog } from '../../../src/guard/common/audit-log.ts'
-import { KnownMetadata } from '../../../src/guard/common/known-metadata.ts'
+import { MetadataCache } from '../../../src/guard/common/known-metadata.ts'
 import { Authorizer } from '../../../src/guard/rules/authorizer.ts'
-import { nativeGate } from '../../../src/guard/rules/native-gate.ts'
+import { nativeAuthorization } from '../../../src/guard/rules/native-gate.ts'
 import { kafkaAuthorization } from '../../../src/kafka/policies/kafka-authorization.ts'
 import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
@@ -26,8 +26,8 @@ const READ: Acl = {
 }
 
 function authorizerOf(acl: Acl | null, isOn = true): Authorizer {
-  const metadata = new KnownMetadata()
-  if (acl !== null) metadata.follow({ ...EMPTY_IMAGE, acls: new Map([['', acl]]) })
+  const metadata = new MetadataCache()
+  if (acl !== null) metadata.update({ ...EMPTY_IMAGE, acls: new Map([['', acl]]) })
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
   return new Authorizer({ isOn, superUsers: new Set(['User:root']), metadata, audit })
 }
@@ -36,7 +36,7 @@ describe('Authorizer', () => {
   it('SEC-38: no metadata yet -> a retriable refusal, except for super users', () => {
     const mayRead = (principal: string): boolean =>
       authorizerOf(null)
-        .rightsOf({ login: { principal, scopes: null }, host: '' }, 'kafka', '')
+        .permissionsFor({ login: { principal, scopes: null }, host: '' }, 'kafka', '')
         .may('read', 'topic', 'a')
     expect(() => mayRead('User:ann')).toThrow(
       expect.objectContaining({ code: 'BROKER_FENCED', retriable: true }),
@@ -54,13 +54,13 @@ describe('Authorizer', () => {
       scopes: [{ resource: 'topic', name: 'a', isPrefix: false, access: 'write' }],
     } as const
     const authorizer = authorizerOf(READ, isOn)
-    const rights = authorizer.rightsOf({ login, host: '' }, 'kafka', '')
-    expect(authorizer.binds(login)).toBe(true)
+    const rights = authorizer.permissionsFor({ login, host: '' }, 'kafka', '')
+    expect(authorizer.restricts(login)).toBe(true)
     expect([rights.allowedOperations('topic', 'a'), rights.allowedOperations('cluster')]).toEqual([
       allowed,
       [],
     ])
-    expect(rights.refusal('read', 'topic', 'a')?.detail).toContain('token')
+    expect(rights.check('read', 'topic', 'a')?.detail).toContain('token')
   })
 
   it.each([
@@ -68,14 +68,18 @@ describe('Authorizer', () => {
     ['::1', '::1:5000', true],
     ['10.0.0.1', '10.0.0.11:5000', false],
   ])('a rule for host %s and a connection from %s -> %s', (host, remoteAddress, isAllowed) => {
-    const rights = authorizerOf({ ...READ, host }).rightsOf({ login: ANONYMOUS, remoteAddress }, 'native', '')
+    const rights = authorizerOf({ ...READ, host }).permissionsFor(
+      { login: ANONYMOUS, remoteAddress },
+      'native',
+      '',
+    )
     expect(rights.may('read', 'topic', 'a')).toBe(isAllowed)
   })
 
   it('SEC-29: an API without a row -> refused on both protocols', () => {
     const authorizer = authorizerOf(READ)
     const call = { connection: { login: ANONYMOUS, host: '' } } as never
-    const native = nativeGate(authorizer).guarded({ ...produce, name: 'new' }, () => null)
+    const native = nativeAuthorization(authorizer).wrap({ ...produce, name: 'new' }, () => null)
     const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerFlows)(
       { ...produceApi, name: 'new' },
       () => null,

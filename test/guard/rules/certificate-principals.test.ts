@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { AuditLog } from '../../../src/guard/common/audit-log.ts'
-import { KnownMetadata } from '../../../src/guard/common/known-metadata.ts'
+import { MetadataCache } from '../../../src/guard/common/known-metadata.ts'
 import { Authorizer } from '../../../src/guard/rules/authorizer.ts'
 import type { Permissions } from '../../../src/guard/rules/rights.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
@@ -23,11 +23,15 @@ const imageWith = (...acls: readonly Acl[]): ClusterImage =>
   decided(EMPTY_IMAGE, decideCreateAcls(accessContext(), acls))
 
 function rightsOf(user: string, image: ClusterImage, superUsers: readonly string[] = []): Permissions {
-  const metadata = new KnownMetadata()
-  metadata.follow(image)
+  const metadata = new MetadataCache()
+  metadata.update(image)
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
   const authorizer = new Authorizer({ isOn: true, superUsers: new Set(superUsers), metadata, audit })
-  return authorizer.rightsOf({ login: { principal: `User:${user}`, scopes: null }, host: '' }, 'native', '')
+  return authorizer.permissionsFor(
+    { login: { principal: `User:${user}`, scopes: null }, host: '' },
+    'native',
+    '',
+  )
 }
 
 describe('a subject in another spelling', () => {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { OPERATIONS_OF } from '../../../src/access/operations.ts'
+import { OPERATIONS_BY_RESOURCE } from '../../../src/access/operations.ts'
 import { ERRORS } from '../../../src/model/error-codes.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { describeQuorum } from '../../../src/protocol/quorum-admin.ts'
@@ -11,7 +11,7 @@ import { type Doors, PATIENT, RuledCluster, ruleOf } from './ruled-cluster.ts'
 const CODES: Readonly<Record<string, number>> = { topic: 29, group: 30, cluster: 31 }
 const RESOURCES = ['topic', 'group', 'cluster'] as const
 const EVERYTHING = RESOURCES.flatMap((resource) =>
-  OPERATIONS_OF[resource].map((operation): Need => `${operation} ${resource}`),
+  OPERATIONS_BY_RESOURCE[resource].map((operation): Need => `${operation} ${resource}`),
 )
 const NEEDED = [...new Set([...nativeCases(''), ...kafkaCases('')].flatMap(([, needs]) => needs))]
 
@@ -117,12 +117,12 @@ describe('SEC-29: every API of both protocols', () => {
   it('SEC-30, SEC-31: a user with all rights calls the APIs of peers -> refused and counted', async () => {
     const { native } = await cluster.user('boss', ['all topic', 'all cluster'])
     const { audit } = cluster.broker.broker!.flows.guard
-    const before = audit.refusedOperations
+    const before = audit.deniedOperations
     const ofPeers = APIS.filter(({ caller, oneWay }) => caller === 'peer' && !oneWay)
     for (const { key } of ofPeers)
       await expect(native.request({ ...describeQuorum, key }, PATIENT, PATIENT)).rejects.toThrow(
         'cluster secret',
       )
-    expect(audit.refusedOperations - before).toBe(ofPeers.length)
+    expect(audit.deniedOperations - before).toBe(ofPeers.length)
   })
 })

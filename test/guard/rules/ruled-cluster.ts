@@ -1,4 +1,4 @@
-import { clientFirstOf } from '../../../src/access/sasl-messages.ts'
+import { buildClientFirst } from '../../../src/access/sasl-messages.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { ClientLogin } from '../../../src/client/cluster/client-login.ts'
 import { ScramClient } from '../../../src/client/common/scram-client.ts'
@@ -89,7 +89,7 @@ export class RuledCluster {
     const doors = await this.doors(this.broker, new ClientLogin(auth, { environment, ...PATIENT }))
     await doors.kafka.call(saslHandshakeApi, 1, { mechanism: 'SCRAM-SHA-256' })
     await new ScramClient(environment.hashing, auth).prove(
-      clientFirstOf(user, 'the-nonce-of-a-test'),
+      buildClientFirst(user, 'the-nonce-of-a-test'),
       async (text) => {
         const { authBytes } = await doors.kafka.call(saslAuthenticateApi, 1, { authBytes: Buffer.from(text) })
         return Buffer.from(authBytes).toString()

@@ -143,7 +143,7 @@ describe('classic groups', () => {
         { memberId, lag: null },
       ],
     })
-    const { body } = await virtual.done(new MetricsEndpoint(group.coordinator.server!).answer())
+    const { body } = await virtual.done(new MetricsEndpoint(group.coordinator.server!).scrape())
     const metered = String(body).match(/(?<=^kafka_consumergroup_(members|lag|group_sum_lag)\{.*\} ).*/gm)
     expect(metered).toEqual(['1', '6', '6'])
 

@@ -5,7 +5,7 @@ import { KafkaConnection } from '../../../src/kafka/listener/kafka-connection.ts
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
   KAFKA_IDLE_MAX_MS,
-  KAFKA_UNANSWERED_MAX_BYTES,
+  KAFKA_IN_FLIGHT_MAX_BYTES,
   REQUESTS_IN_FLIGHT_MAX,
 } from '../../../src/model/limits.ts'
 import type { FrameHandlers, FrameStream } from '../../../src/net/frame-stream.ts'
@@ -113,7 +113,7 @@ describe('a Kafka connection', () => {
 
   it.each([
     [REQUESTS_IN_FLIGHT_MAX, 10],
-    [2, KAFKA_UNANSWERED_MAX_BYTES / 2],
+    [2, KAFKA_IN_FLIGHT_MAX_BYTES / 2],
   ])(
     '%i unanswered requests of %i bytes -> it is not read until one is answered',
     async (count, sizeBytes) => {

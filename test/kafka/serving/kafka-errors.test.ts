@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { kafkaErrorOf } from '../../../src/kafka/serving/kafka-errors.ts'
+import { toKafkaError } from '../../../src/kafka/serving/kafka-errors.ts'
 import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { wireError } from '../../../src/protocol/error-schema.ts'
@@ -12,18 +12,18 @@ describe("errors for Kafka's clients", () => {
     ['admin', [5, 6, 7, 41, 56, 100]],
   ] as const)('%s: no own number leaves, and a passing error becomes one of %j', (kind, retried) => {
     for (const name of Object.keys(ERRORS) as ErrorName[]) {
-      const { errorCode } = kafkaErrorOf(wireError(name), kind)
+      const { errorCode } = toKafkaError(wireError(name), kind)
       expect(errorCode, name).toBeLessThan(1_000)
       if (ERRORS[name].retriable) expect(retried, name).toContain(errorCode)
     }
   })
 
   it('a full disk -> 19 with its own text; a foreign error -> -1 without it', () => {
-    expect(kafkaErrorOf(new VltavaError('DISK_FULL', 'Full.'), 'produce')).toEqual({
+    expect(toKafkaError(new VltavaError('DISK_FULL', 'Full.'), 'produce')).toEqual({
       errorCode: 19,
       errorMessage: 'Full.',
     })
-    expect(kafkaErrorOf(new Error('/a/path'), 'admin')).toEqual({
+    expect(toKafkaError(new Error('/a/path'), 'admin')).toEqual({
       errorCode: -1,
       errorMessage: ERRORS.UNKNOWN_SERVER_ERROR.message,
     })

@@ -156,7 +156,7 @@ describe('alter configs of a topic', () => {
       changed: [],
       configured: [{ topic: { topicId: TOPIC } }],
     })
-    expect(deltaFor(4, image, after).configured).toEqual([])
+    expect(deltaFor(4, image, after).reconfigured).toEqual([])
     expect(deltaFor(1, image, altered(image, { 'min.insync.replicas': '1' }))).toMatchObject({
       lead: [{ topic: { topicId: TOPIC } }],
       configured: [],

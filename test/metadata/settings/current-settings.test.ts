@@ -16,20 +16,20 @@ describe('CurrentSettings', () => {
     const settings = startedWith({ [lag]: 7_000 })
     expect(settings.get(lag)).toEqual({ value: 7_000, source: 'node' })
     const all = { [lag]: '8000' }
-    expect(settings.follow(of([null, all])).changed).toEqual([{ name: lag, from: 7_000, to: 8_000 }])
+    expect(settings.onImage(of([null, all])).changed).toEqual([{ name: lag, from: 7_000, to: 8_000 }])
     expect(settings.get(lag)).toEqual({ value: 8_000, source: 'all-brokers' })
     const own = { [lag]: '9000' }
-    expect(settings.follow(of([1, own], [null, all], [2, { [lag]: '500' }])).changed).toEqual([
+    expect(settings.onImage(of([1, own], [null, all], [2, { [lag]: '500' }])).changed).toEqual([
       { name: lag, from: 8_000, to: 9_000 },
     ])
     expect(settings.get(lag)).toEqual({ value: 9_000, source: 'broker' })
-    expect(settings.follow(of()).changed).toEqual([{ name: lag, from: 9_000, to: 7_000 }])
+    expect(settings.onImage(of()).changed).toEqual([{ name: lag, from: 9_000, to: 7_000 }])
     expect(settings.value(lag)).toBe(7_000)
   })
 
   it('a name or a value of a newer version -> it is told of, and counts as not set', () => {
     const settings = startedWith({})
-    const followed = settings.follow(of([null, { [lag]: '8000' }], [1, { [lag]: '1', 'new.name': 'x' }]))
+    const followed = settings.onImage(of([null, { [lag]: '8000' }], [1, { [lag]: '1', 'new.name': 'x' }]))
     expect(followed.ignored).toEqual([
       { name: lag, value: '1', allowed: 'a whole number of ms from 100 to 86400000' },
       { name: 'new.name', value: 'x', allowed: 'no setting that can be changed while a node runs' },
@@ -40,8 +40,8 @@ describe('CurrentSettings', () => {
   it('the same image again -> nothing has changed', () => {
     const settings = startedWith({})
     const image = of([null, { [lag]: '8000' }])
-    settings.follow(image)
-    expect(settings.follow(image)).toEqual({ changed: [], ignored: [] })
+    settings.onImage(image)
+    expect(settings.onImage(image)).toEqual({ changed: [], ignored: [] })
   })
 
   it('the part of a node that uses them -> its fields follow changes, in milliseconds, and null is no limit', () => {
@@ -50,7 +50,7 @@ describe('CurrentSettings', () => {
     expect(broker).toMatchObject({ replicaLagTimeMaxMs: 30_000, leaderThrottledBytesPerSecond: null })
     expect(controller.balanceIntervalMs).toBe(300_000)
     const all = { [lag]: '8000', 'leader.replication.throttled.rate': '5000' }
-    settings.follow(of([null, all]))
+    settings.onImage(of([null, all]))
     expect(broker).toMatchObject({ replicaLagTimeMaxMs: 8_000, leaderThrottledBytesPerSecond: 5_000 })
   })
 })

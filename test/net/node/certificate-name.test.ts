@@ -38,7 +38,7 @@ describe('a certificate without a subject', () => {
     'no usable name, login=%s -> refused with that reason',
     (mode) => {
       const session = new LoginRig({ mode }).session({ subject: null, expiresAtMs: Number.MAX_SAFE_INTEGER })
-      expect(() => session.enterWithoutExchange()).toThrow('has no subject')
+      expect(() => session.authenticateWithoutSasl()).toThrow('has no subject')
     },
   )
 })

@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { FrameCutter } from '../../../src/net/node/frame-cutter.ts'
+import { FrameSplitter } from '../../../src/net/node/frame-cutter.ts'
 
 const MAX_BYTES = 12
 
 function cut(reads: readonly Buffer[]): (Uint8Array | 'bad size')[] {
-  const cutter = new FrameCutter(MAX_BYTES)
+  const cutter = new FrameSplitter(MAX_BYTES)
   const found: (Uint8Array | 'bad size')[] = []
   for (const read of reads)
-    cutter.take(read, { onFrame: (frame) => found.push(frame), onBadSize: () => found.push('bad size') })
+    cutter.push(read, { onFrame: (frame) => found.push(frame), onBadSize: () => found.push('bad size') })
   expect(cutter.unfinishedBytes).toBe(0)
   return found
 }

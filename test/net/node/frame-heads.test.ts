@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { MESSAGE_MAX_BYTES } from '../../../src/model/limits.ts'
-import { FrameHeads } from '../../../src/net/node/frame-heads.ts'
+import { FrameHeaderParser } from '../../../src/net/node/frame-heads.ts'
 import { clientFrame } from './raw-socket.ts'
 
 const WHOLE = 0x82
@@ -14,7 +14,7 @@ describe('frame heads', () => {
   it.each([0, 1, 125, 126, 65_535, 65_536, 1_000_000])(
     'a message of %i bytes -> known from its head on',
     (bytes) => {
-      const heads = new FrameHeads()
+      const heads = new FrameHeaderParser()
       const frame = clientFrame(WHOLE, new Uint8Array(bytes))
       const headBytes = frame.length - bytes
       heads.read(frame.subarray(0, headBytes - 1))
@@ -27,7 +27,7 @@ describe('frame heads', () => {
   )
 
   it('fragments with a ping between them -> one message that grows; frames of a server have no mask', () => {
-    const heads = new FrameHeads()
+    const heads = new FrameHeaderParser()
     heads.read(clientFrame(FIRST, new Uint8Array(1_000)))
     heads.read(clientFrame(PING, new Uint8Array(5)))
     expect([heads.unfinishedBytes, heads.messages]).toEqual([1_000, 0])
@@ -45,7 +45,7 @@ describe('frame heads', () => {
         clientFrame(WHOLE, new Uint8Array(random.below(70_000))),
       )
       const stream = Buffer.concat(frames)
-      const heads = new FrameHeads()
+      const heads = new FrameHeaderParser()
       for (let position = 0; position < stream.length; ) {
         const end = position + 1 + random.below(40_000)
         heads.read(stream.subarray(position, end))
@@ -56,7 +56,7 @@ describe('frame heads', () => {
   })
 
   it('a head with an impossible length -> counts as the largest message', () => {
-    const heads = new FrameHeads()
+    const heads = new FrameHeaderParser()
     heads.read(Uint8Array.of(WHOLE, 0xff, 255, 255, 255, 255, 255, 255, 255, 255, 0, 0, 0, 0, 1))
     expect(heads.unfinishedBytes).toBe(MESSAGE_MAX_BYTES)
   })

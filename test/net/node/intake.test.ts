@@ -1,17 +1,17 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { Intake, IntakeReader, type PausableSocket } from '../../../src/net/node/intake.ts'
+import { type PausableSocket, PooledReader, RequestMemoryPool } from '../../../src/net/node/intake.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 const MAX = 1_000
 
 describe('intake', () => {
   let clock: ManualClock
-  let intake: Intake
+  let intake: RequestMemoryPool
 
   beforeEach(() => {
     clock = new ManualClock()
-    intake = new Intake({ clock, maxBytes: MAX })
+    intake = new RequestMemoryPool({ clock, maxBytes: MAX })
   })
 
   const client = () => {
@@ -24,14 +24,14 @@ describe('intake', () => {
       resume() {
         source.isPaused = false
       },
-      showLife: () => void source.signs++,
-      cut: () => {
+      sendKeepalive: () => void source.signs++,
+      abort: () => {
         source.isCut = true
         reader.stop()
       },
       isCut: false,
     }
-    const reader = new IntakeReader(intake, source)
+    const reader = new PooledReader(intake, source)
     return { source, reader }
   }
 
@@ -61,13 +61,13 @@ describe('intake', () => {
     'a quota pauses a client %s its message began -> others get its room, and it queues anew',
     (when) => {
       const [paused, other] = [client(), client()]
-      if (when === 'before') paused.reader.setAside(true)
+      if (when === 'before') paused.reader.setThrottled(true)
       paused.reader.read(2 * MAX, true)
-      if (when === 'after') paused.reader.setAside(true)
+      if (when === 'after') paused.reader.setThrottled(true)
       other.reader.read(MAX, true)
       clock.advance(60_000)
       expect([other.source.isPaused, paused.source.isCut, intake.bytes]).toEqual([false, false, MAX])
-      paused.reader.setAside(false)
+      paused.reader.setThrottled(false)
       expect(paused.source.isPaused).toBe(true)
       other.reader.read(0, true)
       expect([paused.source.isPaused, intake.bytes]).toEqual([false, 2 * MAX])

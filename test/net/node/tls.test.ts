@@ -378,7 +378,7 @@ describe('the work on the raw socket', () => {
   it('only pings and pongs -> alive: the bytes of TLS itself are no unfinished message', async () => {
     await listenNative()
     await dial()
-    const pulse = accepted[0]!.channel.pulse!
+    const pulse = accepted[0]!.channel.liveness!
     const { receivedBytes, sentBytes } = pulse
     for (let pongs = 1; pongs <= 6; pongs++) {
       clock.advance(KEEPALIVE_INTERVAL_MS + 10)
@@ -417,9 +417,9 @@ describe('the work on the raw socket', () => {
     const message = Buffer.alloc(1_000_000, 'abc')
     channel.send([message])
     // Only a client that waits gets these signs of life.
-    await vi.waitUntil(() => server.channel.pulse!.receivedBytes > 1_000, PATIENTLY)
+    await vi.waitUntil(() => server.channel.liveness!.receivedBytes > 1_000, PATIENTLY)
     clock.advance(300)
-    await vi.waitUntil(() => channel.pulse!.pongs > 0, PATIENTLY)
+    await vi.waitUntil(() => channel.liveness!.pongs > 0, PATIENTLY)
     expect(server.messages).toEqual([])
     server.channel.requestBytes!.free(10)
     await server.received(1)

@@ -2,10 +2,10 @@ import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { type Gathering, WsFrameWriter } from '../../../src/net/node/ws-frame-writer.ts'
+import { type CorkMode, WsFrameWriter } from '../../../src/net/node/ws-frame-writer.ts'
 
 /** @param calls gets the number of frames in each system call. */
-function writerOf(gathering: Gathering, calls: number[]): WsFrameWriter {
+function writerOf(gathering: CorkMode, calls: number[]): WsFrameWriter {
   const socket = new Writable({
     writev(chunks, done) {
       calls.push(chunks.length)

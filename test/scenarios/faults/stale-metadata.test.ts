@@ -36,7 +36,7 @@ describe('stale metadata', () => {
     }
     let metrics = ''
     for (const { server } of nodes)
-      metrics += String((await done(new MetricsEndpoint(server!).answer())).body)
+      metrics += String((await done(new MetricsEndpoint(server!).scrape())).body)
     expect(metrics.match(/^kafka_brokers .*/gm)).toEqual(['kafka_brokers 2'])
     expect(metrics.match(/^kafka_topic_partition_replicas\{/gm)).toHaveLength(3)
   })

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { GroupView } from '../../../src/groups/group-view.ts'
-import { METERED_POSITIONS_MAX } from '../../../src/model/limits.ts'
+import { LAG_METRIC_PARTITIONS_MAX } from '../../../src/model/limits.ts'
 import { chooseGroups } from '../../../src/server/metrics/group-survey.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { startCluster } from '../../../src/testing/index.ts'
@@ -24,7 +24,7 @@ describe('metrics of groups', () => {
     const endpoint = new MetricsEndpoint(cluster.server(1))
     const measure = vi.spyOn(cluster.server(1).broker!.lagMeter, 'measure')
     const scrape = async (): Promise<unknown> =>
-      String((await endpoint.answer()).body)
+      String((await endpoint.scrape()).body)
         .replaceAll(JSON.stringify(group), 'G')
         .match(/(?<=^kafka_consumergroup_).*/gm)
     expect(await scrape()).toEqual([
@@ -58,7 +58,7 @@ describe('metrics of groups', () => {
     const consumer = client.consumer({ group: 'g', topics: ['present'] })
     await consumer.ready()
     await client.producer().send({ topic: 'former', value: 'v', timestampMs: Date.now() - 3_600_000 })
-    const text = String((await new MetricsEndpoint(cluster.server(1)).answer()).body)
+    const text = String((await new MetricsEndpoint(cluster.server(1)).scrape()).body)
     expect(text.match(/^\w+(?=\{.*group="g",topic="former")/gm)).toEqual([
       'kafka_consumergroup_current_offset',
       'kafka_consumergroup_current_offset_sum',
@@ -86,7 +86,7 @@ describe('metrics of groups', () => {
         } as unknown as GroupView
       }
     }
-    expect(chooseGroups(views(), () => METERED_POSITIONS_MAX * 0.4)).toMatchObject({
+    expect(chooseGroups(views(), () => LAG_METRIC_PARTITIONS_MAX * 0.4)).toMatchObject({
       chosen: [{ groupId: 'g7' }, { groupId: 'g0' }],
       isTruncated: true,
     })

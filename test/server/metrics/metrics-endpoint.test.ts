@@ -64,9 +64,9 @@ describe('GET /metrics', () => {
       if (isExhausted) throw Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' })
       return prometheus
     })
-    await expect(endpoint.answer()).rejects.toThrow('EMFILE')
+    await expect(endpoint.scrape()).rejects.toThrow('EMFILE')
     isExhausted = false
-    expect(await endpoint.answer()).toMatchObject({ status: 200 })
+    expect(await endpoint.scrape()).toMatchObject({ status: 200 })
   })
 
   it('a broker that was written to and read from -> counts records and bytes, shows offsets and who leads', async () => {

@@ -10,7 +10,7 @@ import * as jose from 'jose'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { messageWithCauses } from '../../../src/base/error-causes.ts'
 import { readConfig } from '../../../src/server/config.ts'
-import { loginConfigOf } from '../../../src/server/security/login-config.ts'
+import { readLoginConfig } from '../../../src/server/security/login-config.ts'
 import { KEYS_MAX_AGE_MS, OUTAGE_WAIT_MS, ProviderKeys } from '../../../src/server/security/provider-keys.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
@@ -64,7 +64,7 @@ const settingsOf = (url: string, more: Record<string, string> = {}): Record<stri
 
 /** @returns a lookup that resolves to `found` or to the code of the error */
 function lookupWith(flags: Record<string, string>): (kid: string) => Promise<string> {
-  const { provider } = loginConfigOf(readConfig({ flags, environment: {}, file: null }))
+  const { provider } = readLoginConfig(readConfig({ flags, environment: {}, file: null }))
   const keys = new ProviderKeys(jose, provider!, { clock, log })
   return (kid) =>
     keys.find({ alg: 'ES256', kid }, { payload: '', signature: '' }).then(

@@ -87,7 +87,7 @@ export class ReplicaInvariants {
       'INV-25',
       () => `${who()} has the high watermark ${highWatermark}, its log ends at ${log.logEndOffset}`,
     )
-    const fetchers = node.server.broker?.fetchers.countOf(partition) ?? 0
+    const fetchers = node.server.broker?.fetchers.fetcherCount(partition) ?? 0
     demand(leader === null || fetchers === 0, 'INV-14', () => `${who()} leads and fetches`)
     demand(
       follower === null || fetchers === 1 || (node.isStopping && fetchers === 0),

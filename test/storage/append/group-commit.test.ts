@@ -49,7 +49,7 @@ describe('group commit', () => {
     const clock = new ManualClock()
     const { log, written, flushed } = await gatedLog({ clock })
     for (const text of ['A', 'B', 'C']) {
-      log.gatherAppends()
+      log.coalesceAppends()
       append(log, text)
       await settled()
     }

@@ -155,7 +155,7 @@ describe('the producers of a log', () => {
     [
       'deletes batches that were never committed',
       (log) => {
-        log.producers.distrust(3, 5)
+        log.producers.forgetUncommitted(3, 5)
         return log.trimTo(5)
       },
     ],
@@ -204,7 +204,7 @@ describe('the producers of a log', () => {
     await (await open(after)).close()
     const log = await open(after)
     const bytes = stamped({ ...specOf(2), offset: 2, leaderEpoch: 1 })
-    await log.repair.repair(log.health.damagedRanges[0]!, async () => ({ bytes, compactedBelow: 0 }))
+    await log.repair.repair(log.health.corruptRanges[0]!, async () => ({ bytes, compactedBelow: 0 }))
     const reopened = await open(after.afterPowerLoss())
     expect([await send(reopened, 2), await send(reopened, 5)]).toEqual(['duplicate of 2 in 1', 'new at 5'])
   })

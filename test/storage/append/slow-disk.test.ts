@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { CurrentSettings } from '../../../src/metadata/settings/current-settings.ts'
 import { readConfig } from '../../../src/server/config.ts'
-import { storageSettingsOf } from '../../../src/server/role-settings.ts'
+import { storageSettings } from '../../../src/server/role-settings.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT } from '../../../src/storage/log-directory.ts'
 import { CREATE, openDirectory, P0, P1 } from '../directory-fixtures.ts'
 import { batchOf, textsOf } from '../fixtures.ts'
@@ -59,7 +59,7 @@ describe('a disk that does not answer', () => {
     'STO-18: a pool of %i threads -> the limit of fsyncs lies below it',
     (threads) => {
       const config = readConfig({ flags: {}, environment: {}, file: null })
-      const { flushesMax } = storageSettingsOf(new CurrentSettings(config), {
+      const { flushesMax } = storageSettings(new CurrentSettings(config), {
         threadPoolSize: threads,
         descriptorsMax: 1_000,
         memoryMaxBytes: 2 ** 30,

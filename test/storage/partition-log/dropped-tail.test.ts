@@ -53,7 +53,7 @@ describe('a tail that was cut off', () => {
       await log.close()
     }
     const { log } = await openTestLog(disk, TOLERANT)
-    await log.health.tailReported()
+    await log.health.clearTailDropped()
     expect(log.health.isTailDropped).toBe(false)
     await log.close()
     expect(await disk.list(LOG_PATH)).not.toContainEqual(expect.objectContaining({ name: 'damaged-ranges' }))

@@ -76,7 +76,9 @@ describe('log trim', () => {
   it('an offset inside of a segment -> whole segments below go, the rest stays and is not read', async () => {
     const disk = new MemoryFileSystem()
     const moved: Offset[] = []
-    const { log, checkpoint } = await filled(disk, { observer: { onStartMoved: (at) => moved.push(at) } })
+    const { log, checkpoint } = await filled(disk, {
+      observer: { onLogStartAdvanced: (at) => moved.push(at) },
+    })
     const before = (await logNames(disk)).length
     await log.trimTo(5)
     expect([log.logStartOffset, checkpoint.offset, moved]).toEqual([5, 5, [5]])
@@ -288,7 +290,7 @@ describe('a log of which nothing is left but deleted records', () => {
     expect(await names(disk, LOG_PATH)).not.toContain('damaged-ranges')
     const again = await filled(disk.afterKill(), { ...ONE_SEGMENT, logStart: checkpoint }, 0)
     expect([again.log.logStartOffset, again.log.logEndOffset]).toEqual([6, 6])
-    expect(again.log.health).toMatchObject({ damagedRanges: [], isTailDropped: false })
+    expect(again.log.health).toMatchObject({ corruptRanges: [], isTailDropped: false })
     await again.log.appendAsLeader(batchOf({ text: 'new' }), 7).written
     expect(await readAll(again.log)).toEqual([{ offset: 6, leaderEpoch: 7, text: 'new' }])
   })
@@ -327,7 +329,7 @@ describe('a log of which nothing is left but deleted records', () => {
         const { log } = await open(disk, told)
         expect([log.logStartOffset, log.logEndOffset]).toEqual([6, told.isDone ? 6 : expect.any(Number)])
         expect(log.logEndOffset).toBeGreaterThanOrEqual(6)
-        expect(log.health).toMatchObject({ damagedRanges: [], isTailDropped: false })
+        expect(log.health).toMatchObject({ corruptRanges: [], isTailDropped: false })
       },
       randomLosses: 2,
     })
@@ -347,7 +349,7 @@ describe('crash during a trim', () => {
     tailCacheBytes: 0,
     logStart: state.checkpoint,
     observer: {
-      onStartMoved(at) {
+      onLogStartAdvanced(at) {
         state.started = at
       },
     },
@@ -521,14 +523,14 @@ describe('the segments as retention sees them', () => {
   it('sealed and active segments -> their offsets, sizes and latest times; times only as far as they matter', async () => {
     const disk = new MemoryFileSystem()
     const { log } = await filled(disk)
-    const all = await log.retained.list({ sizes: true, goesOn: () => true })
+    const all = await log.retained.list({ sizes: true, needsNext: () => true })
     expect(all[0]).toMatchObject({ baseOffset: 0, maxTimestampMs: 1_000 * all[0]!.endOffset })
     expect(all.at(-1)!.endOffset).toBe(8)
     expect(all.every(({ sizeBytes }) => sizeBytes > 0)).toBe(true)
     expect(await log.retained.newestTimestampMs()).toBe(8_000)
     await log.close()
     const again = await openTestLog(disk, { settings: SETTINGS, recoveryPoint: 8 })
-    const some = await again.log.retained.list({ sizes: false, goesOn: () => false })
+    const some = await again.log.retained.list({ sizes: false, needsNext: () => false })
     expect(some.slice(0, 2).map(({ maxTimestampMs }) => maxTimestampMs)).toEqual([
       all[0]!.maxTimestampMs,
       null,
@@ -539,7 +541,7 @@ describe('the segments as retention sees them', () => {
     const clock = new ManualClock()
     const { log } = await openTestLog(new MemoryFileSystem(), { clock })
     const knownForMs = async (): Promise<number> => {
-      const [segment] = await log.retained.list({ sizes: false, goesOn: () => true })
+      const [segment] = await log.retained.list({ sizes: false, needsNext: () => true })
       return clock.monotonicMs() - segment!.knownSinceMs
     }
     await log.appendAsLeader(batchOf({ text: 'a' }), 1).written

@@ -439,7 +439,7 @@ describe('sealed segments: time indexes', () => {
     const path = segmentPath(0, 'timeindex')
     const bytes = await readFile(disk, path)
     const facts = async (opened: PartitionLog): Promise<unknown> =>
-      (await opened.retained.list({ sizes: true, goesOn: () => true })).map(
+      (await opened.retained.list({ sizes: true, needsNext: () => true })).map(
         ({ baseOffset, maxTimestampMs }) => ({
           baseOffset,
           maxTimestampMs,

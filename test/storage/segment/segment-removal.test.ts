@@ -62,7 +62,7 @@ describe('a segment leaves the log while it is being opened', () => {
         gated.open()
         await Promise.all([working, removing])
         expect((await shown(log)).length).toBeLessThanOrEqual(RECORDS)
-        expect(log.health.damagedRanges).toEqual([])
+        expect(log.health.corruptRanges).toEqual([])
       })
     }
   }
@@ -103,7 +103,7 @@ describe('a segment leaves the log', () => {
     gated.disk.flip(FIRST, 70, 1)
     await log.health.scrub(async () => {})
     gated.hold({ kind: 'open', path: FIRST })
-    const repairing = log.repair.repair(log.health.damagedRanges[0]!, () =>
+    const repairing = log.repair.repair(log.health.corruptRanges[0]!, () =>
       Promise.reject(new Error('not asked')),
     )
     await gated.held({ kind: 'open', path: FIRST })
@@ -111,7 +111,7 @@ describe('a segment leaves the log', () => {
     await log.trimTo(7)
     gated.open()
     expect(await repairing).toBe(true)
-    expect(log.health.damagedRanges).toEqual([])
+    expect(log.health.corruptRanges).toEqual([])
   })
 
   it('the rename of its file fails -> it stays, and is read as before', async () => {

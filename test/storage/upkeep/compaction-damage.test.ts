@@ -57,7 +57,7 @@ const noPause = async (): Promise<void> => {}
 
 async function scrubbed(log: PartitionLog): Promise<number> {
   await log.health.scrub(noPause)
-  return log.health.damagedRanges.length
+  return log.health.corruptRanges.length
 }
 
 function sourceOf(log: PartitionLog, end = COUNT): RepairSource {
@@ -72,7 +72,7 @@ function sourceOf(log: PartitionLog, end = COUNT): RepairSource {
 
 /** Asks as a broker does: for what is damaged, and no more. */
 async function repairAll(log: PartitionLog, peer: PartitionLog): Promise<void> {
-  for (const range of log.health.damagedRanges) {
+  for (const range of log.health.corruptRanges) {
     expect(await log.repair.repair(range, sourceOf(peer, range.endOffset))).toBe(true)
   }
 }
@@ -107,7 +107,7 @@ describe('damage in a compacted log', () => {
       const { log } = await reopen(disk)
       expect(await scrubbed(log)).toBe(0)
       expect((await shown(log)).length).toBeLessThan(COUNT)
-      expect(log.health.damagedRanges).toEqual([])
+      expect(log.health.corruptRanges).toEqual([])
     }
   })
 
@@ -128,7 +128,7 @@ describe('damage in a compacted log', () => {
       const { log } = await reopen(disk)
       await log.health.scrub(noPause)
       const what = `${path} at ${position}, bit ${bit}`
-      expect(log.health.damagedRanges.length, what).toBeGreaterThan(0)
+      expect(log.health.corruptRanges.length, what).toBeGreaterThan(0)
       await repairAll(log, intact)
       expect(await scrubbed(log), what).toBe(0)
       expect(await shown(log), what).toEqual(expected)
@@ -192,7 +192,7 @@ describe('damage in a compacted log', () => {
     const before = await readFile(disk, path)
     const { log } = await open(disk, { recoveryPoint: COUNT })
     expect(await scrubbed(log)).toBe(1)
-    const [range] = log.health.damagedRanges
+    const [range] = log.health.corruptRanges
     const source = sourceOf(peer, range!.endOffset)
     let asked = 0
     const broken: RepairSource = async (offset) => {
@@ -211,7 +211,7 @@ describe('damage in a compacted log', () => {
     await flip(disk, segmentPath(bases[1]!), 70)
     const { log } = await open(disk, { recoveryPoint: COUNT })
     expect(await scrubbed(log)).toBe(1)
-    const [range] = log.health.damagedRanges
+    const [range] = log.health.corruptRanges
     const answer = { bytes: new Uint8Array(0), compactedBelow: range!.endOffset }
     await expect(log.repair.repair(range!, async () => answer)).rejects.toMatchObject({
       code: 'CORRUPT_MESSAGE',
@@ -227,9 +227,9 @@ describe('damage in a compacted log', () => {
     const { log } = await reopen(disk)
     // The first walk finds it.
     await expect(compact(log)).rejects.toThrow(/damaged/)
-    expect(log.health.damagedRanges).toHaveLength(1)
+    expect(log.health.corruptRanges).toHaveLength(1)
     expect((await compact(log))?.cleanedBelow).toBe(damagedBase)
-    expect(log.health.damagedRanges).toHaveLength(1)
+    expect(log.health.corruptRanges).toHaveLength(1)
     await repairAll(log, intact.log)
     expect((await compact(log))?.cleanedBelow).toBeGreaterThan(damagedBase)
     expect(await scrubbed(log)).toBe(0)
@@ -248,7 +248,7 @@ describe('damage in a compacted log', () => {
       },
     })
     expect(outcome).toBeNull()
-    expect(log.health.damagedRanges).toHaveLength(1)
+    expect(log.health.corruptRanges).toHaveLength(1)
     expect((await disk.list(LOG_PATH)).filter(({ name }) => /cleaned|swap/.test(name))).toEqual([])
   })
 })
@@ -299,17 +299,17 @@ describe('retention of a compacted log', () => {
     const [first, second] = await sealedBases(disk)
     await flip(disk, segmentPath(first!), 70)
     let told = 0
-    const observer: LogObserver = { onDamaged: () => void told++ }
+    const observer: LogObserver = { onCorruptionChanged: () => void told++ }
     const { log } = await open(disk, { recoveryPoint: COUNT, observer })
     expect(await scrubbed(log)).toBe(1)
     expect(told).toBe(1)
     await log.trimTo(second!)
-    expect(log.health.damagedRanges).toEqual([])
+    expect(log.health.corruptRanges).toEqual([])
     expect(told).toBe(2)
     expect(await scrubbed(log)).toBe(0)
     await log.close()
     const again = await open(disk, { recoveryPoint: COUNT })
-    expect(again.log.health.damagedRanges).toEqual([])
+    expect(again.log.health.corruptRanges).toEqual([])
     expect(again.log.logStartOffset).toBe(second)
   })
 

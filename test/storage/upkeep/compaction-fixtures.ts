@@ -1,6 +1,6 @@
 // Shared by the tests of compaction: keyed batches, a compaction of a test log, and what a log holds.
 import { BatchBuilder } from '../../../src/record/batch-builder.ts'
-import { expandRecords } from '../../../src/record/batch-compression.ts'
+import { decompressRecords } from '../../../src/record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf, leaderEpochOf, nextOffsetOf } from '../../../src/record/batch-format.ts'
 import { visitRecords } from '../../../src/record/batch-reader.ts'
 import { validateBatches } from '../../../src/record/batch-validation.ts'
@@ -108,7 +108,7 @@ export function recordsIn(batches: readonly StoredBatch[]): KeyedRecord[] {
           value: text(record.value()),
         })
       },
-      expandRecords(bytes, cpu),
+      decompressRecords(bytes, cpu),
     )
   }
   return records

@@ -12,7 +12,7 @@ describe('recovery: damage before a torn tail', () => {
     for (let position = ENDS[0]!; position < ENDS[1]!; position++) {
       const disk = await diskWith(joined([flipped(WHOLE, position, position % 8), torn]))
       const { log } = await openTestLog(disk, { toleratesCorruption: true })
-      const { offset, endOffset } = log.health.damagedRanges[0] ?? {}
+      const { offset, endOffset } = log.health.corruptRanges[0] ?? {}
       expect({ position, offset, endOffset }).toEqual({ position, offset: 2, endOffset: 3 })
       expect([log.logEndOffset, log.droppedTail?.offset]).toEqual([6, 6])
       expect((await readFile(disk, ACTIVE)).length).toBe(ENDS[2])
@@ -37,7 +37,7 @@ describe('recovery: damage before a torn tail', () => {
       for (let at = 0; at < 8 * 61; at += 3) {
         const bytes = flipped(joined([before, batch, next, torn]), position + Math.floor(at / 8), at % 8)
         const { log } = await openTestLog(await diskWith(bytes), { toleratesCorruption: true })
-        const ranges = log.health.damagedRanges.map(({ offset, endOffset }) => [offset, endOffset])
+        const ranges = log.health.corruptRanges.map(({ offset, endOffset }) => [offset, endOffset])
         expect({ position, at, ranges, end: log.logEndOffset }).toEqual({
           position,
           at,
@@ -53,7 +53,7 @@ describe('recovery: damage before a torn tail', () => {
     const last = stamped({ text: 'd', offset: 6, leaderEpoch: 0 })
     const twice = flipped(flipped(joined([WHOLE, last]), 100), ENDS[1]! + 100)
     const { log } = await openTestLog(await diskWith(twice), { toleratesCorruption: true })
-    const ranges = log.health.damagedRanges.map(({ offset, endOffset }) => [offset, endOffset])
+    const ranges = log.health.corruptRanges.map(({ offset, endOffset }) => [offset, endOffset])
     expect(ranges).toEqual([
       [0, 2],
       [3, 6],
@@ -67,7 +67,7 @@ describe('recovery: damage before a torn tail', () => {
       const position = ENDS[0]! + Math.floor(bit / 8)
       const bytes = flipped(flipped(WHOLE, 100), position, bit % 8)
       const { log } = await openTestLog(await diskWith(bytes), { toleratesCorruption: true })
-      const ranges = log.health.damagedRanges.map(({ offset, endOffset }) => [offset, endOffset])
+      const ranges = log.health.corruptRanges.map(({ offset, endOffset }) => [offset, endOffset])
       expect({ bit, ranges, end: log.logEndOffset }).toEqual({ bit, ranges: [[0, 3]], end: 6 })
       await log.close()
     }

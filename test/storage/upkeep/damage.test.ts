@@ -93,8 +93,8 @@ async function copySource(end = END): Promise<RepairSource> {
 }
 
 async function repairAll(log: PartitionLog, source: RepairSource): Promise<void> {
-  for (const range of log.health.damagedRanges) expect(await log.repair.repair(range, source)).toBe(true)
-  expect(log.health.damagedRanges).toEqual([])
+  for (const range of log.health.corruptRanges) expect(await log.repair.repair(range, source)).toBe(true)
+  expect(log.health.corruptRanges).toEqual([])
 }
 
 const noPause = async (): Promise<void> => {}
@@ -123,7 +123,7 @@ describe('a flipped bit', () => {
           const wrong = read.filter((text, i) => text !== TEXTS[i])
           expect(new Set(wrong), what).toEqual(new Set(['CORRUPT_MESSAGE']))
           expect(wrong.length, what).toBe(1)
-          expect(log.health.damagedRanges, what).toHaveLength(1)
+          expect(log.health.corruptRanges, what).toHaveLength(1)
           await repairAll(log, source)
           expect(await readEach(log), what).toEqual(TEXTS)
           expect(log.epochs.entries).toEqual([
@@ -144,7 +144,7 @@ describe('a flipped bit', () => {
       const disk = await writtenLog()
       const recording = new RecordingLog()
       const told: number[] = []
-      const observer: LogObserver = { onDamaged: () => void told.push(base) }
+      const observer: LogObserver = { onCorruptionChanged: () => void told.push(base) }
       const { log } = await openTestLog(disk, { ...OPTIONS, log: recording, observer })
       expect(await readEach(log)).toEqual(TEXTS)
       const handle = await disk.open(segmentPath(base), 'read-write')
@@ -181,7 +181,7 @@ describe('a flipped bit', () => {
     for (const index of [1, 4]) await flip(disk, segmentPath(0), (index * length) / END + 10, 3)
     const { log } = await openTestLog(disk, { ...OPTIONS, settings: {} })
     await log.health.scrub(noPause)
-    expect(log.health.damagedRanges).toMatchObject([{ offset: 1, endOffset: 5 }])
+    expect(log.health.corruptRanges).toMatchObject([{ offset: 1, endOffset: 5 }])
     await repairAll(log, async (offset) => {
       const range = { offset, endOffset: END, maxBytes: 1, atLeastOneBatch: true }
       return { bytes: (await intact.log.read(range))[0]!, compactedBelow: 0 }
@@ -194,7 +194,7 @@ describe('a flipped bit', () => {
     await flip(disk, segmentPath(2), 66, 0)
     const { log } = await openTestLog(disk, OPTIONS)
     expect(await readAt(log, 2)).toBe('CORRUPT_MESSAGE')
-    const [range] = log.health.damagedRanges
+    const [range] = log.health.corruptRanges
     const damaged = stamped({ text: 'c', offset: 2, leaderEpoch: 1 })
     damaged[66]! ^= 1
     const wrong = [
@@ -224,7 +224,7 @@ describe('a flipped bit', () => {
     await log.close()
     const after = disk.afterPowerLoss()
     const { log: again } = await openTestLog(after, OPTIONS)
-    expect(again.health.damagedRanges).toMatchObject([{ offset: 2, endOffset: 3 }])
+    expect(again.health.corruptRanges).toMatchObject([{ offset: 2, endOffset: 3 }])
     await repairAll(again, await copySource())
     await again.close()
     expect(await after.exists(`${LOG_PATH}/damaged-ranges`)).toBe(false)
@@ -238,7 +238,7 @@ describe('a flipped bit', () => {
       await readEach(log)
       await log.truncateTo(offset)
       expect(log.logEndOffset).toBe(offset)
-      expect(log.health.damagedRanges.map((range) => range.offset)).toEqual(offset > 2 ? [2] : [])
+      expect(log.health.corruptRanges.map((range) => range.offset)).toEqual(offset > 2 ? [2] : [])
       await log.appendAsLeader(batchOf({ text: 'next' }), 5).written
       expect(await readAt(log, offset)).toBe('next')
     }
@@ -251,7 +251,7 @@ describe('a flipped bit', () => {
     const { log } = await openTestLog(disk, OPTIONS)
     await log.truncateTo(3)
     expect(log.logEndOffset).toBe(3)
-    expect(log.health.damagedRanges).toMatchObject([{ offset: 2, endOffset: 3 }])
+    expect(log.health.corruptRanges).toMatchObject([{ offset: 2, endOffset: 3 }])
   })
 })
 
@@ -263,7 +263,7 @@ describe('segments that are missing or do not fit', () => {
     const { log } = await openTestLog(disk, OPTIONS)
     const gone = TEXTS.map((text, i) => (i === 2 || i === 3 ? 'CORRUPT_MESSAGE' : text))
     expect(await readEach(log)).toEqual(gone)
-    expect(log.health.damagedRanges).toMatchObject([{ segmentBase: 0, offset: 2, endOffset: 4 }])
+    expect(log.health.corruptRanges).toMatchObject([{ segmentBase: 0, offset: 2, endOffset: 4 }])
     await repairAll(log, await copySource())
     expect(await textsOf(log)).toEqual(TEXTS)
     await log.close()
@@ -353,9 +353,9 @@ describe('the end of a log', () => {
       wasClosedCleanly: false,
     })
     expect(again.log.health.isEndLost).toBe(true)
-    expect(again.log.health.damagedRanges).toMatchObject([{ offset: 6, endOffset: 7 }])
+    expect(again.log.health.corruptRanges).toMatchObject([{ offset: 6, endOffset: 7 }])
     await repairAll(again.log, await copySource())
-    await again.log.health.endLossReported()
+    await again.log.health.clearEndLost()
     expect(again.log.health.isEndLost).toBe(false)
     expect(await textsOf(again.log)).toEqual([...TEXTS, 'next'])
   })
@@ -395,7 +395,7 @@ describe('a crash at any moment', () => {
         async run(disk) {
           const { log } = await openTestLog(disk, OPTIONS)
           await readEach(log)
-          for (const range of log.health.damagedRanges) await log.repair.repair(range, source)
+          for (const range of log.health.corruptRanges) await log.repair.repair(range, source)
           await log.close()
         },
         async check(disk) {
@@ -406,7 +406,7 @@ describe('a crash at any moment', () => {
           }
           await repairAll(log, source)
           await log.health.scrub(noPause)
-          expect(log.health.damagedRanges).toEqual([])
+          expect(log.health.corruptRanges).toEqual([])
           expect(await textsOf(log)).toEqual(TEXTS)
         },
       })
@@ -449,13 +449,13 @@ describe('the scrub', () => {
         readBytes += bytes
       }
       await log.health.scrub(pace)
-      expect(log.health.damagedRanges).toEqual([])
+      expect(log.health.corruptRanges).toEqual([])
       expect(readBytes).toBe(await totalBytes(disk))
       const handle = await disk.open(segmentPath(base), 'read-write')
       await handle.write([new Uint8Array([0xff])], 40)
       await handle.close()
       await log.health.scrub(pace)
-      expect(log.health.damagedRanges).toMatchObject([{ offset: base, endOffset: base + 1 }])
+      expect(log.health.corruptRanges).toMatchObject([{ offset: base, endOffset: base + 1 }])
     }
   })
 })
@@ -530,9 +530,9 @@ describe('the scrub beside a truncation', () => {
     await scrubbing
     gated.open()
     await truncating
-    expect(log.health.damagedRanges).toEqual([])
+    expect(log.health.corruptRanges).toEqual([])
     await log.health.scrub(async () => {})
-    expect(log.health.damagedRanges).toEqual([])
+    expect(log.health.corruptRanges).toEqual([])
     expect(await textsOf(log)).toEqual(TEXTS.slice(0, 3))
   })
 })
@@ -552,7 +552,7 @@ describe('the scrub of a directory', () => {
     const bytes = await totalBytes(disk)
     clock.advance(9_999)
     await settle()
-    expect(log.health.damagedRanges).toEqual([])
+    expect(log.health.corruptRanges).toEqual([])
     // Batches behind damage are verified at once.
     for (let ms = 0; ms < bytes - 160; ms += 10) {
       clock.advance(10)
@@ -564,7 +564,7 @@ describe('the scrub of a directory', () => {
       await settle()
     }
     expect(scrub.passes).toBe(1)
-    expect(log.health.damagedRanges).toMatchObject([{ offset: 2, endOffset: 3 }])
+    expect(log.health.corruptRanges).toMatchObject([{ offset: 2, endOffset: 3 }])
     scrub.stop()
     await running
   })

@@ -1,6 +1,6 @@
 import {
   COVERAGE_PRAGMAS,
-  MACHINE_FOLDERS,
+  MACHINE_DIRECTORIES,
   SUPPRESSION_DIRECTIVES,
   UNFINISHED_MARKS,
 } from '../shape-rules.ts'
@@ -230,14 +230,14 @@ const TEXTS: readonly Planted[] = [
     rule: 'refused-texts',
     name: 'a path of one machine -> refused; words and addresses that look alike -> allowed',
     files: {
-      'src/log/a.ts': MACHINE_FOLDERS.map((directory) => `const path = '/${directory}/someone/vltava'`).join(
-        '\n',
-      ),
+      'src/log/a.ts': MACHINE_DIRECTORIES.map(
+        (directory) => `const path = '/${directory}/someone/vltava'`,
+      ).join('\n'),
       'test/log/b.ts': ['C:', 'Users', 'someone'].join('\\\\'),
       'test/log/c.ts': "'/data/topics' + 'http://example.org/home/page' + '../work/x' + 1 / root / 2",
     },
     findings: [
-      ...MACHINE_FOLDERS.map(
+      ...MACHINE_DIRECTORIES.map(
         (directory, i) => `src/log/a.ts:${i + 1} refused-texts: a path of one machine: /${directory}/`,
       ),
       `test/log/b.ts:1 refused-texts: a path of one machine: ${['C:', 'Users'].join('\\\\')}`,
