@@ -1,8 +1,8 @@
 // Measures the per-request cost of an authorization check against 1,000 ACLs.
 import { silentLog } from '../dist/base/log.js'
+import { Authorizer } from '../dist/guard/acl/authorizer.js'
 import { AuditLog } from '../dist/guard/common/audit-log.js'
-import { MetadataCache } from '../dist/guard/common/known-metadata.js'
-import { Authorizer } from '../dist/guard/rules/authorizer.js'
+import { MetadataCache } from '../dist/guard/common/metadata-cache.js'
 import { EMPTY_IMAGE } from '../dist/metadata/cluster-image.js'
 import { type Acl, aclKey } from '../dist/model/acls.js'
 import { ManualClock } from '../dist/testing/process/manual-clock.js'

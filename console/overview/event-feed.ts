@@ -6,7 +6,7 @@ import {
   type MetadataRecordOf,
   metadataBatchSchema,
 } from '../../src/metadata/metadata-records.ts'
-import { fencingSentence, PartitionHistory } from '../../src/metadata/partition-story.ts'
+import { fencingSentence, PartitionHistory } from '../../src/metadata/partition-history.ts'
 import type { NodeId, TopicId, TopicPartition } from '../../src/model/ids.ts'
 import { decodeWire } from '../../src/protocol/wire/codec.ts'
 import { plural } from '../ui/format.ts'

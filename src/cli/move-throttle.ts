@@ -2,7 +2,7 @@
 // in progress.
 import type { ConfigDescription } from '../client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../client/admin/reassign-calls.ts'
-import { THROTTLE_SETTINGS, throttleConfigs } from '../model/move-throttle.ts'
+import { THROTTLE_SETTINGS, throttleConfigs } from '../model/reassignment-throttle.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 /** The minimum throttle in bytes per second; with less, a reassignment would never finish. */

@@ -109,7 +109,7 @@ export type { ConsumerOptions, ConsumerProblem } from './consumer/consumer-optio
 export type { GroupConsumer } from './group/group-consumer.ts'
 export type { GroupConsumerHealth, HeldPartitionHealth } from './group/group-health.ts'
 export type { GroupConsumerOptions, Stall } from './group/group-options.ts'
-export type { TopicPartition, TopicPosition } from './group/held-partition.ts'
+export type { TopicPartition, TopicPosition } from './group/owned-partition.ts'
 export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './group/run-options.ts'
 export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'

@@ -29,7 +29,7 @@ import type { RaftDriver, StateMachine } from './raft-driver.ts'
 import { proposalError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
 import type { LoadedSnapshot, SnapshotFiles } from './snapshot-files.ts'
-import { SnapshotGenerator } from './snapshot-maker.ts'
+import { SnapshotGenerator } from './snapshot-generator.ts'
 
 export interface ControllerOptions {
   readonly environment: ControllerEnvironment

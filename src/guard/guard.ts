@@ -1,10 +1,10 @@
 // Authentication, authorization, quotas and audit, shared by both protocols and both roles.
 
+import type { Authorizer } from './acl/authorizer.ts'
+import type { Authenticator } from './authentication/authenticator.ts'
 import type { AuditLog } from './common/audit-log.ts'
-import type { MetadataCache } from './common/known-metadata.ts'
-import type { Authenticator } from './login/authenticator.ts'
-import type { QuotaManager } from './quotas/quota-keeper.ts'
-import type { Authorizer } from './rules/authorizer.ts'
+import type { MetadataCache } from './common/metadata-cache.ts'
+import type { QuotaManager } from './quotas/quota-manager.ts'
 
 /** One per node. Peers, which have proved the cluster secret, bypass it. */
 export interface Guard {

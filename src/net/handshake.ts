@@ -16,6 +16,7 @@ import { authenticate, hello } from '../protocol/hello.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection } from './connection.ts'
+import { PeerFailureLog } from './peer-failure-log.ts'
 import {
   checkClusterSecret,
   computeProof,
@@ -23,7 +24,6 @@ import {
   type ProofTranscript,
   WRONG_PROOF,
 } from './peer-proof.ts'
-import { PeerFailureLog } from './refused-peers.ts'
 import type { Call, Router } from './router.ts'
 import type { Channel } from './transport.ts'
 

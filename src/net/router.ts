@@ -10,8 +10,8 @@ import { decodeRequestBody } from '../protocol/wire/codec.ts'
 import { FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import type { SentCloseCodeName } from './close-codes.ts'
 import type { Connection, Dispatcher, Incoming, Outgoing } from './connection.ts'
-import type { MeteredCall, QuotaEnforcer } from './meter.ts'
 import { PendingResponse } from './pending-response.ts'
+import type { MeteredCall, QuotaEnforcer } from './quota-enforcer.ts'
 
 /** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
 export interface Call<A extends AnyApi> extends Incoming<RequestOf<A>> {

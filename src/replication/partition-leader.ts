@@ -15,8 +15,8 @@ import {
 } from './fetch-check.ts'
 import { FollowerProgress, UNKNOWN } from './follower-progress.ts'
 import { HighWatermark } from './high-watermark.ts'
-import { IsrManager } from './in-sync-set.ts'
 import type { IsrCommit, IsrProposal, IsrResponse, IsrState } from './isr.ts'
+import { IsrManager } from './isr-manager.ts'
 import type { BrokerStates } from './join-eligibility.ts'
 import type {
   FollowerFetch,
@@ -25,7 +25,7 @@ import type {
   LeaderUpdate,
   PartitionLeaderOptions,
   ReplicaDescription,
-} from './leader-messages.ts'
+} from './leader-types.ts'
 
 export class PartitionLeader {
   readonly brokerId: NodeId

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
+import { type AuthorizerSettings, parseAuthorizerSettings } from '../metadata/settings/authorizer-settings.ts'
 import type { StaticSettings } from '../metadata/settings/current-settings.ts'
 import {
   type IntegerSetting,
@@ -10,7 +11,6 @@ import {
   type NodeSettingName,
   type TextSetting,
 } from '../metadata/settings/node-settings.ts'
-import { type AuthorizerSettings, parseAuthorizerSettings } from '../metadata/settings/rule-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { hostInUrl } from '../net/server-address.ts'
 import {

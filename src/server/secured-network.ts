@@ -1,5 +1,5 @@
 // Wraps a node's listeners and transport with its TLS settings, so that no connection can bypass them.
-import type { MetadataCache } from '../guard/common/known-metadata.ts'
+import type { MetadataCache } from '../guard/common/metadata-cache.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeConfig } from './config.ts'
 import type { Environment } from './node-environment.ts'

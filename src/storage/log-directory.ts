@@ -41,16 +41,16 @@ import {
   DiskSpaceMonitor,
   type DiskSpaceSettings,
   NO_SPACE_LIMIT,
-} from './files/disk-room.ts'
+} from './files/disk-space-monitor.ts'
 import { makeDurableDirectory, syncAncestors } from './files/file-io.ts'
 import { type DiskSpace, type FileSystem, isNotFound, joinPath } from './files/file-system.ts'
 import { FlushLimiter, guardFileSystem } from './files/guarded-file-system.ts'
 import { StorageFailure } from './files/storage-failure.ts'
 import { type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from './partition-log/partition-log.ts'
-import { TailCacheBudget } from './segment/hot-tail.ts'
 import { FilePool } from './segment/pooled-files.ts'
 import { SegmentCache } from './segment/segment-cache.ts'
+import { TailCacheBudget } from './segment/tail-cache.ts'
 
 export interface LogDirectorySettings {
   /** `log.tail.cache.bytes`: memory for the latest batches of all logs. 0 or more, default 64 MiB. */

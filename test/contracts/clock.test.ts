@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { StallFreeClock } from '../../src/cli/stories/attended-clock.ts'
+import { StallFreeClock } from '../../src/cli/stories/stall-free-clock.ts'
 import { createNodeClock } from '../../src/platform/node/node-clock.ts'
 import { createWebClock } from '../../src/platform/web/web-clock.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'

@@ -4,7 +4,7 @@ import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
 import type { KafkaApi } from '../../src/kafka-wire/codec/api.ts'
 import { decodeResponse, encodeRequest } from '../../src/kafka-wire/codec/frame.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
-import { FrameSplitter } from '../../src/net/node/frame-cutter.ts'
+import { FrameSplitter } from '../../src/net/node/frame-splitter.ts'
 
 export type Sent<A extends KafkaApi> = Parameters<typeof encodeRequest<A>>[3]
 export type Received<A extends KafkaApi> = ReturnType<typeof decodeResponse<A>>['response']

@@ -1,7 +1,7 @@
 // The replicas that count towards the high watermark or may join the in-sync set, as in the acceptance catalogue.
 import { describe, expect, it } from 'vitest'
-import { JOIN_WAIT_MAX_MS } from '../../src/replication/in-sync-set.ts'
 import type { IsrProposal } from '../../src/replication/isr.ts'
+import { JOIN_WAIT_MAX_MS } from '../../src/replication/isr-manager.ts'
 import { ISR_BACKOFF_MS } from '../../src/replication/join-eligibility.ts'
 import { ModelPartition } from './model-partition.ts'
 import { LAG_TIME_MAX_MS } from './model-replica.ts'

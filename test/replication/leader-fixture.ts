@@ -1,7 +1,7 @@
 // A leader of one partition, and what its followers tell it.
 import { EpochHistory } from '../../src/log/epoch-history.ts'
 import type { BrokerState } from '../../src/replication/join-eligibility.ts'
-import type { FollowerFetchResult, PartitionLeaderOptions } from '../../src/replication/leader-messages.ts'
+import type { FollowerFetchResult, PartitionLeaderOptions } from '../../src/replication/leader-types.ts'
 import { PartitionLeader } from '../../src/replication/partition-leader.ts'
 
 export const LAG_MS = 30_000

@@ -3,7 +3,7 @@
 import { assert } from '../../src/base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../src/model/ids.ts'
 import type { IsrProposal, IsrResponse } from '../../src/replication/isr.ts'
-import type { LeaderUpdate } from '../../src/replication/leader-messages.ts'
+import type { LeaderUpdate } from '../../src/replication/leader-types.ts'
 import {
   type FetchRequest,
   type FetchResponse,

@@ -1,7 +1,7 @@
 // A leader with observers, and with records that counted before they were fsynced.
 import { describe, expect, it } from 'vitest'
 import { ISR_BACKOFF_MS } from '../../src/replication/join-eligibility.ts'
-import type { PartitionLeaderOptions } from '../../src/replication/leader-messages.ts'
+import type { PartitionLeaderOptions } from '../../src/replication/leader-types.ts'
 import type { PartitionLeader } from '../../src/replication/partition-leader.ts'
 import { append, fetch, leaderWith } from './leader-fixture.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../src/base/assert.ts'
-import { JOIN_WAIT_MAX_MS } from '../../src/replication/in-sync-set.ts'
+import { JOIN_WAIT_MAX_MS } from '../../src/replication/isr-manager.ts'
 import { ISR_BACKOFF_MS } from '../../src/replication/join-eligibility.ts'
 import type { PartitionLeader } from '../../src/replication/partition-leader.ts'
 

@@ -15,9 +15,9 @@ import { FlushLimiter, guardFileSystem } from '../../src/storage/files/guarded-f
 import { StorageFailure } from '../../src/storage/files/storage-failure.ts'
 import { openLog } from '../../src/storage/partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from '../../src/storage/partition-log/partition-log.ts'
-import { TailCacheBudget } from '../../src/storage/segment/hot-tail.ts'
 import { FilePool } from '../../src/storage/segment/pooled-files.ts'
 import { SegmentCache } from '../../src/storage/segment/segment-cache.ts'
+import { TailCacheBudget } from '../../src/storage/segment/tail-cache.ts'
 import { type LogStartCheckpoint, NO_LOG_START } from '../../src/storage/upkeep/log-trim.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 

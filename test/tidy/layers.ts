@@ -1,4 +1,4 @@
-// The import table of the design: which folder of src may import which. Everything else in test/tidy reads it here.
+// The import table of the design: which directory of src may import which. Everything else in test/tidy reads it here.
 
 const FOUNDATION = ['base', 'schema', 'model'] as const
 const FORMATS = ['protocol', 'record'] as const
@@ -7,7 +7,7 @@ const ADAPTERS = ['storage', 'net', 'platform'] as const
 const SHELLS = ['broker', 'controller', 'client'] as const
 const BELOW_SHELLS = [...FOUNDATION, ...FORMATS, ...CORES, ...ADAPTERS, 'guard'] as const
 
-/** A folder may always import itself. `index` is src/index.ts. */
+/** A directory may always import itself. `index` is src/index.ts. */
 export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<string, readonly string[]>([
   ['base', []],
   ['base/async', ['base']],
@@ -54,8 +54,8 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
 ])
 
 /**
- * The rooms inside a folder of src, the lowest first: a room may import the ones before it. `.` stands for the files beside the
- * rooms. A folder that is not here has no rooms.
+ * The subdirectories of each directory of src, lowest first: each may import only those before it. `.` stands for the directory's
+ * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
   ['net', ['link', '.', 'relay', 'node', 'web']],
@@ -63,7 +63,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['protocol', ['.', 'groups', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],
   ['storage', ['files', 'segment', 'append', 'upkeep', 'partition-log', 'directory', 'inspect', '.']],
-  ['guard', ['common', 'rules', 'login', 'quotas', '.']],
+  ['guard', ['common', 'acl', 'authentication', 'quotas', '.']],
   ['client', ['common', 'cluster', 'reads', 'consumer', 'producer', 'group', 'session', 'admin', '.']],
   [
     'broker',
@@ -178,20 +178,20 @@ export const PACKAGE_ENTRIES: readonly string[] = [
   'src/testing/index.ts',
 ]
 
-/** The row of the import table a file of src belongs to; a folder without a row is named as it is. */
+/** The row of the import table a file of src belongs to; a directory without a row keeps its name. */
 export function directoryOf(path: string): string {
   if (path === 'src/index.ts') return 'index'
   if (path.startsWith('src/base/async/')) return 'base/async'
   return path.slice('src/'.length).split('/', 1)[0]!
 }
 
-/** The room of a file inside its folder of src; `.` for a file beside the rooms. */
+/** The subdirectory of a file within its directory of src; `.` if it is in none. */
 export function subdirectoryOf(path: string): string {
   const [, , subdirectory, file] = path.split('/')
   return file === undefined ? '.' : subdirectory!
 }
 
-/** Whether a path is one of the files, or inside one of the folders, that end in '/'. */
+/** Whether a path equals one of the patterns, or lies below one that ends in '/'. */
 export function matchesAnyPath(path: string, patterns: readonly string[]): boolean {
   return patterns.some((pattern) => (pattern.endsWith('/') ? path.startsWith(pattern) : path === pattern))
 }

@@ -11,7 +11,7 @@ import { brokerHeartbeat, registerBroker } from '../../protocol/broker-lifecycle
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
 import type { ControllerLink } from './controller-link.ts'
-import type { PeerProber } from './peer-survey.ts'
+import type { PeerProber } from './peer-prober.ts'
 
 const REGISTRATION_PAUSE_MS = 200
 /** The heartbeat interval during a controlled shutdown. */

@@ -1,7 +1,7 @@
 // The coordinator's two memory budgets. They only reject growth: stored groups always load, members are never evicted, and
 // overwriting an offset succeeds unless its metadata grows a lot.
 
-import { RateLimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { Group } from '../../groups/group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryBudgetName, type MemoryUse } from '../../model/memory-budgets.ts'

@@ -1,4 +1,4 @@
-import type { AuthorizedPartition } from '../../guard/rules/native-table.ts'
+import type { AuthorizedPartition } from '../../guard/acl/native-policies.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'

@@ -8,8 +8,8 @@
 // - Consumers that hold much memory and do not read are disconnected once others need it (slow-readers.ts).
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
 import { ResponseLease } from './response-lease.ts'
 import { UnsentResponses } from './slow-readers.ts'

@@ -1,7 +1,7 @@
 // The memory budget for parked sessionless consumer fetches, which include all Kafka fetches. Each holds a few objects per
 // partition, so their memory grows with consumers times partitions.
 
-import { RateLimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { FetchConnection } from './response-budget.ts'

@@ -10,7 +10,7 @@ import type {
   FollowerFetchResult,
   FollowerFlush,
   LeaderUpdate,
-} from '../../replication/leader-messages.ts'
+} from '../../replication/leader-types.ts'
 import type { PartitionLeader } from '../../replication/partition-leader.ts'
 import type { LeaderAppended } from '../../storage/append/append-queue.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'

@@ -2,7 +2,7 @@
 import type { Offset } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeReplicas } from '../../protocol/describe-replicas.ts'
-import type { ReplicaDescription } from '../../replication/leader-messages.ts'
+import type { ReplicaDescription } from '../../replication/leader-types.ts'
 import { SegmentRetiredError } from '../../storage/segment/pooled-file.ts'
 import type { LeaderRole } from './leader-role.ts'
 

@@ -16,8 +16,7 @@ export interface ReplicaBounds {
 }
 
 export function replicaBounds(log: PartitionLog, highWatermark: Offset): ReplicaBounds {
-  const { logStartOffset, logEndOffset } = log
-  const localLogStartOffset = logStartOffset
+  const { logStartOffset, localLogStartOffset, logEndOffset } = log
   return { logStartOffset, localLogStartOffset, lastStableOffset: highWatermark, highWatermark, logEndOffset }
 }
 

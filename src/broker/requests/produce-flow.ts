@@ -13,7 +13,7 @@ import { toPartitionError } from '../common/partition-error.ts'
 import type { PendingAck } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { DecompressionScheduler } from './expansion-turns.ts'
+import { DecompressionScheduler } from './decompression-scheduler.ts'
 
 type Request = RequestOf<typeof produce>
 type Response = ResponseOf<typeof produce>

@@ -1,7 +1,7 @@
 import type { LocalNode } from './cluster-file.ts'
 import { freePorts } from './free-ports.ts'
 import type { LocalCluster } from './local-cluster.ts'
-import { isInUse } from './port-user.ts'
+import { isInUse } from './port-probe.ts'
 
 /**
  * Assigns each stopped node the Kafka port for its next start.

@@ -30,7 +30,7 @@ import {
 import { lastLines } from './last-lines.ts'
 import { lockSettings, secretFilePath } from './local-lock.ts'
 import { ensureLocalTls, hasLocalTls, localTlsSettings } from './local-tls.ts'
-import { probeNode } from './port-user.ts'
+import { probeNode } from './port-probe.ts'
 
 export type { LocalNode } from './cluster-file.ts'
 

@@ -1,4 +1,4 @@
-import type { StateFile } from '../../storage/inspect/small-files.ts'
+import type { StateFile } from '../../storage/inspect/state-files.ts'
 
 /** Describes a checksummed state file (such as a checkpoint) in one line. */
 export function smallFileAsText(name: string, content: StateFile): string {

@@ -7,9 +7,9 @@ import type { NodeId } from '../../model/ids.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
-import { StallFreeClock } from './attended-clock.ts'
 import { BROKERS } from './node-ids.ts'
 import { rowLines } from './row.ts'
+import { StallFreeClock } from './stall-free-clock.ts'
 import { TopicWatch } from './topic-watch.ts'
 
 const POLL_MS = 5

@@ -19,7 +19,7 @@ import {
   type Delivery,
   OwnedPartition,
   type TopicPartition,
-} from './held-partition.ts'
+} from './owned-partition.ts'
 
 /**
  * How long records are delivered before yielding to the event loop. A handler that never waits for I/O would otherwise work

@@ -25,7 +25,7 @@ import {
   describePartition,
   type TopicPartition,
   type TopicPosition,
-} from './held-partition.ts'
+} from './owned-partition.ts'
 import { PollLoop } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
 

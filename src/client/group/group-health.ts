@@ -5,7 +5,7 @@ import { type PartitionHealth, partitionHealth } from '../consumer/consumer-heal
 import type { Assignment } from './assignment.ts'
 import type { GroupContext, RetryState } from './group-context.ts'
 import type { Stall } from './group-options.ts'
-import { describePartition, type OwnedPartition } from './held-partition.ts'
+import { describePartition, type OwnedPartition } from './owned-partition.ts'
 
 export interface HeldPartitionHealth extends PartitionHealth {
   readonly topic: string

@@ -15,7 +15,7 @@ import {
   showValue,
 } from '../common/options.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
-import type { TopicPartition, TopicPosition } from './held-partition.ts'
+import type { TopicPartition, TopicPosition } from './owned-partition.ts'
 
 /** The reason a consumer is stalled. */
 export interface Stall {

@@ -10,7 +10,7 @@ import {
   describePartition,
   type OwnedPartition,
   type PendingOffset,
-} from './held-partition.ts'
+} from './owned-partition.ts'
 import type { Job } from './read-ahead.ts'
 import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
 

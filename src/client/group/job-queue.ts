@@ -7,7 +7,7 @@ import { parseDependencies } from '../consumer/causal-order.ts'
 import { murmur2 } from '../producer/partitioner.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
-import type { OwnedPartition } from './held-partition.ts'
+import type { OwnedPartition } from './owned-partition.ts'
 import type { Job, ReadAhead } from './read-ahead.ts'
 
 export class JobQueue {

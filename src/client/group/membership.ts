@@ -12,7 +12,7 @@ import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
 import type { MemberListener } from '../cluster/client-context.ts'
 import { COORDINATOR_ATTEMPT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
-import { type AssignedPartition, groupByTopic } from './held-partition.ts'
+import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
 
 /** How long `close` tries to leave the group. Failing that, the coordinator removes the member by itself. */
 const LEAVE_MS = 2_000

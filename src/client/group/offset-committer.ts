@@ -9,8 +9,8 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
 import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
-import { describePartition, type OwnedPartition, type TopicPosition } from './held-partition.ts'
 import { isFenced, type Membership } from './membership.ts'
+import { describePartition, type OwnedPartition, type TopicPosition } from './owned-partition.ts'
 
 /** Timeout of a partition's final commit: longer than a failover, yet short enough for a shutdown. */
 export const FINAL_COMMIT_MS = 10_000

@@ -2,7 +2,7 @@
 import type { Reading } from '../consumer/reader.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
-import type { Delivery } from './held-partition.ts'
+import type { Delivery } from './owned-partition.ts'
 
 export interface PollLoopOptions<T> {
   readonly take: () => Delivery<T> | null

@@ -6,7 +6,7 @@
 import type { ConsumerRecord } from '../common/records.ts'
 import { copyBytes } from '../consumer/fetched-batches.ts'
 import type { Assignment } from './assignment.ts'
-import type { Delivery, OwnedPartition } from './held-partition.ts'
+import type { Delivery, OwnedPartition } from './owned-partition.ts'
 
 const RECORD_OVERHEAD_BYTES = 512
 

@@ -5,9 +5,9 @@ import { type EpochPosition, toVltavaError, VltavaError } from '../../model/erro
 import type { PartitionKey } from '../../model/ids.ts'
 import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
-import { type AssignedPartition, assignedKey, type OwnedPartition } from './held-partition.ts'
 import { isFenced, type Membership } from './membership.ts'
 import { FINAL_COMMIT_MS, type OffsetCommitter } from './offset-committer.ts'
+import { type AssignedPartition, assignedKey, type OwnedPartition } from './owned-partition.ts'
 import type { StartOffsets } from './start-offsets.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
 

@@ -9,8 +9,8 @@ import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
 import { COORDINATOR_ATTEMPT_MS } from '../cluster/coordinator.ts'
 import { resolveStartOffset, type StartPosition, toOffsetSpec } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
-import { type AssignedPartition, assignedKey, groupByTopic, type TopicPosition } from './held-partition.ts'
 import type { Membership } from './membership.ts'
+import { type AssignedPartition, assignedKey, groupByTopic, type TopicPosition } from './owned-partition.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
 
 const STARTS_AT_END =

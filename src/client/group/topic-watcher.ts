@@ -3,7 +3,7 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { GroupContext } from './group-context.ts'
-import type { AssignedPartition } from './held-partition.ts'
+import type { AssignedPartition } from './owned-partition.ts'
 
 type FirstSeen = { readonly topicId: TopicId; readonly partitionsCount: number } | null
 

@@ -5,8 +5,8 @@ import type { Clock } from '../../base/clock.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { Quota } from '../../model/quotas.ts'
-import type { MetadataCache } from '../common/known-metadata.ts'
-import type { QuotaClass } from '../rules/actions.ts'
+import type { QuotaClass } from '../acl/actions.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** Every request counts against `request_percentage`; produces and fetches also against their byte rate. */
 export type Usage = 'produce' | 'fetch' | 'request'

@@ -1,8 +1,8 @@
 // Connection limits for clients of both protocols. Peers share the port and often an IP address with clients, so a connection is
 // counted only once it is known not to be a peer.
 import { resolveQuota } from '../../access/quota-shares.ts'
-import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
 import type { SettingsOf } from '../../metadata/settings/node-settings.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,13 +1,13 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { Connection, Outgoing } from '../../net/connection.ts'
-import type { MeteredCall, QuotaEnforcer } from '../../net/meter.ts'
+import type { MeteredCall, QuotaEnforcer } from '../../net/quota-enforcer.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { hello } from '../../protocol/hello.ts'
 import { FRAME_KIND } from '../../protocol/wire/frame.ts'
+import { nativeQuotaClass } from '../acl/native-policies.ts'
 import { remoteIp } from '../common/remote-ip.ts'
-import { nativeQuotaClass } from '../rules/native-table.ts'
 import { NativeThrottler } from './native-throttler.ts'
-import type { QuotaManager } from './quota-keeper.ts'
+import type { QuotaManager } from './quota-manager.ts'
 
 interface ClientState {
   readonly principal: string

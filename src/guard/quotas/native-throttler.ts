@@ -2,16 +2,16 @@
 // instead of muting the socket as Kafka does.
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MAX_BYTES, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
-import type { MeteredCall } from '../../net/meter.ts'
+import type { MeteredCall } from '../../net/quota-enforcer.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import type { produce } from '../../protocol/produce.ts'
 import { FRAME_KIND, type Frame } from '../../protocol/wire/frame.ts'
-import type { QuotaClass } from '../rules/actions.ts'
-import { nativeQuotaClass } from '../rules/native-table.ts'
+import type { QuotaClass } from '../acl/actions.ts'
+import { nativeQuotaClass } from '../acl/native-policies.ts'
 import { type FetchBounds, type QuotaAccount, quotaUsage, type Usage } from './account.ts'
 import { DelayQueue } from './delayed-requests.ts'
-import { maxDelayMs, type QuotaManager } from './quota-keeper.ts'
+import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
 
 /** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
 const REQUEST_BYTES = 1_024

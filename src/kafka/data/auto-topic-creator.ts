@@ -1,5 +1,5 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { RateLimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_AUTO_CREATES_MAX } from '../../model/limits.ts'

@@ -1,6 +1,6 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Members' bytes are copied, because a subarray would pin its whole frame.
 
-import { RateLimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import type { JoinRequest, MemberGeneration } from '../../groups/classic-requests.ts'
 import type {

@@ -2,7 +2,7 @@ import type { BrokerFlows } from '../../broker/broker-flows.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Dispatcher, versionRange } from './dispatch.ts'
-import { SASL_APIS } from './sasl-gate.ts'
+import { SASL_APIS } from './sasl-authenticator.ts'
 
 const SOFTWARE_FROM_VERSION = 3
 /** Kafka's validation of the client software name and version. */

@@ -1,7 +1,7 @@
 // Accepts Kafka client connections, and wires up their limits, authentication and request dispatch.
 
 import { Sleeper } from '../../base/async/sleeper.ts'
-import { RateLimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { canonicalIp } from '../../model/ip-address.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
@@ -11,7 +11,7 @@ import type { CloseReason } from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
 import { KafkaConnection } from './kafka-connection.ts'
 import { KafkaThrottler } from './kafka-throttler.ts'
-import { SaslAuthenticator } from './sasl-gate.ts'
+import { SaslAuthenticator } from './sasl-authenticator.ts'
 
 /** How long a new connection is held while the broker starts, because kcat gives up on a closed one. */
 const START_WAIT_MS = 3_000

@@ -3,7 +3,7 @@
 // closed and the client retries.
 import { type QuotaAccount, quotaUsage } from '../../guard/quotas/account.ts'
 import { DelayQueue } from '../../guard/quotas/delayed-requests.ts'
-import { maxDelayMs, type QuotaManager } from '../../guard/quotas/quota-keeper.ts'
+import { maxDelayMs, type QuotaManager } from '../../guard/quotas/quota-manager.ts'
 import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import type { produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'

@@ -1,4 +1,4 @@
-import { ACTIONS, type Check } from '../../guard/rules/actions.ts'
+import { ACTIONS, type Check } from '../../guard/acl/actions.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,

@@ -1,4 +1,4 @@
-import { ACTIONS, type Check } from '../../guard/rules/actions.ts'
+import { ACTIONS, type Check } from '../../guard/acl/actions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'

@@ -1,5 +1,5 @@
-import { ACTIONS, type Check } from '../../guard/rules/actions.ts'
-import type { Permissions } from '../../guard/rules/rights.ts'
+import { ACTIONS, type Check } from '../../guard/acl/actions.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import {
   findCoordinatorApi,
   heartbeatApi,

@@ -1,6 +1,6 @@
 // Wraps every Kafka handler in its authorization policy. An API without one is denied (SEC-29).
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { ACTIONS, type QuotaClass } from '../../guard/rules/actions.ts'
+import { ACTIONS, type QuotaClass } from '../../guard/acl/actions.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
 import type { KafkaApi } from '../../kafka-wire/codec/api.ts'

@@ -1,7 +1,7 @@
 // A policy removes unauthorized entries from a request, calls the handler, and adds their errors to the response.
 import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import type { Action, Check, TopicRef } from '../../guard/rules/actions.ts'
-import type { Permissions } from '../../guard/rules/rights.ts'
+import type { Action, Check, TopicRef } from '../../guard/acl/actions.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { Field } from '../../kafka-wire/codec/types.ts'
 import type { WireError } from '../../protocol/error-schema.ts'

@@ -1,5 +1,5 @@
 // The ACL, SCRAM and quota APIs. Their alter responses have no top-level error code.
-import { ACTIONS } from '../../guard/rules/actions.ts'
+import { ACTIONS } from '../../guard/acl/actions.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,

@@ -1,6 +1,6 @@
 // The interfaces of Kafka request handlers, which translate to and from the broker's protocol-neutral handlers.
 
-import type { Permissions } from '../../guard/rules/rights.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { Login } from '../../model/login.ts'

@@ -5,9 +5,9 @@
 import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
+import { AUTHORIZER_SETTINGS } from './authorizer-settings.ts'
 import { CONNECTION_SETTINGS } from './connection-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
-import { AUTHORIZER_SETTINGS } from './rule-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
 
 interface SettingBase {

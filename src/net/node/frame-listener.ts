@@ -1,11 +1,11 @@
 import { createServer, type Socket } from 'node:net'
-import { RateLimitedLog } from '../../base/limited-log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { KEEPALIVE_TIMEOUT_MS } from '../../model/limits.ts'
 import type { FrameListenerFactory, FrameListenOptions } from '../frame-stream.ts'
 import type { Listener } from '../transport.ts'
 import { FrameSocket } from './frame-socket.ts'
 import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
-import { type Accepted, TlsTerminator } from './tls-gate.ts'
+import { type Accepted, TlsTerminator } from './tls-terminator.ts'
 
 const NEEDS_TLS = 'this port requires TLS; set security.protocol of the client to SSL or SASL_SSL.'
 

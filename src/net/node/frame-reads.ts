@@ -3,7 +3,7 @@
 // consumers), and not for TLS over a resettable socket (tls-dialer.ts).
 import { connect, type Socket } from 'node:net'
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { FrameHeaderParser } from './frame-heads.ts'
+import { FrameHeaderParser } from './frame-header-parser.ts'
 
 /** The read buffer between frames. Its contents are copied, so it is small. */
 const SCRATCH_BYTES = 16 * 1024

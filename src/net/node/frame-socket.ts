@@ -5,9 +5,9 @@ import { setImmediate } from '../../platform/node/real-timers.ts'
 import type { FrameHandlers, FrameStream } from '../frame-stream.ts'
 import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
-import { FrameSplitter } from './frame-cutter.ts'
-import { PooledReader, type RequestMemoryPool } from './intake.ts'
+import { FrameSplitter } from './frame-splitter.ts'
 import type { OutputBuffers } from './output-buffers.ts'
+import { PooledReader, type RequestMemoryPool } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
 
 export interface FrameSocketOptions {

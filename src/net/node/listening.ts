@@ -1,13 +1,13 @@
 // Code shared by the native and Kafka listeners.
 import type { AddressInfo, Server } from 'node:net'
 import type { Clock } from '../../base/clock.ts'
-import { RateLimitedLog } from '../../base/limited-log.ts'
 import type { Log } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CONNECTIONS_MAX } from '../../model/limits.ts'
-import { RequestMemoryPool } from './intake.ts'
+import { ConnectionSlots } from './connection-slots.ts'
 import { OutputBuffers } from './output-buffers.ts'
-import { ConnectionSlots } from './places.ts'
+import { RequestMemoryPool } from './request-memory-pool.ts'
 
 export interface ListenerSettings {
   readonly clock: Clock

@@ -2,7 +2,7 @@
 // and stop reading could still exhaust a small container. Record batches are excluded: they count against the fetch response
 // budget, and many connections may share one.
 
-import type { RateLimitedLog } from '../../base/limited-log.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 
 /** Approximate size of the objects that Node allocates per queued write. */

@@ -1,7 +1,7 @@
 // Security checks and warnings for a node that listens on a non-loopback address (SEC-06).
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
-import type { MetadataCache } from '../../guard/common/known-metadata.ts'
+import type { MetadataCache } from '../../guard/common/metadata-cache.ts'
 import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { isLoopbackHost } from '../../net/server-address.ts'

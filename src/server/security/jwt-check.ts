@@ -4,7 +4,7 @@
 import { authenticationFailed } from '../../access/sasl-messages.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import type { CheckJwt } from '../../guard/login/tokens.ts'
+import type { CheckJwt } from '../../guard/authentication/tokens.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Jose, type KeysSource, ProviderKeys } from './provider-keys.ts'
 

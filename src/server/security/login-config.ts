@@ -1,5 +1,5 @@
 import { decodeText } from '../../base/text-encoding.ts'
-import type { LoginMode } from '../../guard/login/authenticator.ts'
+import type { LoginMode } from '../../guard/authentication/authenticator.ts'
 import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'

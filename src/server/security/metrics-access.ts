@@ -1,10 +1,10 @@
 // Access control for /metrics, whose labels reveal all topic and group names (SEC-25, SEC-37).
 import { authenticationFailed, buildBearer } from '../../access/sasl-messages.ts'
 import { assert } from '../../base/assert.ts'
+import type { Authenticator, LoginAttempt } from '../../guard/authentication/authenticator.ts'
+import { certificateGrant, certificateProblem } from '../../guard/authentication/grant.ts'
 import { remoteIp } from '../../guard/common/remote-ip.ts'
 import type { Guard } from '../../guard/guard.ts'
-import type { Authenticator, LoginAttempt } from '../../guard/login/authenticator.ts'
-import { certificateGrant, certificateProblem } from '../../guard/login/grant.ts'
 import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'

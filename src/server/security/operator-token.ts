@@ -1,4 +1,4 @@
-import { TokenSigner } from '../../guard/login/token-seal.ts'
+import { TokenSigner } from '../../guard/authentication/token-signer.ts'
 import { OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeMac } from '../../platform/node/node-crypto.ts'

@@ -5,7 +5,7 @@ import { isLockName } from '../directory/directory-lock.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
 import { directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile } from '../segment/segment-files.ts'
-import { isStateFile } from './small-files.ts'
+import { isStateFile } from './state-files.ts'
 
 export const METADATA_KEY: PartitionKey = 'metadata/0'
 

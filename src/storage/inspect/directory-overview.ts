@@ -6,7 +6,7 @@ import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import { TIME_INDEX_ENTRY_BYTES } from '../segment/time-index.ts'
 import { detectLayout } from './directory-layout.ts'
-import { checkpointOffsets, isStateFile, readStateFile, type StateFile } from './small-files.ts'
+import { checkpointOffsets, isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
 interface SegmentOverview {
   readonly baseOffset: Offset

@@ -9,7 +9,7 @@ import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_KEY } fr
 import { type Finding, type FindingCounts, FindingList } from './findings.ts'
 import { type VerifiedLog, type VerifyContext, verifyLog } from './log-verifier.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
-import { checkpointOffsets, readStateFile, type StateFile } from './small-files.ts'
+import { checkpointOffsets, readStateFile, type StateFile } from './state-files.ts'
 
 interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem

@@ -11,7 +11,7 @@ import { type FoundBatch, walkBatches } from './batch-walk.ts'
 import { type DirectoryOverview, readOverview } from './directory-overview.ts'
 import { type OffsetEntry, parseOffsetEntries, parseTimeEntries, type TimeEntry } from './index-check.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
-import { isStateFile, readStateFile, type StateFile } from './small-files.ts'
+import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
 interface DumpOptions {
   readonly fileSystem: FileSystem

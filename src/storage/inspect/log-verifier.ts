@@ -8,7 +8,7 @@ import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import type { FoundBatch } from './batch-walk.ts'
 import type { FindingList } from './findings.ts'
 import { type CheckedSegment, type EpochRun, RESTORE_ADVICE, verifySegment } from './segment-check.ts'
-import { isStateFile, readStateFile } from './small-files.ts'
+import { isStateFile, readStateFile } from './state-files.ts'
 
 /** Shared by all checks of one `log verify` run. */
 export interface VerifyContext {

@@ -11,9 +11,9 @@ import {
   type ValidationContext,
   validateStoredBatch,
 } from './batch-scan.ts'
-import type { ReadRange } from './hot-tail.ts'
 import type { LogSegment, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
+import type { ReadRange } from './tail-cache.ts'
 
 /** Reading this much costs little more than reading one header, and covers the distance between two index entries. */
 export const READ_MIN_BYTES = 16 * 1024

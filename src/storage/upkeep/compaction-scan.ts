@@ -1,6 +1,6 @@
 // Reads the batches of sealed segments in small chunks, so that compaction never blocks the event loop or the disk for long.
 import type { KeyMap } from '../../log/key-map.ts'
-import { hasCompactableKey, keySlice } from '../../log/record-survival.ts'
+import { hasCompactableKey, keySlice } from '../../log/record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { isControl } from '../../record/batch-format.ts'

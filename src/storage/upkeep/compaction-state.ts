@@ -9,7 +9,7 @@
 //
 // A log that was never compacted, nor replicated from a compacted one, has no such file.
 import type { Log } from '../../base/log.ts'
-import { addCleaning, type Cleaning } from '../../log/record-survival.ts'
+import { addCleaning, type Cleaning } from '../../log/record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'

@@ -13,7 +13,7 @@ import {
 import { type Corruption, verifyBatches } from '../segment/batch-verifier.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 import { SegmentRetiredError } from '../segment/pooled-file.ts'
-import { type CorruptRange, CorruptRanges, type CorruptRangesFile } from './damaged-ranges.ts'
+import { type CorruptRange, CorruptRanges, type CorruptRangesFile } from './corrupt-ranges.ts'
 import type { LogTrim } from './log-trim.ts'
 
 export interface LoadedCorruption {

@@ -15,7 +15,7 @@ import { parseBatchHeader, type ScannedBatch, validateStoredBatch } from '../seg
 import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import type { CompactionState } from './compaction-state.ts'
-import type { CorruptRange } from './damaged-ranges.ts'
+import type { CorruptRange } from './corrupt-ranges.ts'
 import type { LogHealth } from './log-health.ts'
 
 const COPY_BYTES = 1024 * 1024

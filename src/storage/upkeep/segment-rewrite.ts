@@ -1,6 +1,6 @@
 // Copies the retained records of adjacent segments into a new segment, which LocalLog then swaps in.
 import type { Cpu } from '../../base/cpu.ts'
-import type { RecordFilter } from '../../log/record-survival.ts'
+import type { RecordFilter } from '../../log/record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { filterRecords } from '../../record/batch-compaction.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { TopicPosition } from '../../../src/client/group/held-partition.ts'
+import type { TopicPosition } from '../../../src/client/group/owned-partition.ts'
 import { ORDERS_0, type Stage, staged, work } from './stage.ts'
 
 const AT_END = 'group-starts-at-end'

@@ -1,5 +1,5 @@
-import { MetadataCache } from '../../../src/guard/common/known-metadata.ts'
-import { QuotaManager } from '../../../src/guard/quotas/quota-keeper.ts'
+import { MetadataCache } from '../../../src/guard/common/metadata-cache.ts'
+import { QuotaManager } from '../../../src/guard/quotas/quota-manager.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { type Quota, type QuotaEntity, type QuotaValues, quotaKey } from '../../../src/model/quotas.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'

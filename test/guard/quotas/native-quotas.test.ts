@@ -1,7 +1,7 @@
 // The clients of these tests ignore throttle times, as those of 0.1.0 do.
 import { beforeEach, describe, expect, it } from 'vitest'
+import { NATIVE_POLICIES, nativeQuotaClass } from '../../../src/guard/acl/native-policies.ts'
 import { NativeQuotas } from '../../../src/guard/quotas/native-quotas.ts'
-import { NATIVE_POLICIES, nativeQuotaClass } from '../../../src/guard/rules/native-table.ts'
 import { ERRORS } from '../../../src/model/error-codes.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../../src/model/login.ts'
 import { QUOTA_DEFAULT } from '../../../src/model/quotas.ts'

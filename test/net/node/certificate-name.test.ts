@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { certificateName } from '../../../src/net/node/certificate-name.ts'
-import { LoginRig } from '../../guard/login/login-rig.ts'
+import { LoginRig } from '../../guard/authentication/login-rig.ts'
 
 /** Without a subject, and with a DNS name, a URI, an email and an IP address. Only its names are read, so it may expire. */
 const MESH = `-----BEGIN CERTIFICATE-----

@@ -7,7 +7,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a follower that is gone has as much time as a slow one',
     item: 'GRAY',
     edit: {
-      file: 'src/replication/in-sync-set.ts',
+      file: 'src/replication/isr-manager.ts',
       text: 'return silentMs > this.#health.goneAfterMs',
       replacement: 'return silentMs > Math.max(this.#lagTimeMaxMs, this.#health.goneAfterMs)',
     },
@@ -40,7 +40,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a follower whose disk is full has as much time as a slow one',
     item: 'GRAY',
     edit: {
-      file: 'src/replication/in-sync-set.ts',
+      file: 'src/replication/isr-manager.ts',
       text: "if (this.#health.isFull(replicaId)) return 'and its disk takes no records'",
       replacement: '',
     },

@@ -7,7 +7,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'the position of the last record is committed instead of the next',
     item: 'TXN-12',
     edit: {
-      file: 'src/client/group/held-partition.ts',
+      file: 'src/client/group/owned-partition.ts',
       text: 'this.commitTarget = processed',
       replacement:
         'this.commitTarget = { ...processed, offset: Math.max(this.committed?.offset ?? 0, processed.offset - 1) }',
@@ -19,7 +19,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'records are committed when they are handed out, before they are processed',
     item: 'TXN-12',
     edit: {
-      file: 'src/client/group/held-partition.ts',
+      file: 'src/client/group/owned-partition.ts',
       text: 'this.#pending[0] ?? this.state.position',
       replacement: 'this.state.position',
     },

@@ -116,7 +116,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'the applied index is not stored with the state',
     item: 'RAFT-29',
     edit: {
-      file: 'src/controller/snapshot-maker.ts',
+      file: 'src/controller/snapshot-generator.ts',
       text: 'this.#making = this.#make(state).finally(',
       replacement:
         'this.#making = this.#make({ ...state, image: { ...state.image, metadataOffset: state.image.metadataOffset - 1 } }).finally(',

@@ -20,7 +20,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'the high watermark does not wait for members that are proposed',
     item: 'REP-18',
     edit: {
-      file: 'src/replication/in-sync-set.ts',
+      file: 'src/replication/isr-manager.ts',
       text: 'if (this.#state.maximalIsr.includes(follower.replicaId)) return true',
       replacement: 'if (this.#state.isr.includes(follower.replicaId)) return true',
     },
@@ -100,7 +100,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a follower joins the ISR at the high watermark, below the start of the leader epoch',
     item: 'REP-15, REP-16',
     edit: {
-      file: 'src/replication/in-sync-set.ts',
+      file: 'src/replication/isr-manager.ts',
       text: 'Math.max(leader.highWatermark, leader.leaderEpochStartOffset)',
       replacement: 'leader.highWatermark',
     },
@@ -116,7 +116,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a follower joins the ISR at the start of the leader epoch, below the high watermark',
     item: 'REP-16',
     edit: {
-      file: 'src/replication/in-sync-set.ts',
+      file: 'src/replication/isr-manager.ts',
       text: 'Math.max(leader.highWatermark, leader.leaderEpochStartOffset)',
       replacement: 'leader.leaderEpochStartOffset',
     },

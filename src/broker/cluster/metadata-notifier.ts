@@ -1,0 +1,67 @@
+import type { Authorizer } from '../../guard/acl/authorizer.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { deltaFor } from '../../metadata/image-delta.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import { metadataChanged } from '../../protocol/cluster-metadata.ts'
+
+type Notification = RequestOf<typeof metadataChanged>
+
+/** The most partitions in one notification. After a larger change, clients refresh their metadata anyway. */
+const PARTITIONS_MAX = 1_000
+
+/** Notifies clients of changed leaders and topic configs. A client is subscribed once it has requested metadata. */
+export class MetadataNotifier {
+  readonly #connections = new Set<Connection>()
+  readonly #authorizer: Authorizer
+
+  constructor(authorizer: Authorizer) {
+    this.#authorizer = authorizer
+  }
+
+  subscribe(connection: Connection): void {
+    if (this.#connections.has(connection) || !connection.isOpen) return
+    this.#connections.add(connection)
+    connection.onClose(() => this.#connections.delete(connection))
+  }
+
+  publish(nodeId: number, images: { readonly before: ClusterImage; readonly after: ClusterImage }): void {
+    if (this.#connections.size === 0) return
+    const { changed, reconfiguredTopics } = deltaFor(nodeId, images.before, images.after)
+    const partitions = changed
+      .filter(
+        ({ before, after }) => before?.leader !== after.leader || before.leaderEpoch !== after.leaderEpoch,
+      )
+      .slice(0, PARTITIONS_MAX)
+      .map(({ topic, after }) => ({
+        topicId: topic.topicId,
+        partition: after.partition,
+        leader: after.leader,
+        leaderEpoch: after.leaderEpoch,
+      }))
+    const topics = reconfiguredTopics.slice(0, TOPICS_PER_REQUEST_MAX).map(({ topicId }) => topicId)
+    if (partitions.length === 0 && topics.length === 0) return
+    const unfiltered = { metadataOffset: images.after.metadataOffset, partitions, configuredTopics: topics }
+    for (const connection of this.#connections) {
+      const message = this.#authorizer.restricts(connection.login)
+        ? this.#visibleTo(connection, unfiltered, images.after)
+        : unfiltered
+      if (message.partitions.length > 0 || message.configuredTopics.length > 0)
+        connection.notify(metadataChanged, message)
+    }
+  }
+
+  /** Omits the topics that the client is not authorized to see (SEC-37). */
+  #visibleTo(connection: Connection, message: Notification, { topics }: ClusterImage): Notification {
+    const permissions = this.#authorizer.permissionsFor(connection, 'native', metadataChanged.name)
+    const known = new Map<TopicId, boolean>()
+    const isVisible = (topicId: TopicId): boolean => {
+      if (!known.has(topicId)) known.set(topicId, permissions.maySeeLeaders(topics.get(topicId)!.name))
+      return known.get(topicId)!
+    }
+    const partitions = message.partitions.filter(({ topicId }) => isVisible(topicId))
+    return { ...message, partitions, configuredTopics: message.configuredTopics.filter(isVisible) }
+  }
+}

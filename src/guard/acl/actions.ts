@@ -1,0 +1,97 @@
+// The permission and the quota class of everything that a client can do. Each API of either protocol declares one of these
+// actions, so a native API and its Kafka counterpart cannot drift apart. The permissions are those that Apache Kafka requires.
+import type { Operation } from '../../access/operations.ts'
+import type { TopicId } from '../../model/ids.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
+import type { Permissions } from './permissions.ts'
+
+/**
+ * How a request is throttled when its client is over quota.
+ * - `produce`, `fetch`, `read` (a point read): also charged by bytes.
+ * - `priority`: delayed only briefly and never rejected, so that group members stay alive and a quota can be lifted.
+ * - `exempt`: never delayed, or unauthenticated clients could use up a quota that all logins share.
+ */
+export type QuotaClass = 'produce' | 'fetch' | 'read' | 'request' | 'priority' | 'exempt'
+
+export interface Action<Target = void> {
+  readonly quota: QuotaClass
+  readonly check: (permissions: Permissions, target: Target) => WireError | null
+}
+
+export type TopicRef = string | { readonly topicId: TopicId }
+
+/** Checks an API's action on one resource, for the current caller. */
+export type Check<Target = TopicRef> = (target: Target) => WireError | null
+
+export const ACTIONS = {
+  authenticate: unrestricted('exempt'),
+  apiVersions: unrestricted('priority'),
+  /** For APIs that concern only the caller, or whose response is filtered down to what the caller may describe. */
+  anyone: unrestricted('request'),
+
+  initProducerId: custom((permissions) => permissions.checkInitProducerId()),
+  produce: onTopic('write', 'produce'),
+  fetch: onTopic('read', 'fetch'),
+  pointRead: onTopic('read', 'read'),
+  readTopic: onTopic('read'),
+  describeTopic: onTopic('describe'),
+  createTopic: onTopic('create'),
+  alterTopic: onTopic('alter'),
+  deleteRecords: onTopic('delete'),
+  deleteTopic: custom<TopicRef>((permissions, topic) =>
+    typeof topic === 'string'
+      ? permissions.checkDeleteTopic(topic)
+      : permissions.checkDeleteTopicById(topic.topicId),
+  ),
+  describeConfigs: onTopicOrCluster('describe-configs'),
+  alterConfigs: onTopicOrCluster('alter-configs'),
+
+  findCoordinator: onGroup('describe', 'priority'),
+  fetchOffsets: onGroup('describe', 'priority'),
+  consumeInGroup: onGroup('read', 'priority'),
+  describeGroup: onGroup('describe'),
+  deleteGroup: onGroup('delete'),
+
+  describeCluster: onCluster('describe'),
+  alterCluster: onCluster('alter'),
+  describeQuotas: onCluster('describe-configs'),
+  alterQuotas: onCluster('alter-configs', 'priority'),
+  /** The metadata log names every topic, ACL and config. */
+  readMetadataLog: custom(
+    (permissions) =>
+      permissions.check('describe', 'cluster') ?? permissions.check('describe-configs', 'cluster'),
+  ),
+} as const
+
+function custom<Target = void>(check: Action<Target>['check']): Action<Target> {
+  return { quota: 'request', check }
+}
+
+function unrestricted(quota: QuotaClass): Action {
+  return { quota, check: () => null }
+}
+
+function onTopic(operation: Operation, quota: QuotaClass = 'request'): Action<TopicRef> {
+  return {
+    quota,
+    check: (permissions, topic) =>
+      typeof topic === 'string'
+        ? permissions.check(operation, 'topic', topic)
+        : permissions.checkById(operation, topic.topicId),
+  }
+}
+
+function onGroup(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
+  return { quota, check: (permissions, groupId) => permissions.check(operation, 'group', groupId) }
+}
+
+function onCluster(operation: Operation, quota: QuotaClass = 'request'): Action {
+  return { quota, check: (permissions) => permissions.check(operation, 'cluster') }
+}
+
+/** The target is a topic name, or null for the cluster. */
+function onTopicOrCluster(operation: Operation): Action<string | null> {
+  return custom((permissions, topic) =>
+    topic === null ? permissions.check(operation, 'cluster') : permissions.check(operation, 'topic', topic),
+  )
+}

@@ -1,0 +1,84 @@
+import { AclIndex } from '../../access/acl-index.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { AuthorizerSettings } from '../../metadata/settings/authorizer-settings.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { CACHED_SUBJECTS_MAX } from '../../model/limits.ts'
+import { type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
+import { PrincipalIndex } from '../../model/principal-matching.ts'
+import type { AuditLog } from '../common/audit-log.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
+import { remoteIp } from '../common/remote-ip.ts'
+import { type AclSource, Permissions } from './permissions.ts'
+
+/** Native connections have `remoteAddress` (with a port), Kafka connections `host`. */
+export type Caller = { readonly login: Login } & (
+  | { readonly remoteAddress: string }
+  | { readonly host: string }
+)
+
+export class Authorizer implements AclSource {
+  readonly isOn: boolean
+  readonly superUsers: ReadonlySet<string>
+  readonly audit: AuditLog
+  readonly #metadata: MetadataCache
+  readonly #superUserIndex: PrincipalIndex
+  /** Caches whether a certificate subject is a super user, to avoid parsing it per request. */
+  readonly #superSubjects = new Map<string, boolean>()
+  readonly #hosts = new WeakMap<Caller, string>()
+  #aclCache: { readonly acls: ClusterImage['acls']; readonly index: AclIndex } | null = null
+
+  constructor(options: AuthorizerSettings & { readonly metadata: MetadataCache; readonly audit: AuditLog }) {
+    this.isOn = options.isOn
+    this.superUsers = options.superUsers
+    this.#superUserIndex = new PrincipalIndex(options.superUsers)
+    this.audit = options.audit
+    this.#metadata = options.metadata
+  }
+
+  /** @throws VltavaError BROKER_FENCED (retriable) until the metadata is loaded (SEC-38) */
+  get image(): ClusterImage {
+    const { image } = this.#metadata
+    if (image !== null) return image
+    throw new VltavaError('BROKER_FENCED', 'This node has not loaded the rules yet; try again.')
+  }
+
+  /** Whether anything can be denied to this login. Token scopes apply even while the authorizer is off. */
+  restricts({ principal, scopes }: Login): boolean {
+    return scopes !== null || this.#isSubjectToAcls(principal)
+  }
+
+  aclsFor(principal: string): AclIndex | null {
+    if (!this.#isSubjectToAcls(principal)) return null
+    const { acls } = this.image
+    if (this.#aclCache?.acls !== acls) this.#aclCache = { acls, index: new AclIndex(acls.values()) }
+    return this.#aclCache.index
+  }
+
+  permissionsFor(caller: Caller, protocol: 'native' | 'kafka' | 'http', api: string): Permissions {
+    return new Permissions(this, { caller, host: this.#cachedHost(caller), protocol, api })
+  }
+
+  #isSubjectToAcls(principal: string): boolean {
+    return this.isOn && principal !== OPERATOR_PRINCIPAL && !this.#isSuperUser(principal)
+  }
+
+  #isSuperUser(principal: string): boolean {
+    if (!principal.includes('=')) return this.superUsers.has(principal)
+    let isSuperUser = this.#superSubjects.get(principal)
+    if (isSuperUser === undefined) {
+      isSuperUser = this.#superUserIndex.namesOfClient(principal).some((name) => this.superUsers.has(name))
+      if (this.#superSubjects.size >= CACHED_SUBJECTS_MAX) this.#superSubjects.clear()
+      this.#superSubjects.set(principal, isSuperUser)
+    }
+    return isSuperUser
+  }
+
+  #cachedHost(caller: Caller): string {
+    let host = this.#hosts.get(caller)
+    if (host === undefined) {
+      host = remoteIp(caller)
+      this.#hosts.set(caller, host)
+    }
+    return host
+  }
+}

@@ -1,0 +1,51 @@
+import type { Outgoing } from '../../net/connection.ts'
+import type { Handler, RouteAuthorizer } from '../../net/router.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { describePermissions } from '../../protocol/security/permissions.ts'
+import type { Authorizer } from './authorizer.ts'
+import { NATIVE_POLICIES } from './native-policies.ts'
+
+export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
+  return {
+    wrap(api, handler) {
+      // The router already restricts these APIs to peers.
+      if (api.caller === 'peer') return handler
+      const policy = NATIVE_POLICIES.get(api)
+      return (call) => {
+        const { connection } = call
+        if (connection.session === 'peer' || !authorizer.restricts(connection.login)) return handler(call)
+        const permissions = authorizer.permissionsFor(connection, 'native', api.name)
+        if (policy === undefined) throw fromWireError(permissions.denyApi())
+        return policy.authorize({
+          body: call.body,
+          payload: call.payload,
+          check: (target) => policy.action.check(permissions, target),
+          permissions,
+          serve: (body = call.body, payload = call.payload) =>
+            handler({ ...call, body, payload }) as Outgoing<unknown> | Promise<Outgoing<unknown>>,
+        })
+      }
+    },
+    denied: (connection, api) => void authorizer.permissionsFor(connection, 'native', api.name).denyApi(),
+  }
+}
+
+export function permissionsHandler(authorizer: Authorizer): Handler<typeof describePermissions> {
+  return ({ connection, body }) => {
+    const permissions = authorizer.permissionsFor(connection, 'native', describePermissions.name)
+    return {
+      body: {
+        principal: connection.login.principal,
+        isEnforced: authorizer.restricts(connection.login),
+        isAuthorizerOn: authorizer.isOn,
+        cluster: permissions.allowedOperations('cluster'),
+        mayCreateTopics: permissions.may('create', 'cluster') || permissions.mayOnAny('create', 'topic'),
+        topics: body.topics.map((name) => permissions.allowedOperations('topic', name)),
+        groups: body.groups.map((name) => permissions.allowedOperations('group', name)),
+        deletableThroughCluster: body.topics.filter(
+          (name) => permissions.mayDeleteTopic(name) && !permissions.may('delete', 'topic', name),
+        ),
+      },
+    }
+  }
+}

@@ -1,0 +1,95 @@
+import type { TopicId } from '../../model/ids.ts'
+import type { Outgoing } from '../../net/connection.ts'
+import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
+import type { Action, Check, TopicRef } from './actions.ts'
+import type { Permissions } from './permissions.ts'
+
+type Served<A extends AnyApi> = Outgoing<ResponseOf<A>> | Promise<Outgoing<ResponseOf<A>>>
+
+interface PolicyCall<A extends AnyApi, Target> {
+  readonly body: RequestOf<A>
+  readonly payload: Uint8Array
+  readonly check: Check<Target>
+  readonly permissions: Permissions
+  /** Calls the handler, by default with the whole request. Call it before the first `await`, to keep requests in order. */
+  readonly serve: (body?: RequestOf<A>, payload?: Uint8Array) => Served<A>
+}
+
+export interface Policy {
+  readonly api: AnyApi
+  readonly action: Action<never>
+  readonly authorize: (call: PolicyCall<AnyApi, never>) => Served<AnyApi>
+}
+
+/** Declares the action of an API. `authorize` applies it to the resources that the request names. */
+export function policy<A extends AnyApi, Target>(
+  api: A,
+  action: Action<Target>,
+  authorize: (call: PolicyCall<A, Target>) => Served<A>,
+): Policy {
+  return { api, action, authorize } as unknown as Policy
+}
+
+export function throwIf(denial: WireError | null): void {
+  if (denial !== null) throw fromWireError(denial)
+}
+
+/** Allows or denies the request as a whole. */
+export function authorizeRequest<A extends AnyApi, Target>(
+  api: A,
+  action: Action<Target>,
+  target: (body: RequestOf<A>) => Target,
+): Policy {
+  return policy(api, action, ({ body, check, serve }) => {
+    throwIf(check(target(body)))
+    return serve()
+  })
+}
+
+export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly Policy[] {
+  return apis.map((api) => authorizeRequest(api, action, () => undefined))
+}
+
+interface Split<Entry> {
+  readonly denials: readonly (WireError | null)[]
+  readonly allowed: readonly Entry[]
+  /** Merges denied entries back into the results, in request order. */
+  readonly merge: <Result>(served: readonly Result[], denied: (error: WireError) => Result) => Result[]
+}
+
+/** Checks (and audits) each topic only once. */
+export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
+  check: Check,
+  entries: readonly Entry[],
+): Split<Entry> {
+  const known = new Map<TopicId, WireError | null>()
+  const denials = entries.map(({ topicId }) => {
+    if (!known.has(topicId)) known.set(topicId, check({ topicId }))
+    return known.get(topicId) ?? null
+  })
+  return {
+    denials,
+    allowed: entries.filter((_, i) => denials[i] === null),
+    merge(served, denied) {
+      let next = 0
+      return denials.map((error) => (error === null ? served[next++]! : denied(error)))
+    },
+  }
+}
+
+/** Allows or denies each partition separately. @param blank the other response fields of a denied partition */
+export function authorizePartitions<
+  Request extends { readonly partitions: readonly { readonly topicId: TopicId }[] },
+  Result,
+>(
+  api: Api<Request, { readonly partitions: readonly Result[] }>,
+  action: Action<TopicRef>,
+  blank: Omit<NoInfer<Result>, 'error'>,
+): Policy {
+  return policy(api as AnyApi, action, async ({ body, check, serve }) => {
+    const { allowed, merge } = splitByTopic(check, body.partitions)
+    const served = await serve({ ...body, partitions: allowed })
+    return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
+  })
+}

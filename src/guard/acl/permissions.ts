@@ -1,0 +1,163 @@
+import type { AclIndex } from '../../access/acl-index.ts'
+import { allowedByScopes, BITS, OPERATIONS_BY_RESOURCE, type Operation } from '../../access/operations.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { ANONYMOUS_PRINCIPAL, type Login } from '../../model/login.ts'
+import { type WireError, wireError } from '../../protocol/error-schema.ts'
+import type { AuditLog } from '../common/audit-log.ts'
+
+const ERROR_BY_RESOURCE = {
+  topic: 'TOPIC_AUTHORIZATION_FAILED',
+  group: 'GROUP_AUTHORIZATION_FAILED',
+  cluster: 'CLUSTER_AUTHORIZATION_FAILED',
+  'transactional-id': 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+} as const
+
+export interface AclSource {
+  readonly image: ClusterImage
+  readonly audit: AuditLog
+  aclsFor(principal: string): AclIndex | null
+}
+
+interface Request {
+  readonly caller: { readonly login: Login }
+  readonly host: string
+  readonly protocol: 'native' | 'kafka' | 'http'
+  readonly api: string
+}
+
+/**
+ * Authorizes one request of either protocol. Each call reads the current ACLs and login, so a request that waited can check again
+ * (SEC-28). `may*` methods are silent, for filtering; `check*` methods return null or an audited error.
+ */
+export class Permissions {
+  readonly #source: AclSource
+  readonly #request: Request
+
+  constructor(source: AclSource, request: Request) {
+    this.#source = source
+    this.#request = request
+  }
+
+  may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
+    if (!this.#isInScope(operation, resource, name)) return false
+    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    if (this.#source.aclsFor(client.principal)?.allows(client, operation, resource, name) ?? true) return true
+    return resource === 'topic' && operation === 'create' && this.#mayViaCluster('create', name)
+  }
+
+  /** `delete` on the cluster allows deleting a topic, but not deleting its records. */
+  mayDeleteTopic(name: string): boolean {
+    return this.may('delete', 'topic', name) || this.#mayViaCluster('delete', name)
+  }
+
+  checkDeleteTopic(name: string): WireError | null {
+    return this.mayDeleteTopic(name) ? null : this.check('delete', 'topic', name)
+  }
+
+  checkDeleteTopicById(topicId: TopicId): WireError | null {
+    const name = this.#source.image.topics.get(topicId)?.name
+    return name !== undefined && this.mayDeleteTopic(name) ? null : this.checkById('delete', topicId)
+  }
+
+  allowedOperations(resource: AclResource, name?: string): readonly Operation[] {
+    return OPERATIONS_BY_RESOURCE[resource].filter((operation) => this.may(operation, resource, name))
+  }
+
+  /** The value of Kafka's authorized-operations fields. */
+  operationBits(resource: AclResource, name?: string): number {
+    return this.allowedOperations(resource, name).reduce((bits, operation) => bits | BITS[operation], 0)
+  }
+
+  mayDescribe(topic: string): boolean {
+    return this.may('describe', 'topic', topic)
+  }
+
+  /** As in Kafka, `describe` on the cluster lists all groups. */
+  mayListGroup(groupId: string): boolean {
+    return this.may('describe', 'group', groupId) || this.may('describe', 'cluster')
+  }
+
+  /** Native clients locate group coordinators through the leaders of the offsets topic. */
+  maySeeLeaders(topic: string): boolean {
+    if (this.mayDescribe(topic)) return true
+    return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.mayOnAny('describe', 'group'))
+  }
+
+  /** The result does not reveal whether the resource exists (SEC-37). */
+  check(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): WireError | null {
+    if (this.may(operation, resource, name)) return null
+    const quoted = JSON.stringify(name.slice(0, TOPIC_NAME_MAX_CHARACTERS))
+    return this.#deny(
+      operation,
+      resource,
+      name,
+      resource === 'cluster' ? 'the cluster' : `${resource} ${quoted}`,
+    )
+  }
+
+  /** Rejects an unknown id too, because the topic could appear before the request is served. */
+  checkById(operation: Operation, topicId: TopicId): WireError | null {
+    const name = this.#source.image.topics.get(topicId)?.name
+    if (name === undefined)
+      return wireError('UNKNOWN_TOPIC_ID', `This node knows no topic with the id ${topicId}.`)
+    if (this.may(operation, 'topic', name)) return null
+    if (this.mayDescribe(name)) return this.check(operation, 'topic', name)
+    return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
+  }
+
+  /** `write` on any topic is enough (KIP-679). */
+  checkInitProducerId(): WireError | null {
+    if (this.mayOnAny('write', 'topic') || this.may('idempotent-write', 'cluster')) return null
+    return this.#deny('write', 'topic', '', 'any topic')
+  }
+
+  denyApi(): WireError {
+    this.#audit('cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
+    return wireError(ERROR_BY_RESOURCE.cluster, `No rule can allow ${this.#request.api}.`)
+  }
+
+  /** Scopes and ACLs may match different names here, so never use this to authorize a named resource. */
+  mayOnAny(operation: Operation, resource: AclResource): boolean {
+    const { principal, scopes } = this.#request.caller.login
+    if (scopes?.every(({ name }) => !this.#isInScope(operation, resource, name))) return false
+    const client = { principal, host: this.#request.host }
+    return this.#source.aclsFor(principal)?.allowsSome(client, operation, resource) ?? true
+  }
+
+  /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */
+  #mayViaCluster(operation: 'create' | 'delete', topic: string): boolean {
+    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    const isDenied =
+      this.#source.aclsFor(client.principal)?.denies(client, operation, 'topic', topic) ?? false
+    return !isDenied && this.may(operation, 'cluster')
+  }
+
+  #isInScope(operation: Operation, resource: AclResource, name: string): boolean {
+    const { scopes } = this.#request.caller.login
+    return scopes === null || (allowedByScopes(scopes, resource, name) & BITS[operation]) !== 0
+  }
+
+  #deny(operation: Operation, resource: AclResource, name: string, description: string): WireError {
+    this.#audit(operation, resource, name)
+    const { principal } = this.#request.caller.login
+    const aclRemedy = `${principal === ANONYMOUS_PRINCIPAL ? 'Log in, or ask' : 'Ask'} an administrator for a rule (vltava acl add).`
+    const remedy = this.#isInScope(operation, resource, name)
+      ? aclRemedy
+      : 'Its token does not cover that; use one that does.'
+    return wireError(
+      ERROR_BY_RESOURCE[resource],
+      `${principal} lacks the right "${operation}" on ${description}. ${remedy}`,
+    )
+  }
+
+  #audit(operation: Operation, resource: AclResource, resourceName: string): void {
+    const { caller, host: remoteAddress, protocol, api } = this.#request
+    const { principal } = caller.login
+    const event = { protocol, remoteAddress, principal, api, operation, resource, resourceName }
+    this.#source.audit.operationDenied(event)
+  }
+}

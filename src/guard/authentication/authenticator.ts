@@ -1,0 +1,122 @@
+import {
+  authenticationFailed,
+  checkAuthzid,
+  readBearer,
+  readClientFirst,
+  readPlain,
+  SCRAM_NONCE_BYTES,
+} from '../../access/sasl-messages.ts'
+import { toBase64Url } from '../../base/bytes.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Random } from '../../base/random.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { userNameOf } from '../../model/login.ts'
+import type { ScramMechanism } from '../../model/users.ts'
+import type { TlsInfo } from '../../net/tls.ts'
+import type { AuditLog } from '../common/audit-log.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
+import { type FetchCommitOffset, MetadataCatchUp } from './catch-up.ts'
+import type { SaslStep } from './grant.ts'
+import { GrantExpiry } from './grant-expiry.ts'
+import { Passwords, type PasswordsOptions } from './passwords.ts'
+import { unverifiedSubject } from './token-signer.ts'
+import { type CheckJwt, Tokens } from './tokens.ts'
+
+export type LoginMode = 'off' | 'optional' | 'required'
+
+export interface AuthenticatorOptions {
+  readonly environment: PasswordsOptions['environment'] & { readonly clock: Clock; readonly random: Random }
+  readonly mode: LoginMode
+  readonly mechanisms: readonly string[]
+  readonly secret: Uint8Array
+  readonly metadata: MetadataCache
+  readonly audit: AuditLog
+  readonly fetchCommitOffset: FetchCommitOffset
+  readonly checkJwt: CheckJwt | null
+}
+
+export interface LoginAttempt {
+  readonly protocol: 'native' | 'kafka' | 'http'
+  readonly remoteAddress: string
+  readonly tls: TlsInfo | null
+  readonly mechanism: string
+  user: string | null
+}
+
+export class Authenticator {
+  readonly mode: LoginMode
+  readonly clock: Clock
+  readonly tokens: Tokens
+  readonly expiry: GrantExpiry
+  readonly #options: AuthenticatorOptions
+  readonly #passwords: Passwords
+  readonly #catchUp: MetadataCatchUp
+
+  constructor(options: AuthenticatorOptions) {
+    const { environment, metadata, fetchCommitOffset } = options
+    this.mode = options.mode
+    this.clock = environment.clock
+    this.#options = options
+    this.#catchUp = new MetadataCatchUp(environment.clock, metadata, fetchCommitOffset)
+    const shared = { ...options, catchUp: () => this.#catchUp.run() }
+    this.#passwords = new Passwords(shared)
+    this.tokens = new Tokens(shared)
+    this.expiry = new GrantExpiry(environment.clock, metadata)
+  }
+
+  /** PLAIN is offered only over TLS, because it sends the password in clear text. */
+  mechanisms(tls: TlsInfo | null): readonly string[] {
+    return this.mode === 'off'
+      ? []
+      : this.#options.mechanisms.filter((name) => name !== 'PLAIN' || tls !== null)
+  }
+
+  /** Why the connection cannot use the mechanism; null if it can. */
+  mechanismProblem(mechanism: string, tls: TlsInfo | null): string | null {
+    const offered = this.mechanisms(tls)
+    if (offered.includes(mechanism)) return null
+    if (this.mode === 'off')
+      return 'This node has login=off. Connect without a login, or set login to optional or required.'
+    const cause = this.#options.mechanisms.includes(mechanism)
+      ? 'PLAIN needs TLS'
+      : 'The mechanism is not in sasl.enabled.mechanisms'
+    return `${cause}. This connection can use ${offered.join(', ') || 'none'}.`
+  }
+
+  /** Handles the first SASL message. Throws like `SaslExchange`. */
+  async begin(attempt: LoginAttempt, message: string): Promise<SaslStep> {
+    const { mechanism, tls } = attempt
+    const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null
+    const problem = this.mechanismProblem(mechanism, tls)
+    if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
+      throw authenticationFailed(problem)
+    if (bearer !== null) {
+      const claimed = unverifiedSubject(bearer.token, this.#options.environment.cpu)
+      attempt.user = claimed === null ? null : userNameOf(claimed)
+      const grant = await this.tokens.check(bearer.token)
+      attempt.user = userNameOf(grant.login.principal)
+      checkAuthzid(bearer.actsAs, attempt.user)
+      return { reply: '', grant }
+    }
+    if (mechanism === 'PLAIN') {
+      const { user, password } = readPlain(message)
+      attempt.user = user
+      return { reply: '', grant: await this.#passwords.check(user, password) }
+    }
+    const first = readClientFirst(message)
+    attempt.user = first.user
+    const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
+    this.#options.environment.random.fill(nonce)
+    return this.#passwords.challenge(mechanism as ScramMechanism, first, toBase64Url(nonce))
+  }
+
+  /** Audits retriable failures too: they may be password guesses. */
+  auditFailure({ protocol, remoteAddress, user, mechanism }: LoginAttempt, error: unknown): void {
+    if (error instanceof VltavaError)
+      this.#options.audit.loginFailed({ protocol, remoteAddress, user, mechanism, reason: error.message })
+  }
+
+  stop(): void {
+    this.#catchUp.stop()
+  }
+}

@@ -1,0 +1,69 @@
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
+import { type Grant, isRevoked, usersChangedError } from './grant.ts'
+
+/** Timers ignore wall-clock jumps, so expiry is rechecked at this interval. */
+const EXPIRY_CHECK_MS = 60_000
+
+export interface Lifetime {
+  /** At least 1, measured when the watch began; null: never expires. */
+  readonly remainingMs: number | null
+  cancel(): void
+}
+
+interface Watched {
+  readonly grant: Grant
+  readonly onEnd: (reason: string) => void
+  timer: Timer | null
+}
+
+/** Calls back when a connection's grant expires or its password is changed or deleted (SEC-28). */
+export class GrantExpiry {
+  readonly #clock: Clock
+  readonly #metadata: MetadataCache
+  readonly #watched = new Set<Watched>()
+  #users: ClusterImage['users'] | null = null
+
+  constructor(clock: Clock, metadata: MetadataCache) {
+    this.#clock = clock
+    this.#metadata = metadata
+    metadata.onImage((image) => this.#onImage(image))
+  }
+
+  /** @throws VltavaError LOGIN_UNAVAILABLE if the password changed during authentication */
+  watch(grant: Grant, onEnd: (reason: string) => void): Lifetime {
+    if (isRevoked(grant, this.#metadata.image)) throw usersChangedError()
+    const watched: Watched = { grant, onEnd, timer: null }
+    this.#watched.add(watched)
+    const remainingMs = grant.expiresAtMs === null ? null : this.#arm(watched, grant.expiresAtMs)
+    return { remainingMs, cancel: () => this.#unwatch(watched) }
+  }
+
+  #arm(watched: Watched, expiresAtMs: number): number {
+    const remainingMs = Math.max(1, Math.ceil(expiresAtMs - this.#clock.wallMs()))
+    watched.timer = this.#clock.setTimer(Math.min(remainingMs, EXPIRY_CHECK_MS), () => {
+      if (this.#clock.wallMs() < expiresAtMs) this.#arm(watched, expiresAtMs)
+      else this.#end(watched, 'The token or certificate of the login has expired.')
+    })
+    return remainingMs
+  }
+
+  #onImage(image: ClusterImage): void {
+    if (image.users === this.#users) return
+    this.#users = image.users
+    for (const watched of this.#watched) {
+      if (isRevoked(watched.grant, image)) this.#end(watched, 'The user was deleted or has a new password.')
+    }
+  }
+
+  #end(watched: Watched, reason: string): void {
+    this.#unwatch(watched)
+    watched.onEnd(reason)
+  }
+
+  #unwatch(watched: Watched): void {
+    watched.timer?.cancel()
+    this.#watched.delete(watched)
+  }
+}

@@ -1,0 +1,59 @@
+import { equalBytes } from '../../base/bytes.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Login } from '../../model/login.ts'
+import type { ScramCredential } from '../../model/users.ts'
+import type { TlsInfo } from '../../net/tls.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
+
+/** A successful authentication and the conditions that end it (SEC-28). */
+export interface Grant {
+  readonly login: Login
+  /** Unix time; null: never. */
+  readonly expiresAtMs: number | null
+  /** The credential of the client, or of its token's creator. Changing it revokes the grant. */
+  readonly password: { readonly user: string; readonly credential: ScramCredential } | null
+}
+
+/** The reply to a SASL message, with either the final grant or the next step. */
+export type SaslStep = { readonly reply: string } & (
+  | { readonly grant: Grant }
+  | { readonly next: SaslExchange }
+)
+
+/** @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error if the node cannot decide now */
+export type SaslExchange = (message: string) => Promise<SaslStep>
+
+/** null without a certificate subject, or if the certificate expired after the handshake. */
+export function certificateGrant(tls: TlsInfo | null, nowMs: number): Grant | null {
+  if (!tls?.subject || nowMs >= (tls.expiresAtMs ?? Number.POSITIVE_INFINITY)) return null
+  return {
+    login: { principal: `User:${tls.subject}`, scopes: null },
+    expiresAtMs: tls.expiresAtMs,
+    password: null,
+  }
+}
+
+/** Why a verified client certificate was not accepted; null if the client sent none. */
+export function certificateProblem(tls: TlsInfo | null): string | null {
+  if (tls?.subject) return 'The certificate of the client has expired.'
+  return (tls?.expiresAtMs ?? null) === null
+    ? null
+    : 'The certificate of the client has no subject, and no URI, DNS name, email or IP address as an alternative name. Issue it with one of these.'
+}
+
+export function isRevoked({ password: restsOn }: Grant, image: ClusterImage | null): boolean {
+  if (restsOn === null) return false
+  const stored = image?.users.get(restsOn.user)?.credentials ?? []
+  // No constant-time comparison needed: both keys come from the metadata.
+  return !stored.some(({ storedKey }) => equalBytes(storedKey, restsOn.credential.storedKey))
+}
+
+export function requireImage({ image }: MetadataCache): ClusterImage {
+  if (image === null) throw new VltavaError('LOGIN_UNAVAILABLE', 'This node has not loaded the users yet.')
+  return image
+}
+
+export function usersChangedError(): VltavaError {
+  return new VltavaError('LOGIN_UNAVAILABLE', 'The users changed during the login; try again.')
+}

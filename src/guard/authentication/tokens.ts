@@ -1,0 +1,114 @@
+import { authenticationFailed } from '../../access/sasl-messages.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Cpu, Mac } from '../../base/cpu.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
+import { OPERATOR_PRINCIPAL, scopesProblem, userNameOf } from '../../model/login.ts'
+import { type ScramCredential, userNameProblem } from '../../model/users.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import type { createToken } from '../../protocol/security/login.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
+import { type Grant, requireImage } from './grant.ts'
+import { isClusterToken, TokenSigner } from './token-signer.ts'
+
+/** Verifies a JWT from the identity provider. @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
+export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
+
+export interface TokensOptions {
+  readonly environment: { readonly clock: Clock; readonly cpu: Cpu; readonly mac: Mac }
+  readonly metadata: MetadataCache
+  readonly secret: Uint8Array
+  readonly catchUp: () => Promise<void>
+  /** null if no identity provider is configured. */
+  readonly checkJwt: CheckJwt | null
+}
+
+export class Tokens {
+  readonly #options: TokensOptions
+  readonly #signer: TokenSigner
+
+  constructor(options: TokensOptions) {
+    this.#options = options
+    this.#signer = new TokenSigner(options.environment, options.secret)
+  }
+
+  /** The token never outlives its creator's login. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
+  create(
+    creator: Grant,
+    { scopes, lifetimeMs }: RequestOf<typeof createToken>,
+  ): ResponseOf<typeof createToken> {
+    const { environment, metadata } = this.#options
+    const problem = scopesProblem(scopes)
+    if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
+    const { principal } = creator.login
+    const wanted = Math.ceil((environment.clock.wallMs() + lifetimeMs) / 1_000)
+    const exp = Math.min(wanted, Math.floor((creator.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1_000))
+    const stamp =
+      creator.password === null
+        ? {}
+        : { stamp: this.#signer.passwordStamp(creator.password.credential.storedKey) }
+    const token = this.#signer.sign({
+      sub: principal,
+      exp,
+      aud: requireImage(metadata).clusterId ?? '',
+      scopes,
+      ...stamp,
+    })
+    if (token.length <= LOGIN_TOKEN_MAX_CHARACTERS) return { token, principal, expiresAtMs: exp * 1_000 }
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `The token would have ${token.length} characters; ${LOGIN_TOKEN_MAX_CHARACTERS} are allowed. Use prefixes.`,
+    )
+  }
+
+  /** Operator tokens are signed directly with the cluster secret, and work even if OAUTHBEARER is disabled. */
+  isOperatorToken(token: string): boolean {
+    const claims = this.#signer.verify(token)
+    return claims?.sub === OPERATOR_PRINCIPAL && claims.scopes === undefined
+  }
+
+  async check(token: string): Promise<Grant> {
+    const grant = await (isClusterToken(token) ? this.#checkOwn(token) : this.#checkExternal(token))
+    const lateMs = this.#options.environment.clock.wallMs() - grant.expiresAtMs!
+    if (lateMs < 0) return grant
+    throw authenticationFailed(
+      `The token expired ${Math.ceil(lateMs / 1_000)} s ago by the clock of this node. Get a new one.`,
+    )
+  }
+
+  async #checkOwn(token: string): Promise<Grant> {
+    const { metadata, catchUp } = this.#options
+    const claims = this.#signer.verify(token)
+    if (claims === null || (claims.aud !== undefined && claims.aud !== requireImage(metadata).clusterId)) {
+      throw authenticationFailed(
+        'The token is damaged, or was made in another cluster or with another cluster secret.',
+      )
+    }
+    const grant = {
+      login: { principal: claims.sub, scopes: claims.scopes ?? null },
+      expiresAtMs: claims.exp * 1_000,
+    }
+    if (claims.stamp === undefined) return { ...grant, password: null }
+    const user = userNameOf(claims.sub)
+    const stamped = (): ScramCredential | undefined =>
+      requireImage(metadata)
+        .users.get(user)
+        ?.credentials.find((one) => this.#signer.passwordStamp(one.storedKey) === claims.stamp)
+    const credential = stamped() ?? (await catchUp().then(stamped))
+    if (credential !== undefined) return { ...grant, password: { user, credential } }
+    throw authenticationFailed('The maker of the token was deleted or has a new password. Get a new token.')
+  }
+
+  async #checkExternal(token: string): Promise<Grant> {
+    const { checkJwt } = this.#options
+    if (checkJwt === null) {
+      throw authenticationFailed(
+        'This is no token of the cluster, and the node trusts no other issuer (sasl.oauthbearer.jwks.endpoint.url).',
+      )
+    }
+    const { user, expiresAtMs } = await checkJwt(token)
+    const problem = userNameProblem(user)
+    if (problem !== null) throw authenticationFailed(`The subject of the token cannot be a user. ${problem}`)
+    return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, password: null }
+  }
+}

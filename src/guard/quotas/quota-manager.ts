@@ -1,0 +1,59 @@
+// Quota enforcement for both protocols (KIP-219). A request of any size is served while its budget is positive, and the response
+// reports the resulting debt as throttle time. The next request is delayed until the debt is repaid.
+import { QuotaBudgets } from '../../access/quota-budgets.ts'
+import { QuotaUsers } from '../../access/quota-users.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { QuotaClass } from '../acl/actions.ts'
+import { type FetchBounds, QuotaAccount } from './account.ts'
+import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
+import { type DelayedRequest, DelayedRequests, type DelayQueue } from './delayed-requests.ts'
+
+/** Slows down a tight loop of priority requests without expiring any session. */
+const PRIORITY_DELAY_MS = 100
+/** Keeps a throttled consumer with maxWaitMs = 0 from spinning. */
+const FETCH_DELAY_MIN_MS = 50
+
+export interface QuotaManagerOptions extends Omit<ConnectionLimitsOptions, 'budgets' | 'users'> {
+  /** Memory limit for delayed requests, separate from the request memory that other clients need. */
+  readonly heldMaxBytes: number
+}
+
+export class QuotaManager {
+  readonly heldMaxBytes: number
+  readonly connections: ConnectionLimits
+  readonly delayed: DelayedRequests
+  readonly #options: ConnectionLimitsOptions
+  readonly #warnings: RateLimitedLog
+
+  constructor(options: QuotaManagerOptions) {
+    this.heldMaxBytes = options.heldMaxBytes
+    this.#options = { ...options, budgets: new QuotaBudgets(), users: new QuotaUsers() }
+    this.#warnings = new RateLimitedLog(options)
+    this.connections = new ConnectionLimits(this.#options)
+    this.delayed = new DelayedRequests(options.clock)
+  }
+
+  /** Stays on after the last quota is removed until no request is delayed, to keep requests in order. */
+  get isOn(): boolean {
+    return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.delayed.isEmpty
+  }
+
+  newAccount(principal: string, clientId: string): QuotaAccount {
+    return new QuotaAccount(this.#options, principal, clientId)
+  }
+
+  /** Logs the client, since metrics cannot name it without unbounded label cardinality. */
+  delay(queue: DelayQueue, request: DelayedRequest): void {
+    const { account, usage } = request
+    const fields = { principal: account.principal, clientId: account.clientId.slice(0, 100), usage }
+    this.#warnings.warn('client-throttled', fields, usage)
+    this.delayed.add(queue, request)
+  }
+}
+
+/** How long a request may be delayed. @param limitMs the protocol's own limit for it */
+export function maxDelayMs(quota: QuotaClass, request: unknown, limitMs: number): number {
+  if (quota === 'priority') return PRIORITY_DELAY_MS
+  if (quota !== 'fetch') return limitMs
+  return Math.min(Math.max((request as FetchBounds).maxWaitMs, FETCH_DELAY_MIN_MS), limitMs)
+}

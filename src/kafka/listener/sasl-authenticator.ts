@@ -1,0 +1,155 @@
+// Sits between a connection and the handlers, and allows only ApiVersions and SASL until the client is authenticated.
+import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import { viewOf } from '../../base/bytes.ts'
+import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import { LoginSession, type Reply } from '../../guard/authentication/login-session.ts'
+import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
+import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
+import { alterUserScramCredentialsApi } from '../../kafka-wire/apis/users.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { HELLO_TIMEOUT_MS, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
+import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { Dispatcher } from './dispatch.ts'
+import type { KafkaConnection } from './kafka-connection.ts'
+
+export const SASL_APIS = [saslHandshakeApi, saslAuthenticateApi] as const
+
+type Broker = Pick<BrokerFlows, 'guard' | 'environment'>
+
+export class SaslAuthenticator {
+  readonly #broker: Broker
+  readonly #connection: KafkaConnection
+  readonly #handlers: Pick<Dispatcher, 'serve'>
+  /** A separate dispatcher, because ACLs and quotas do not apply to SASL requests. */
+  readonly #sasl = new Dispatcher()
+  readonly #session: LoginSession
+  /** Set from SaslHandshake until the exchange ends. After a v0 handshake, SASL messages are raw, without a Kafka header. */
+  #exchange: { readonly mechanism: string; readonly isRaw: boolean } | null = null
+  #isAdmitted = false
+
+  constructor(broker: Broker, connection: KafkaConnection, handlers: Pick<Dispatcher, 'serve'>) {
+    const { authenticator } = broker.guard
+    this.#broker = broker
+    this.#connection = connection
+    this.#handlers = handlers
+    const end = (reason: string): void => connection.end({ looksLike: 'an ended login', reason })
+    this.#session = new LoginSession(authenticator, {
+      protocol: 'kafka',
+      remoteAddress: connection.host,
+      connection,
+      end,
+    })
+    this.#sasl.handle(saslHandshakeApi, ({ request, version }) => this.#handshake(request.mechanism, version))
+    this.#sasl.handle(saslAuthenticateApi, ({ request }) => this.#authenticate(request.authBytes))
+    if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrict()
+  }
+
+  /** Like `Dispatcher.serve`. The connection never runs a SASL request concurrently with another request. */
+  serve(frame: Uint8Array): Promise<readonly Uint8Array[]> {
+    if (this.#exchange?.isRaw) return this.#rawStep(frame)
+    const key = (frame[0]! << 8) | frame[1]!
+    if (key === saslHandshakeApi.key || key === saslAuthenticateApi.key)
+      return this.#sasl.serve(frame, this.#connection)
+    // Re-authentication blocks no requests: the previous login stays valid until it expires.
+    if (!this.#isAdmitted && key !== apiVersionsApi.key) {
+      if (this.#exchange !== null)
+        throw this.#session.reject(this.#exchange.mechanism, 'A request came before the end of the login.')
+      this.#session.authenticateWithoutSasl()
+      this.#admit()
+    }
+    const response = this.#handlers.serve(frame, this.#connection)
+    return key === alterUserScramCredentialsApi.key ? this.#session.whileChangingUsers(response) : response
+  }
+
+  #admit(): void {
+    if (this.#isAdmitted) return
+    const { host, login } = this.#connection
+    const error = this.#broker.guard.quotas.connections.addForUser(this.#connection, host, login)
+    if (error !== null) throw error
+    this.#isAdmitted = true
+  }
+
+  /** Limits the memory and time of an unauthenticated client (SEC-01, SEC-07). */
+  #restrict(): void {
+    this.#connection.restrictUntilLogin()
+    const timer = setTimerAfterIo(this.#broker.environment.clock, HELLO_TIMEOUT_MS, () => {
+      const reason = `The client did not log in within ${HELLO_TIMEOUT_MS} ms.`
+      if (!this.#isAdmitted) this.#connection.end({ looksLike: 'a missing login', reason })
+    })
+    this.#connection.onClose(() => timer.cancel())
+  }
+
+  #handshake(mechanism: string, version: number): ResponseOf<typeof saslHandshakeApi> {
+    const { authenticator } = this.#broker.guard
+    const { tls } = this.#connection
+    const mechanisms = authenticator.mechanisms(tls)
+    const isExpected = this.#exchange === null && (!this.#isAdmitted || this.#session.grant !== null)
+    const problem = isExpected
+      ? authenticator.mechanismProblem(mechanism, tls)
+      : 'SaslHandshake came within a login, or after anonymous requests.'
+    if (problem === null) {
+      this.#exchange = { mechanism, isRaw: version === 0 }
+      return { mechanisms }
+    }
+    this.#closeAfterResponse(this.#session.reject(mechanism, problem))
+    return {
+      errorCode: isExpected ? KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM : KAFKA_ERRORS.ILLEGAL_SASL_STATE,
+      mechanisms,
+    }
+  }
+
+  async #authenticate(bytes: Uint8Array): Promise<ResponseOf<typeof saslAuthenticateApi>> {
+    if (this.#exchange === null) {
+      const errorMessage = this.#closeAfterResponse(
+        this.#session.reject('none', 'SaslHandshake must come first.'),
+      )
+      return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, errorMessage }
+    }
+    try {
+      const { message, lifetimeMs } = await this.#step(bytes)
+      return {
+        errorMessage: null,
+        authBytes: this.#broker.environment.cpu.encodeUtf8(message),
+        sessionLifetimeMs: lifetimeMs ?? 0,
+      }
+    } catch (error) {
+      // Clients treat any error code here as fatal, but retry if the connection just closes.
+      if (!(error instanceof VltavaError) || error.retriable) throw error
+      return {
+        errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED,
+        errorMessage: this.#closeAfterResponse(error),
+      }
+    }
+  }
+
+  async #rawStep(frame: Uint8Array): Promise<readonly Uint8Array[]> {
+    const reply = this.#broker.environment.cpu.encodeUtf8((await this.#step(frame)).message)
+    const size = new Uint8Array(4)
+    viewOf(size).setInt32(0, reply.length)
+    return [size, reply]
+  }
+
+  async #step(bytes: Uint8Array): Promise<Reply> {
+    const { mechanism } = this.#exchange!
+    if (bytes.length > MESSAGE_UNAUTHENTICATED_MAX_BYTES) {
+      throw this.#session.reject(
+        mechanism,
+        `A message of a login has up to ${MESSAGE_UNAUTHENTICATED_MAX_BYTES} bytes, got ${bytes.length}.`,
+      )
+    }
+    const reply = await this.#session.step(mechanism, this.#broker.environment.cpu.decodeUtf8(bytes))
+    if (reply.isComplete) {
+      this.#connection.admit()
+      this.#exchange = null
+      this.#admit()
+    }
+    return reply
+  }
+
+  /** @returns the error message for the final response */
+  #closeAfterResponse({ message }: VltavaError): string {
+    this.#connection.endAfterResponse({ looksLike: 'a refused login', reason: message })
+    return message
+  }
+}

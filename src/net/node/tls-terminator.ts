@@ -1,0 +1,177 @@
+// Terminates TLS for a listener. The first byte distinguishes TLS from plaintext, so one port can serve both while a cluster
+// migrates to TLS (ADR 33).
+import type { Socket } from 'node:net'
+import { createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls'
+import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../model/limits.ts'
+import { nextTick } from '../../platform/node/real-timers.ts'
+import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
+import { certificateName } from './certificate-name.ts'
+import { secureContextOptions } from './tls-credentials.ts'
+import { acceptProblem, clientCertificateProblem, NO_CLIENT_CERTIFICATE } from './tls-problems.ts'
+
+/** The first byte of every TLS connection. No HTTP method starts with it, and as a Kafka request size it would mean 369 MB. */
+const HANDSHAKE_RECORD = 0x16
+
+export interface Accepted {
+  /** The socket for application data. */
+  readonly socket: Socket
+  /** The socket that the listener accepted; `socket` itself without TLS. */
+  readonly tcp: Socket
+  readonly tls: TlsInfo | null
+}
+
+export interface TlsTerminatorOptions {
+  readonly tls: ListenerTls
+  readonly clock: Clock
+  readonly warnings: RateLimitedLog
+  /** Also called for plaintext sockets, which each protocol rejects in its own way. */
+  readonly onAccepted: (accepted: Accepted) => void
+  /** Builds the response to a client whose certificate is rejected. Absent if the protocol has none. */
+  readonly rejectionResponse?: (problem: string) => string
+}
+
+interface PendingHandshake {
+  readonly tcp: Socket
+  readonly deadline: Timer
+}
+
+export class TlsTerminator {
+  readonly #options: TlsTerminatorOptions
+  /** Never listens. Needed because a tls.Server verifies client certificates and a bare TLSSocket does not. */
+  readonly #server: Server
+  /** Keyed by address, since a TLSSocket does not expose its underlying socket. Bounded by the listener's connection limit. */
+  readonly #pending = new Map<string, PendingHandshake>()
+  #credentials: TlsCredentials
+
+  constructor(options: TlsTerminatorOptions) {
+    const { clientAuth, credentials } = options.tls
+    this.#options = options
+    this.#credentials = credentials()
+    this.#server = createServer({
+      requestCert: clientAuth !== 'none',
+      // #secured checks every certificate. Node rejects without giving a reason, so use that only if the protocol cannot send
+      // one.
+      rejectUnauthorized: clientAuth === 'required' && options.rejectionResponse === undefined,
+    })
+    this.#useCredentials()
+    this.#server.on('secureConnection', (socket) => this.#secured(socket))
+    this.#server.on('tlsClientError', (error, socket) => this.#failed(error, socket))
+  }
+
+  accept(tcp: Socket): void {
+    // 'close' follows every error.
+    tcp.on('error', () => {})
+    const { remoteAddress } = tcp
+    if (remoteAddress === undefined) {
+      // The socket was already reset.
+      tcp.destroy()
+      return
+    }
+    const addresses = socketKey(tcp)
+    // One deadline for the whole handshake, which trickling bytes cannot extend (SEC-07).
+    const deadline = setTimerAfterIo(this.#options.clock, TLS_HANDSHAKE_TIMEOUT_MS, () => {
+      this.#warn('timeout', remoteAddress, `no handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms.`)
+      tcp.destroy()
+    })
+    this.#pending.set(addresses, { tcp, deadline })
+    tcp.once('close', () => {
+      deadline.cancel()
+      if (this.#pending.get(addresses)?.tcp === tcp) this.#pending.delete(addresses)
+    })
+    tcp.once('readable', () => this.#begin(tcp))
+  }
+
+  close(): void {
+    for (const { tcp } of this.#pending.values()) tcp.destroy()
+  }
+
+  #begin(tcp: Socket): void {
+    const first = tcp.read() as Buffer | null
+    if (first === null) {
+      tcp.destroy()
+      return
+    }
+    tcp.unshift(first)
+    if (first[0] !== HANDSHAKE_RECORD) {
+      // A stream can resume flowing only one tick after its last 'readable' listener is removed.
+      nextTick(() => this.#accepted(tcp, null))
+      return
+    }
+    const credentials = this.#options.tls.credentials()
+    if (credentials !== this.#credentials) {
+      this.#credentials = credentials
+      this.#useCredentials()
+    }
+    // The TLSSocket inherits this. Otherwise a client that disconnects mid-handshake would keep its slot until the deadline.
+    tcp.allowHalfOpen = false
+    this.#server.emit('connection', tcp)
+  }
+
+  #useCredentials(): void {
+    const options = secureContextOptions(this.#credentials)
+    this.#server.setSecureContext(options)
+    if (options.allowPartialTrustChain !== true) return
+    // The tls.Server of Node 20 to 24 drops this option, so set it on the server's new context. If these internal fields
+    // disappear, this fails closed: clients of an intermediate CA are rejected.
+    const { _sharedCreds } = this.#server as { _sharedCreds?: SecureContext }
+    const context = _sharedCreds?.context as { setAllowPartialTrustChain?(): void } | undefined
+    context?.setAllowPartialTrustChain?.()
+  }
+
+  #secured(socket: TLSSocket): void {
+    // Node reports TLS errors after the handshake, such as a corrupt record, but leaves the socket open.
+    socket.on('error', () => socket.destroy())
+    const certificate = socket.getPeerX509Certificate()
+    if (certificate === undefined) {
+      if (this.#options.tls.clientAuth === 'required') this.#reject(socket, NO_CLIENT_CERTIFICATE)
+      else this.#accepted(socket, { subject: null, expiresAtMs: null })
+    } else if (socket.authorized) {
+      this.#accepted(socket, {
+        subject: certificateName(certificate),
+        expiresAtMs: Date.parse(certificate.validTo),
+      })
+    } else {
+      this.#reject(socket, clientCertificateProblem(String(socket.authorizationError)))
+    }
+  }
+
+  #accepted(socket: Socket, tls: TlsInfo | null): void {
+    const addresses = socketKey(socket)
+    const pending = this.#pending.get(addresses)
+    if (pending === undefined || pending.tcp.destroyed) {
+      socket.destroy()
+      return
+    }
+    this.#pending.delete(addresses)
+    pending.deadline.cancel()
+    this.#options.onAccepted({ socket, tcp: pending.tcp, tls })
+  }
+
+  #reject(socket: TLSSocket, problem: string): void {
+    this.#warn('certificate', socket.remoteAddress, problem)
+    // Keep reading: closing with unread bytes would reset the connection before the response arrives. The deadline still applies.
+    socket.end(this.#options.rejectionResponse?.(problem) ?? '').resume()
+  }
+
+  #failed(error: NodeJS.ErrnoException, socket: TLSSocket): void {
+    // The types say Error, but Node stores the code, or null.
+    const code: unknown = socket.authorizationError
+    const problem =
+      typeof code === 'string' ? clientCertificateProblem(code) : acceptProblem(error.code ?? '')
+    // A closed TLSSocket no longer has its address. This internal field of Node is used only for logging.
+    const { remoteAddress } = (socket as { _parent?: Socket })._parent ?? socket
+    if (problem !== null) this.#warn('handshake', remoteAddress, problem)
+    socket.destroy()
+  }
+
+  #warn(kind: string, remoteAddress: string | undefined, reason: string): void {
+    this.#options.warnings.warn('tls-refused', { remoteAddress, reason }, `tls-${kind}`)
+  }
+}
+
+function socketKey({ remoteAddress, remotePort, localAddress }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`
+}

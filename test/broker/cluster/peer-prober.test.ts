@@ -1,0 +1,62 @@
+import { setImmediate } from 'node:timers/promises'
+import { expect, it } from 'vitest'
+import { PeerProber } from '../../../src/broker/cluster/peer-prober.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import type { NodeId } from '../../../src/model/ids.ts'
+import type { Connection } from '../../../src/net/connection.ts'
+import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
+
+/** A survey of brokers 2 and 3, which are both dead. */
+function survey() {
+  const clock = new ManualClock()
+  const log = new RecordingLog()
+  const dead = new Set<NodeId>([2, 3])
+  let peers: readonly NodeId[] = [2, 3]
+  let changes = 0
+  const answering = { request: () => Promise.resolve({ body: {} }) } as unknown as Connection
+  const asked = new PeerProber({
+    clock,
+    log,
+    connect: (nodeId) =>
+      dead.has(nodeId) ? Promise.reject(new VltavaError('CONNECTION_FAILED')) : Promise.resolve(answering),
+    peers: () => peers,
+    onChanged: () => changes++,
+    onError: (error) => {
+      throw error
+    },
+  })
+  asked.start()
+  return {
+    clock,
+    revive: (nodeId: NodeId) => dead.delete(nodeId),
+    fence: (nodeId: NodeId) => {
+      peers = peers.filter((peer) => peer !== nodeId)
+    },
+    /** Lets the next round take place. */
+    round: async () => {
+      clock.advance(1_000)
+      await setImmediate()
+    },
+    state: () => ({
+      unreachable: [...asked.unreachable],
+      changes,
+      logged: log.events.map(({ event, fields }) => `${event} ${String(fields['brokerId'])}`),
+    }),
+  }
+}
+
+it('a dead broker is fenced -> forgotten without a word, and the controller hears of it; one that answers again is logged', async () => {
+  const { clock, revive, fence, round, state } = survey()
+  await setImmediate()
+  const lost = ['broker-unreachable 2', 'broker-unreachable 3']
+  expect(state()).toEqual({ unreachable: [2, 3], changes: 2, logged: lost })
+  fence(2)
+  await round()
+  expect(state()).toEqual({ unreachable: [3], changes: 3, logged: lost })
+  revive(3)
+  await round()
+  expect(state()).toEqual({ unreachable: [], changes: 4, logged: [...lost, 'broker-reachable 3'] })
+  await round()
+  expect(clock.pendingTimers).toBe(0)
+})

@@ -1,0 +1,61 @@
+import { describe, expect, it } from 'vitest'
+import { concatBytes } from '../../../src/base/bytes.ts'
+import { DecompressionScheduler } from '../../../src/broker/requests/decompression-scheduler.ts'
+import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../../src/model/limits.ts'
+import { sampleBatch } from '../../compression/samples.ts'
+import { batchOf, errorOf, record } from '../../record/batches.ts'
+
+const PLAIN = batchOf([record('plain')])
+const COMPRESSED = sampleBatch('lz4')
+
+/** Each append takes 6 ms, so two fit into a turn. The first letter of a name is the partition. */
+function slowAppends() {
+  let nowMs = 0
+  const planned: (() => void)[] = []
+  const done: string[] = []
+  const turns = new DecompressionScheduler({
+    monotonicMs: () => nowMs,
+    afterPendingIo(callback) {
+      planned.push(callback)
+      return { cancel() {} }
+    },
+  })
+  const send = (name: string, batches = COMPRESSED): Promise<string> =>
+    turns.run(name[0]!, batches, () => {
+      nowMs += 6
+      done.push(name)
+      return Promise.resolve(name)
+    })
+  const finish = (): string => {
+    while (planned.length > 0) {
+      done.push('|')
+      planned.shift()!()
+    }
+    return done.join(' ')
+  }
+  return { send, finish }
+}
+
+describe('appends of compressed batches', () => {
+  it('SEC-14: more than a turn has time for -> partitions take turns in their order, and plain ones of others pass', async () => {
+    const { send, finish } = slowAppends()
+    const answers = ['a1', 'a2', 'a3', 'a4'].map((name) => send(name))
+    answers.push(send('a5', PLAIN), send('b1', concatBytes([PLAIN, COMPRESSED])), send('c1', PLAIN))
+    expect(finish()).toBe('a1 a2 c1 | a3 b1 | a4 a5 |')
+    expect(await Promise.all(answers)).toEqual(['a1', 'a2', 'a3', 'a4', 'a5', 'b1', 'c1'])
+  })
+
+  it.each([
+    [DECOMPRESSION_QUEUE_MAX, 0],
+    [64, DECOMPRESSION_QUEUE_MAX_BYTES / 64],
+  ])('%d wait, with %d more bytes each -> SERVER_BUSY until they are done', async (count, moreBytes) => {
+    const { send, finish } = slowAppends()
+    const batches = concatBytes([COMPRESSED, new Uint8Array(moreBytes)])
+    for (let round = 0; round < 2; round++) {
+      const answers = Array.from({ length: 2 + count }, () => send('a', batches))
+      expect(errorOf(() => send('b'))).toMatchObject({ code: 'SERVER_BUSY', definite: true, retriable: true })
+      finish()
+      await Promise.all(answers)
+    }
+  })
+})

@@ -1,0 +1,44 @@
+import { describe, expect, it } from 'vitest'
+import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
+import { SnapshotGenerator } from '../../src/controller/snapshot-generator.ts'
+import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
+import type { Snapshot } from '../../src/raft/types.ts'
+import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import { ManualClock } from '../../src/testing/process/manual-clock.ts'
+import { MemoryProcess } from '../../src/testing/process/memory-process.ts'
+import { RecordingLog } from '../../src/testing/process/recording-log.ts'
+import { cpu } from '../record/batches.ts'
+
+describe('snapshot maker', () => {
+  it.each(['descriptorsMax', 'capacityBytes'] as const)(
+    'STO-16, STO-17: nothing left of %s -> the node goes on, and the next one is made',
+    async (limit) => {
+      const fileSystem = new MemoryFileSystem()
+      await fileSystem.makeDirectory('/metadata')
+      const log = new RecordingLog()
+      const process = new MemoryProcess()
+      const made: Snapshot[] = []
+      const maker = new SnapshotGenerator({
+        clock: new ManualClock(),
+        cpu,
+        log,
+        process,
+        files: new SnapshotFiles({ fileSystem, cpu, log, path: '/metadata' }),
+        bytesBetweenSnapshots: 1,
+        snapshotIntervalMs: 0,
+        onWritten: (snapshot) => made.push(snapshot),
+      })
+      const commit = async (): Promise<void> => {
+        maker.maybeSnapshot([{ index: 1, term: 1, data: null }], { image: EMPTY_IMAGE, term: 1 })
+        for (let i = 0; i < 100; i++) await Promise.resolve()
+      }
+      fileSystem[limit] = 0
+      await commit()
+      expect(process.failures).toEqual([])
+      expect(log.named('metadata-snapshot-not-made')).toHaveLength(1)
+      fileSystem[limit] = null
+      await commit()
+      expect(made).toHaveLength(1)
+    },
+  )
+})
