@@ -36,9 +36,7 @@ export function allowedBy(operation: AclOperation): number {
   return bits & (BITS.read | BITS.write | BITS.delete | BITS.alter) ? bits | BITS.describe : bits
 }
 
-/**
- * Operations that a prefix or wildcard may grant. Reading `__consumer_offsets` is excluded: it has all users' groups (SEC-22).
- */
+/** Operations that a prefix or wildcard may grant: never Read on `__consumer_offsets` (SEC-22). */
 export function grantableByPattern(resource: AclResource, name: string): number {
   return resource === 'topic' && name === OFFSETS_TOPIC ? ~BITS.read : BITS.all
 }

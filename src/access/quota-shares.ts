@@ -1,4 +1,3 @@
-// Resolves the quota that applies to a client, and the token bucket that it uses.
 import { QUOTA_DEFAULT, type Quota, type QuotaEntity, type QuotaName, quotaKey } from '../model/quotas.ts'
 
 export interface QuotaShare {

@@ -68,9 +68,7 @@ export function buildServerFirst(nonce: string, { salt, iterations }: Pbkdf2Para
   return `r=${nonce},s=${toBase64(salt)},i=${iterations}`
 }
 
-/**
- * Bounds the iteration count: a rogue server could request one to crack the password, or billions to stall the client (SEC-27).
- */
+/** Bounds the iteration count, which a rogue server could abuse to crack the password or stall the client (SEC-27). */
 export function readServerFirst(
   message: string,
   clientNonce: string,

@@ -1,9 +1,6 @@
 // Byte helpers that avoid Buffer, so that they also run in browsers.
 
-/**
- * Use this alias where an exported type is inferred: the compiler would emit `Uint8Array` with a type argument, which TypeScript
- * before 5.7 rejects.
- */
+/** For inferred exported types: the compiler would emit a generic `Uint8Array`, which TypeScript before 5.7 rejects. */
 export type Bytes = Uint8Array
 
 /** Joins the parts; returns a single part uncopied. */

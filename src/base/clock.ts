@@ -11,15 +11,9 @@ export interface Clock {
   monotonicMs(): number
   /** Milliseconds since the Unix epoch; may jump either way. Use it for record timestamps and messages only. */
   wallMs(): number
-  /**
-   * Calls back once, not earlier than `delayMs` from now. Delays above 2^31-1 count as that (Node would fire at once), negative
-   * ones as 0.
-   */
+  /** Calls back once, not earlier than `delayMs` from now. The delay is clamped to 0..2^31-1. */
   setTimer(delayMs: number, callback: () => void): Timer
-  /**
-   * Calls back once after pending I/O events are handled, so that a node reads its sockets after an event loop stall before it
-   * declares a peer dead.
-   */
+  /** Calls back once after pending I/O events are handled. */
   afterPendingIo(callback: () => void): Timer
 }
 

@@ -30,7 +30,6 @@ export function isCodecError(thrown: unknown): thrown is CodecError {
   return thrown instanceof Error && thrown.name === 'CodecError'
 }
 
-/** Creates each codec lazily, on first use. */
 export function codecsOnDemand(create: (name: CodecName) => Codec): (name: CodecName) => Codec {
   const codecs: Partial<Record<CodecName, Codec>> = {}
   return (name) => {

@@ -2,10 +2,7 @@
 import type { Codec, CodecName } from './codec.ts'
 
 export interface Cpu {
-  /**
-   * CRC-32C (Castagnoli, RFC 3720 appendix B.4) of the bytes; `previous` continues an earlier checksum. Returns an
-   * unsigned 32-bit integer.
-   */
+  /** CRC-32C (RFC 3720 appendix B.4) as an unsigned integer; `previous` continues an earlier checksum. */
   crc32c(bytes: Uint8Array, previous?: number): number
   encodeUtf8(text: string): Uint8Array
   /** Malformed input becomes U+FFFD; it never throws. */

@@ -20,11 +20,6 @@ function buildTables(): Int32Array {
 
 const TABLES = buildTables()
 
-/**
- * CRC-32C of the bytes (RFC 3720 appendix B.4).
- * @param previous the checksum of the bytes before these, to continue it. Default: 0, a new checksum
- * @returns an unsigned 32-bit integer
- */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
   const length = bytes.length
   const wordsEnd = length - (length % 8)

@@ -1,5 +1,4 @@
-// Formats log events as text, and errors as plain objects. Values may be untrusted, so nothing here throws, and line breaks and
-// terminal control characters are escaped.
+// Formats log events and errors. Values may be untrusted, so nothing here throws, and control characters are escaped.
 import { causesOf, stackFrames } from './error-causes.ts'
 import type { LogFields } from './log.ts'
 import { printableLine } from './printable.ts'

@@ -1,5 +1,4 @@
-// Structured logging. An event has a short kebab-case name; variable parts go in fields, so that logs are searchable and
-// untrusted input cannot forge a line.
+// Structured logging. Event names are fixed kebab-case; variable parts go in fields, so input cannot forge a line.
 
 export type LogFields = Readonly<Record<string, unknown>>
 

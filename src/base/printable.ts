@@ -1,7 +1,4 @@
-/**
- * Escapes untrusted text for a terminal. Control characters other than line feeds and tabs, bidi controls and Unicode's line and
- * paragraph separators become \uxxxx.
- */
+/** Escapes control characters (except \t and line feed), bidi controls and Unicode line separators for a terminal. */
 export function printable(text: string): string {
   return text.replace(/[^\P{Cc}\n\t]|[\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, escaped)
 }

@@ -33,10 +33,7 @@ export function randomFrom(u32: () => number): Random {
   }
 }
 
-/**
- * A reproducible generator (sfc32 by Chris Doty-Humphrey: 128 bits of state, passes PractRand). Not for secrets.
- * @param seed any integer; only its low 32 bits count.
- */
+/** Chris Doty-Humphrey's sfc32 generator, seeded with the low 32 bits of `seed`. Not for secrets. */
 export function seededRandom(seed: number): Random {
   let a = 0x9e3779b9
   let b = 0x243f6a88

@@ -1,5 +1,4 @@
-// Type checks that work across realms. Under Jest, Vitest's vmThreads and jsdom, `instanceof` is false for a Buffer or an error
-// created by Node's own modules.
+// Cross-realm type checks. In test sandboxes (Jest, vmThreads, jsdom), `instanceof` fails for Node's own objects.
 
 function toStringTag(value: unknown): string {
   return Object.prototype.toString.call(value)

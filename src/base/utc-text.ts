@@ -1,5 +1,4 @@
-// Formats a time like Date.prototype.toISOString, for code that must not use Date. Years can have more than four digits, since
-// wrong clocks and records may contain them.
+// Like Date.prototype.toISOString, for pure code that must not use Date. Supports years above 9999.
 
 const DAY_MS = 86_400_000
 /** Days in 400 years, after which the calendar repeats. */

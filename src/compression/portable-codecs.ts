@@ -1,5 +1,4 @@
-// Codecs in pure JavaScript. Every platform has them, so any consumer can read any batch that a leader accepted.
-// docs/dependencies.md explains why they are not npm packages.
+// Pure JavaScript codecs, so that any consumer can read any batch that a leader accepted (docs/dependencies.md).
 import type { Codec, CodecName } from '../base/codec.ts'
 import { Input } from './input.ts'
 import { compressLz4, decompressLz4 } from './lz4.ts'

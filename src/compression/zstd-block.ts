@@ -58,53 +58,10 @@ function lengthCodes(smallest: number, extraBits: readonly number[]): Int32Array
   })
 }
 
-const LITERAL_CODES = lengthCodes(0, [
-  ...times(16, 0),
-  1,
-  1,
-  1,
-  1,
-  2,
-  2,
-  3,
-  3,
-  4,
-  6,
-  7,
-  8,
-  9,
-  10,
-  11,
-  12,
-  13,
-  14,
-  15,
-  16,
-])
-const MATCH_CODES = lengthCodes(3, [
-  ...times(32, 0),
-  1,
-  1,
-  1,
-  1,
-  2,
-  2,
-  3,
-  3,
-  4,
-  4,
-  5,
-  7,
-  8,
-  9,
-  10,
-  11,
-  12,
-  13,
-  14,
-  15,
-  16,
-])
+const LITERAL_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
+const LITERAL_CODES = lengthCodes(0, [...times(16, 0), ...LITERAL_EXTRA_BITS])
+const MATCH_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 4, 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
+const MATCH_CODES = lengthCodes(3, [...times(32, 0), ...MATCH_EXTRA_BITS])
 
 /** Decodes the compressed blocks of one frame, and keeps the tables and repeat offsets that later blocks reuse. */
 export class ZstdBlocks {

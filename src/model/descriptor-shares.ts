@@ -19,10 +19,7 @@ export interface DescriptorShares {
   readonly peerConnections: number
 }
 
-/**
- * @param descriptorsMax the process limit; Infinity if there is none
- * @param clientsMax the number of client connections that fit in memory
- */
+/** `descriptorsMax` may be Infinity. `clientsMax` is the number of client connections that fit in memory. */
 export function shareDescriptors(
   descriptorsMax: number,
   clientsMax: number = CONNECTIONS_MAX,

@@ -61,10 +61,7 @@ const TYPES_BY_SPELLING: ReadonlyMap<string, string> = new Map(
 )
 
 const TYPE = String.raw`(?:[a-z][\w-]*|(?:oid\.)?\d+(?:\.\d+)+)`
-/**
- * Matches one attribute and its trailing separator. A separator that is not followed by an attribute is part of the value, as in
- * `O=Shop, Inc.`.
- */
+/** Matches one attribute and its separator. A comma without an attribute after it is part of the value: `O=Shop, Inc.`. */
 const ATTRIBUTE = String.raw`(${TYPE}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\])*?))(?:$|([,;+]) *(?=${TYPE} *=))`
 
 /** Bytes per character of each ASN.1 string type, by tag. UTF8String (0x0c) has no fixed width. */

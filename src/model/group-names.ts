@@ -1,4 +1,3 @@
-// Consumer group constants that clients and brokers share.
 import { VltavaError } from './errors.ts'
 import type { TopicName } from './ids.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from './limits.ts'

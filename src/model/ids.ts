@@ -1,5 +1,4 @@
-// Ids, offsets and epochs. A flavoured (weakly branded) type accepts a plain number or string but no other flavour, so passing an
-// offset as a leader epoch does not compile.
+// A flavoured (weakly branded) type accepts a plain number or string but no other flavour: an offset is not an epoch.
 
 declare const flavour: unique symbol
 type Flavoured<T, Name extends string> = T & { readonly [flavour]?: Name }

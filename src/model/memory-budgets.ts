@@ -1,5 +1,4 @@
-// How a node divides its memory limit among the structures that grow with connections, partitions, groups, producers or batches.
-// docs/operations.md says what happens at each budget, and `npm run bench -- memory` tests them together.
+// Divides a node's memory limit among the structures that grow with load. docs/operations.md describes each budget.
 import {
   CONNECTIONS_MAX,
   FETCH_SESSION_PARTITIONS_PER_BROKER_MAX,
@@ -27,10 +26,7 @@ export const ITEM_BYTES = {
   waitingPartition: 512,
 } as const
 
-/**
- * A controller's in-memory metadata log as a multiple of the bytes between snapshots: it also keeps some older entries, and a
- * decoded entry is larger than its bytes.
- */
+/** In-memory size of a controller's metadata log, as a multiple of the encoded bytes between two snapshots. */
 export const METADATA_LOG_FACTOR = 4
 
 interface MemoryBudget {

@@ -10,10 +10,7 @@ export interface AdvertisedUrl {
   readonly isGuess: boolean
 }
 
-/**
- * Returns `advertised.url`, or else the listen address. A node that listens on a wildcard address (0.0.0.0, ::) uses its own
- * entry in the voter list.
- */
+/** Returns `advertised.url`, else the listen address; for a wildcard host, the node's own entry in the voter list. */
 export function resolveAdvertisedUrl(
   config: NodeConfig,
   listener: Pick<Listener, 'port' | 'reachableHost'>,

@@ -1,4 +1,3 @@
-// Reads the secret that the nodes of a cluster share, from a file or a config value.
 import { isUtf8 } from 'node:buffer'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

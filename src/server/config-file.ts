@@ -1,4 +1,3 @@
-// Reads the configuration file, in YAML or JSON.
 import type { Document, ErrorCode, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { decodeText } from '../base/text-encoding.ts'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/settings/node-settings.ts'
@@ -69,7 +68,6 @@ interface Parsed {
   readonly lines: LineCounter
 }
 
-/** Extracts the settings from a parsed YAML document. */
 class SettingsReader {
   readonly #parsed: Parsed
   readonly #values = new Map<string, Value>()

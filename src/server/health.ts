@@ -13,7 +13,6 @@ interface NodeIdentity {
 export interface HealthOptions {
   readonly identity: () => NodeIdentity
   readonly readiness: () => Readiness
-  /** Handles GET /metrics. */
   readonly metrics: (request: HttpRequest) => Promise<HttpResponse>
   /** Why the node rejects writes; null if it accepts them. */
   readonly readOnlyReason: () => string | null

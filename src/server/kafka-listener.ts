@@ -1,4 +1,3 @@
-// Opens the listener for Kafka clients, and determines its advertised address.
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { KafkaService } from '../kafka/listener/kafka-service.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -25,10 +24,7 @@ export interface KafkaListener extends Listener {
   serve(broker: BrokerNode): void
 }
 
-/**
- * @returns null for a node without this listener
- * @throws VltavaError INVALID_ARGUMENT (port in use), INVALID_CONFIG
- */
+/** Returns null if disabled. @throws VltavaError INVALID_ARGUMENT (port in use), INVALID_CONFIG */
 export async function listenForKafka(
   options: KafkaListenerOptions,
   native: AdvertisedUrl,

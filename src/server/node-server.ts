@@ -379,10 +379,7 @@ function makeRoles(parts: {
   return { broker, controller }
 }
 
-/**
- * Registers the roles' handlers. If both roles of a combined node handle an API, clients get the broker's handler, which forwards
- * to the active controller, and peers get the controller's.
- */
+/** If both roles handle an API, clients get the broker's handler, which forwards, and peers get the controller's. */
 function addHandlers(router: Pick<Router, 'handle'>, { broker, controller }: Roles): void {
   const brokerHandlers = collectHandlers(broker)
   const controllerHandlers = collectHandlers(controller)

@@ -1,10 +1,7 @@
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
-/**
- * Resolves a path in the package. The code runs from `src`, `dist` or a bundle, so the package root is the nearest parent
- * directory with a package.json.
- */
+/** Resolves a path against the nearest package.json, since the code may run from `src`, `dist` or a bundle. */
 export function packageFile(path: string): string {
   return fileURLToPath(new URL(path, packageRoot(new URL('./', import.meta.url))))
 }

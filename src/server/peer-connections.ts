@@ -51,10 +51,7 @@ export class PeerConnections {
     })
   }
 
-  /**
-   * @param url the other node's advertised address; used if none is configured.
-   * @throws VltavaError CONNECTION_FAILED, or a handshake error.
-   */
+  /** `url` is the advertised address, used if none is configured. @throws VltavaError CONNECTION_FAILED, handshake errors */
   connect(nodeId: NodeId, url: string | null = null): Promise<Connection> {
     if (this.#closing.signal.aborted)
       return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The node is stopping.'))
@@ -100,8 +97,7 @@ export class PeerConnections {
     const { nodeId, signal } = target
     const { environment, nodeId: ownId, loopback } = this.#options
     const isSelf = nodeId === ownId
-    // The connection is shared, so its address must not depend on the first caller. The configured address wins: the advertised
-    // one may suit clients only (a proxy, another network).
+    // Prefer the configured address: the advertised one may suit only clients (a proxy, another network).
     const url = isSelf ? loopback.url : (this.#options.configuredUrl(nodeId) ?? target.url)
     if (url === null)
       throw new VltavaError('CONNECTION_FAILED', `The address of node ${nodeId} is not known yet.`)

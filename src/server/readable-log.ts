@@ -26,10 +26,7 @@ function indentedStack(name: string, stack: string): string {
   return `    ${formatValue(name)}: ${stack.split(STACK_BREAK).map(printableLine).join('\n    ')}`
 }
 
-/**
- * Formats a pino line as `09:30:00.123 INFO serving url=ws://...`, in local time. Any other line is returned with only its
- * control characters escaped.
- */
+/** Formats a pino line as `09:30:00.123 INFO  serving url=ws://...`, in local time. Other lines are only escaped. */
 export function readableLine(line: string): string {
   let fields: Readonly<Record<string, unknown>>
   try {

@@ -17,10 +17,7 @@ export interface SecuredNetwork {
   stop(): void
 }
 
-/**
- * @returns null for an in-memory network, which needs no TLS
- * @throws VltavaError INVALID_CONFIG
- */
+/** Returns null for an in-memory network. @throws VltavaError INVALID_CONFIG */
 export async function secureNetwork(
   environment: Environment,
   config: NodeConfig,

@@ -42,7 +42,6 @@ export function nearestSetting(name: string): NodeSettingName | null {
   return nearest.distance * 10 <= nearest.known.length * MAX_EDITS_PER_TEN ? nearest.known : null
 }
 
-/** The error message for an unknown setting. */
 export function unknownSetting(name: string): string {
   const meant = nearestSetting(name)
   return `unknown setting ${JSON.stringify(name)}${meant === null ? '' : ` (did you mean ${meant}?)`}`
@@ -73,10 +72,7 @@ const CLIENT_VARIABLES: ReadonlySet<string> = new Set([
   'VLTAVA_TOKEN_FILE',
 ])
 
-/**
- * Kubernetes injects variables for each service; for one named vltava: VLTAVA_SERVICE_HOST, VLTAVA_SERVICE_PORT_<NAME>,
- * VLTAVA_PORT=tcp://10.0.0.1:7101, VLTAVA_PORT_7101_TCP_ADDR and so on.
- */
+/** Kubernetes injects variables such as VLTAVA_SERVICE_HOST and VLTAVA_PORT=tcp://... for a service named vltava. */
 function isKubernetesVariable(name: string, value: string): boolean {
   return (
     /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(name) ||

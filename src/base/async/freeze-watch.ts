@@ -5,10 +5,7 @@ export const FROZEN_FROM_MS = 1_000
 
 const TICK_MS = 1_000
 
-/**
- * Measures how long the process was frozen, like a serverless function between invocations. Deadlines are extended by this time,
- * because no response could have been read during it.
- */
+/** Measures how long the process was frozen (as between serverless invocations), so that deadlines can be extended. */
 export class FreezeWatch {
   readonly #clock: Clock
   #timer: Timer | null = null

@@ -1,9 +1,6 @@
 // Jest's fake timers also replace queueMicrotask. Code that runs inside users' tests imports the real one from here.
 
-/**
- * Unwraps a fake of @sinonjs/fake-timers (Jest, Vitest, Sinon), which keeps the original function in `clock._<name>`. Returns any
- * other function unchanged.
- */
+/** Unwraps a fake of @sinonjs/fake-timers (Jest, Vitest), which keeps the original in `clock._<name>`. */
 export function withoutFake<F extends object>(current: F, name: string): F {
   const { clock } = current as { readonly clock?: Readonly<Record<string, unknown>> }
   return (clock?.[`_${name}`] as F | undefined) ?? current

@@ -14,7 +14,6 @@ export class Sleeper {
     return this.#stopped
   }
 
-  /** Number of pending sleeps. */
   get size(): number {
     return this.#sleeping.size
   }

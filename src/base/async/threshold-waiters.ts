@@ -32,7 +32,6 @@ export class ThresholdWaiters {
     for (const waiter of this.#waiters) if (waiter.threshold <= value) this.#settle(waiter)
   }
 
-  /** Resolves all waiters. */
   close(): void {
     for (const waiter of this.#waiters) this.#settle(waiter)
   }

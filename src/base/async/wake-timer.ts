@@ -12,10 +12,7 @@ export class WakeTimer {
     this.#wake = wake
   }
 
-  /**
-   * Wakes the loop at the given monotonic time or earlier; Infinity sets no timer. An earlier timer stays, since waking early is
-   * harmless and cheaper than replacing the timer each time.
-   */
+  /** Wakes the loop at or before the monotonic time. Keeps an earlier timer, which is cheaper than replacing it. */
   arm(dueMs: number): void {
     if (dueMs >= this.#dueMs || dueMs === Number.POSITIVE_INFINITY) return
     this.#timer?.cancel()

@@ -48,10 +48,7 @@ export class WsFrameWriter {
     }
   }
 
-  /**
-   * Corks the socket so that writes share one system call. Small pipelined messages reach 250,000 to 700,000 per second this way,
-   * and 125,000 with one call each.
-   */
+  /** Corks the socket so that writes share one system call, which at least doubles the rate of small pipelined messages. */
   cork(): void {
     if (this.#isCorked) return
     this.#isCorked = true

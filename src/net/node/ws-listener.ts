@@ -277,10 +277,7 @@ function rejectUpgrade(socket: Duplex, rejection: UpgradeRejection): void {
   socket.end(rejectionResponse(rejection))
 }
 
-/**
- * Guesses an address at which other machines can reach this one: the first external one, IPv4 before IPv6, or else loopback.
- * Link-local addresses are skipped, because a URL cannot carry their zone id.
- */
+/** Guesses this machine's external address, IPv4 first. Skips link-local ones: a URL cannot carry their zone id. */
 function reachableAddress(): string {
   const addresses = Object.values(networkInterfaces())
     .flatMap((found) => found ?? [])

@@ -15,7 +15,6 @@ import { WebSocket, WS_OPTIONS } from './ws-library.ts'
 
 const REASON_MAX_CHARACTERS = 300
 
-/** Opens channels over WebSocket with the ws library. */
 export class WsTransport implements Transport {
   readonly #clock: Clock
   readonly #tls = new TlsDialer()

@@ -103,10 +103,7 @@ function wouldBlock(error: unknown): boolean {
   return code === 'EAGAIN' || code === 'EBUSY'
 }
 
-/**
- * Returns a non-blocking descriptor for stderr. Otherwise an unread pipe, or a terminal paused with Ctrl-S, would block the event
- * loop.
- */
+/** Returns a non-blocking stderr, so that an unread pipe or a paused terminal cannot block the event loop. */
 export function openStderr(): number {
   // Node sets pipes and sockets to non-blocking when the stream is first used, but terminals to blocking.
   const { fd } = process.stderr

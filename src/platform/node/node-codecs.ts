@@ -1,4 +1,3 @@
-// Codecs for Node: zlib for gzip, and native zstd where it is available.
 import zlib from 'node:zlib'
 import { type Codec, CodecError, type CodecName, type Compress } from '../../base/codec.ts'
 import { createPortableCodec } from '../../compression/portable-codecs.ts'

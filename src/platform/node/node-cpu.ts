@@ -33,8 +33,7 @@ export function createNodeCpu(native?: Crc32c | null): Cpu {
         ? crc32cByTable
         : (bytes, previous = 0) =>
             bytes.length < NATIVE_MIN_BYTES ? crc32cByTable(bytes, previous) : nativeCrc32c(bytes, previous),
-    // For 3 to 100 characters, Buffer encodes in 100 to 150 ns and TextEncoder in 600 to 700 ns. TextDecoder decodes in 70 to 90
-    // ns and Buffer in 190 ns.
+    // For short strings, Buffer encodes five times faster than TextEncoder, but decodes at half TextDecoder's speed.
     encodeUtf8: (text) => Buffer.from(text, 'utf8'),
     decodeUtf8: (bytes) => decoder.decode(bytes),
     codec: codecsOnDemand(createNodeCodec),

@@ -26,10 +26,7 @@ const V8: Engine = {
   setFlag: process.versions['bun'] === undefined ? setFlagsFromString : () => {},
 }
 
-/**
- * Maintains the headroom until cancelled; V8 re-reads the flag after each full GC. Has no effect if the heap is larger than the
- * headroom, or if the process was started with the flag.
- */
+/** Maintains the headroom until cancelled. No effect on a heap larger than the headroom, or if the user set the flag. */
 export function keepHeapHeadroom(memoryMaxBytes: number, engine: Engine = V8): Timer {
   if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / HEADROOM_SHARE_OF_MEMORY)

@@ -1,5 +1,4 @@
-// Traps the real clock, timers, randomness and I/O while simulated code runs. A call throws immediately, naming the function,
-// instead of making the run nondeterministic (SIM-2).
+// Makes the real clock, timers, randomness and I/O throw while simulated code runs, to keep runs deterministic (SIM-2).
 import { syncBuiltinESMExports } from 'node:module'
 
 type Target = Record<string, unknown>
@@ -22,7 +21,6 @@ const FUNCTIONS: readonly (readonly [module: string | null, names: readonly stri
   ['node:process', ['hrtime', 'uptime']],
 ]
 
-/** Methods of global objects to trap. */
 const METHODS: readonly (readonly [owner: string, names: readonly string[]])[] = [
   ['Math', ['random']],
   ['performance', ['now']],
@@ -85,7 +83,6 @@ export class NodePoison {
     this.#isOn = false
   }
 
-  /** Restores the original functions. */
   remove(): void {
     for (const undo of this.#undo.splice(0).reverse()) undo()
     syncBuiltinESMExports()

@@ -61,10 +61,7 @@ export function readProcessIdentity(pid: number, procDirectory = '/proc'): Proce
   return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN }
 }
 
-/**
- * Reads the open file limit; Node raises the soft limit to the hard one at startup. Without /proc it comes from Node's diagnostic
- * report. Windows has no such limit for sockets.
- */
+/** Reads the soft limit, which Node raises to the hard one at startup, from /proc or else Node's diagnostic report. */
 function readDescriptorsMax(procDirectory: string): number {
   const [, soft] =
     /^Max open files +(\S+)/m.exec(readText(`${procDirectory}/self/limits`) ?? '') ?? reportedLimit()

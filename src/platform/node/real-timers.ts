@@ -1,5 +1,4 @@
-// Node's real timers, even when a test runner fakes the global ones. Brokers and clients use real sockets and files, so they
-// would hang under fake timers. jsdom has no setImmediate at all.
+// Node's real timers, even when a test runner fakes or removes the global ones. Brokers and clients would hang otherwise.
 import timers from 'node:timers'
 import { promisify } from 'node:util'
 import { withoutFake } from '../../base/async/microtask.ts'

@@ -22,8 +22,7 @@ export function createWebClock(): Clock {
       return { cancel: () => clearTimeout(timeout) }
     },
     afterPendingIo(callback) {
-      // Browsers have no setImmediate. The first timer runs after the queued events, the second after those that arrived
-      // meanwhile.
+      // The first timer runs after the queued events, the second after those that arrived meanwhile.
       let timeout = setTimeout(() => {
         timeout = setTimeout(callback, 0)
       }, 0)

@@ -3,7 +3,6 @@ import { type Random, randomFrom } from '../../base/random.ts'
 // Browser global, declared here because the package compiles with Node's types.
 declare const crypto: { getRandomValues(target: Uint8Array | Uint32Array): void }
 
-/** Random integers are fetched in bulk. */
 const POOL_LENGTH = 1024
 /** The most that one `getRandomValues` call accepts (Web Cryptography API, section 10.1.1). */
 const FILL_MAX_BYTES = 65_536

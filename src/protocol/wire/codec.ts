@@ -1,5 +1,4 @@
-// Encodes and decodes values as msgpack; the only user of msgpackr. Received bytes pass the structure scan, then msgpackr, then
-// the schema. Invalid input at any stage throws a VltavaError.
+// Encodes and decodes msgpack. Received bytes pass the structure scan, then msgpackr, then the schema.
 import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -19,10 +18,7 @@ const PACKR_OPTIONS = {
 
 const packr = new Packr(PACKR_OPTIONS)
 
-/**
- * Encodes a value after `reservedBytes` (0 to 255) uninitialized bytes for the caller to fill. The caller owns the result, but
- * its ArrayBuffer is shared with other messages.
- */
+/** Encodes after `reservedBytes` (0 to 255) left for the caller to fill. The result's ArrayBuffer is shared. */
 export function pack(value: Wire, reservedBytes = 0): Uint8Array {
   return packr.pack(value, RESERVE_START_SPACE | reservedBytes)
 }

@@ -1,4 +1,3 @@
-// Iterates over a broker's partitions for its metrics.
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { Partition } from '../../broker/partition/partition.ts'
 import { type PartitionImage, type TopicImage, votersOf } from '../../metadata/cluster-image.ts'

@@ -1,4 +1,3 @@
-// Metrics for the usage, limit and exhaustion of each memory budget (src/model/memory-budgets.ts).
 import {
   hostedReplicasMax,
   ITEM_BYTES,

@@ -4,7 +4,6 @@ import type { Guard } from '../../guard/guard.ts'
 import type { Capacity } from '../../net/node/listening.ts'
 import type { GroupSurvey } from './group-survey.ts'
 
-/** The parts of a node that its metrics are read from. */
 export interface MetricsSource {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null

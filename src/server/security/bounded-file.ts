@@ -1,5 +1,4 @@
-// Reads a user-supplied file up to a size limit. Bytes are counted while reading, because stat gives no size for a pipe
-// (`--config <(...)`) or a device such as /dev/zero.
+// Reads a file up to a size limit. Counts while reading, because stat gives no size for a pipe or a device.
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 
 const CHUNK_BYTES = 64 * 1024

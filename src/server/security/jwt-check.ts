@@ -1,5 +1,4 @@
-// Verifies JWTs from an identity provider. Keys come only from the configured JWKS URL; a token's `jku`, `x5u` and `jwk` headers
-// are ignored (SEC-27).
+// Verifies JWTs with keys from the configured JWKS URL only; a token's `jku`, `x5u` and `jwk` are ignored (SEC-27).
 
 import { authenticationFailed } from '../../access/sasl-messages.ts'
 import type { Clock } from '../../base/clock.ts'

@@ -1,5 +1,4 @@
-// Loads and hot-reloads a node's TLS files. It polls their content, because file watchers miss the symlink swaps of Kubernetes
-// and certbot.
+// Hot-reloads a node's TLS files by polling, because file watchers miss the symlink swaps of Kubernetes and certbot.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'

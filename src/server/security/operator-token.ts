@@ -6,9 +6,7 @@ import { createNodeMac } from '../../platform/node/node-crypto.ts'
 /** Long enough to tolerate some clock skew. */
 const LIFETIME_S = 300
 
-/**
- * Signs a super user token with the cluster secret. Nodes accept it in every authentication mode, even before they have metadata.
- */
+/** Signs a super user token with the cluster secret. Nodes always accept it, even before they have metadata. */
 export function operatorToken(secret: Uint8Array, nowMs: number): Promise<string> {
   const seal = new TokenSigner({ cpu: createNodeCpu(), mac: createNodeMac() }, secret)
   return Promise.resolve(seal.sign({ sub: OPERATOR_PRINCIPAL, exp: Math.floor(nowMs / 1_000) + LIFETIME_S }))

@@ -5,7 +5,6 @@ import { type CredentialsCheck, parseCredentials } from '../../net/node/tls-cred
 import type { PemPart, TlsCredentials } from '../../net/tls.ts'
 import { TLS_FILE_SETTINGS } from './tls-config.ts'
 
-/** The PEM file paths of a node or a CLI command. */
 export interface TlsFiles extends Omit<CredentialsCheck, 'nowMs'> {
   readonly paths: Readonly<Record<PemPart, string | null>>
 }
