@@ -29,7 +29,7 @@ function buildAuthorizer(usersCount: number): Authorizer {
     }),
   )
   const metadata = new MetadataCache()
-  metadata.follow({ ...EMPTY_IMAGE, acls: new Map(acls.map((acl) => [aclKey(acl), acl])) })
+  metadata.update({ ...EMPTY_IMAGE, acls: new Map(acls.map((acl) => [aclKey(acl), acl])) })
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
   return new Authorizer({ isOn: true, superUsers: new Set(['User:admin']), metadata, audit })
 }

@@ -1,5 +1,5 @@
 // The contenders and scenarios, and the choice among them.
-import { listEntries } from '../../dist/base/text-list.js'
+import { splitList } from '../../dist/base/text-list.js'
 import { UsageError } from '../../dist/cli/terminal/terminal.js'
 import { parseInteger } from '../../dist/cli/terminal/text-options.js'
 
@@ -118,7 +118,7 @@ export function chosen<Name extends string>(
   table: Readonly<Record<Name, unknown>>,
 ): readonly Name[] {
   const all = Object.keys(table) as Name[]
-  const names = given === undefined ? all : listEntries(given)
+  const names = given === undefined ? all : splitList(given)
   if (names.length === 0 || names.some((name) => !Object.hasOwn(table, name)))
     throw new UsageError(`${option}: must be some of ${all.join(', ')}, got ${JSON.stringify(given)}`)
   return all.filter((name) => names.includes(name))

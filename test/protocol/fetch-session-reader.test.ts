@@ -26,7 +26,7 @@ function reading(
 const stated = (request: SessionRequest<number>): readonly string[] => request.updates.map(({ key }) => key)
 
 /** The answer of a broker that keeps sessions: about these partitions, of which some got records. */
-function about(keys: readonly string[], needsNewOffset: readonly string[] = []) {
+function about(keys: readonly string[], ends: readonly string[] = []) {
   return {
     sessionId: 1,
     about: keys.map(partitionOfKey),
