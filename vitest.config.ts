@@ -1,9 +1,85 @@
-import { defineConfig } from 'vitest/config'
+// `npm test` runs the projects without a prefix, and `npm run test:rest` those named `slow:*`. Each test file is in exactly one.
+import { availableParallelism } from 'node:os'
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
+
+interface Group {
+  readonly name: string
+  /** Globs below test/, without the `.test.ts`. A file belongs to the first group that matches it. */
+  readonly files: readonly string[]
+  /** The files that `npm test` leaves out. As a guide, these take more than five seconds or need more than Node. */
+  readonly slow: readonly string[]
+  /** Whether each file gets a new process. Otherwise a worker loads and compiles the source only once. */
+  readonly isolate?: true
+}
+
+const GROUPS: readonly Group[] = [
+  {
+    name: 'end-to-end',
+    files: ['end-to-end/*', 'console/{cluster-views,records-and-groups}'],
+    slow: ['end-to-end/!(one-failover)', 'console/{cluster-views,records-and-groups}'],
+    isolate: true,
+  },
+  {
+    // These mock modules, measure the heap or count the handles of their process.
+    name: 'isolated',
+    files: [
+      'client/entries',
+      'platform/{node-fence,node-heap,node-poison}',
+      'server/{memory-limit,setting-paths}',
+      'simulation/{main,report,run-seed,worker-pool}',
+      'storage/segment/tail-cache',
+      'testing/{handles,sandboxes}',
+    ],
+    slow: ['server/memory-limit', 'testing/{handles,sandboxes}'],
+    isolate: true,
+  },
+  {
+    name: 'docs-and-structure',
+    files: ['docs/*', 'public-exports', 'simulation/mutants/*', 'testing/guide', 'tidy'],
+    slow: ['docs/{readme,security}', 'public-exports', 'simulation/mutants/*', 'testing/guide'],
+  },
+  {
+    // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
+    name: 'cluster',
+    files: [
+      '{broker,cli,client,controller,guard,kafka,scenarios,server,simulation,testing}/**/*',
+      'raft/simulation',
+    ],
+    slow: [
+      'cli/{bench/bench,stories/stories}',
+      'client/group/model',
+      'client/producer/producer-idempotence',
+      'controller/{crash-sweep,voter-changes}',
+      'raft/simulation',
+      'scenarios/faults/{damaged-logs,flips-above-high-watermark,gray-failures,restart-order,storage-faults}',
+      'scenarios/links/*',
+      'scenarios/operations/{added-partitions,large-topics,throttled-move}',
+      'scenarios/{reads/point-reads,retention,virtual-time}',
+      'simulation/run/simulation-run',
+      'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis}',
+    ],
+  },
+  { name: 'unit', files: ['**/*'], slow: [] },
+]
+
+const toPaths = (globs: readonly string[]): string[] => globs.map((glob) => `test/${glob}.test.ts`)
+
+function projectsOf({ name, files, slow, isolate }: Group, index: number): TestProjectInlineConfiguration[] {
+  const earlier = GROUPS.slice(0, index).flatMap((group) => group.files)
+  const project = (title: string, include: readonly string[], exclude: readonly string[]) => ({
+    extends: true as const,
+    test: { name: title, include: toPaths(include), exclude: toPaths(exclude), isolate: isolate === true },
+  })
+  const quick = project(name, files, [...earlier, ...slow])
+  return slow.length === 0 ? [quick] : [quick, project(`slow:${name}`, slow, earlier)]
+}
 
 export default defineConfig({
   test: {
-    include: ['test/**/*.test.ts'],
+    projects: GROUPS.flatMap(projectsOf),
     pool: 'forks',
+    // Vitest's default leaves one core to its main process, which is idle most of the time.
+    maxWorkers: availableParallelism(),
     // A deadline against hangs, not a measure of speed: the end-to-end tests start real processes on two shared cores.
     testTimeout: 180_000,
     hookTimeout: 180_000,

@@ -1,36 +1,35 @@
-// node scripts/report-tests.mjs <file>: says what failed in a JSON report of vitest, and counts. The failures stand here once more,
-// since CI may show only the last lines of its output.
-import { readFileSync } from 'node:fs'
+// node scripts/report-tests.mjs <file>...: lists the failures in Vitest's JSON reports, and the totals. The failures are repeated here
+// because CI may show only the last lines of its output.
+import { existsSync, readFileSync } from 'node:fs'
 
 const DETAIL_LINES = 20
 
-const text = readFileSync(process.argv[2], 'utf8')
-if (text === '') {
-  console.log('The tests did not run, because an earlier step failed.')
-  console.log('0 passed, 1 failed')
-  process.exit(1)
+const totals = { passed: 0, failed: 0, skipped: 0 }
+for (const path of process.argv.slice(2)) {
+  if (existsSync(path)) add(JSON.parse(readFileSync(path, 'utf8')))
+  else fail(`${path} is missing: the tests did not run, because an earlier step failed`)
 }
+if (totals.skipped > 0) console.log(`${totals.skipped} skipped`)
+console.log(`${totals.passed} passed, ${totals.failed} failed`)
+process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1
 
-const report = JSON.parse(text)
-// A file that fails to load has no tests of its own.
-const unloaded = report.testResults.filter(
-  (file) => file.status === 'failed' && file.assertionResults.length === 0,
-)
-for (const file of unloaded) console.log(`failed: ${pathOf(file)}: ${file.message}`)
-for (const file of report.testResults) {
-  for (const test of file.assertionResults) {
-    if (test.status !== 'failed') continue
-    console.log(`failed: ${pathOf(file)}: ${test.fullName}`)
-    const details = test.failureMessages.join('\n').split('\n').slice(0, DETAIL_LINES)
-    for (const line of details) console.log(`  ${line.slice(0, 500)}`)
+function add({ testResults, numPassedTests, numPendingTests }) {
+  totals.passed += numPassedTests
+  totals.skipped += numPendingTests
+  for (const { name, status, message, assertionResults } of testResults) {
+    const path = name.replace(`${process.cwd()}/`, '')
+    const failures = assertionResults.filter((test) => test.status === 'failed')
+    // A file that fails to load, or fails in a hook, has no failed test of its own.
+    if (status === 'failed' && failures.length === 0) fail(`${path}: ${message}`)
+    for (const { fullName, failureMessages } of failures) {
+      fail(`${path}: ${fullName}`)
+      const details = failureMessages.join('\n').split('\n').slice(0, DETAIL_LINES)
+      for (const line of details) console.log(`  ${line.slice(0, 500)}`)
+    }
   }
 }
 
-const failed = report.numFailedTests + unloaded.length
-if (report.numPendingTests > 0) console.log(`${report.numPendingTests} skipped`)
-console.log(`${report.numPassedTests} passed, ${failed} failed`)
-process.exitCode = failed === 0 && report.numPassedTests > 0 ? 0 : 1
-
-function pathOf(file) {
-  return file.name.replace(`${process.cwd()}/`, '')
+function fail(description) {
+  totals.failed++
+  console.log(`failed: ${description}`)
 }

@@ -8,9 +8,10 @@ import { MUTANT_VARIABLE, repositoryUrl } from './paths.ts'
 
 const mutant = mutantOf(process.env[MUTANT_VARIABLE] ?? '')
 const path = fileURLToPath(new URL(mutant.edit.file, repositoryUrl))
+const { projects: _, ...options } = base.test!
 
 export default defineConfig({
-  ...base,
+  test: { ...options, maxWorkers: 1 },
   root: fileURLToPath(repositoryUrl),
   plugins: [
     {
