@@ -24,6 +24,15 @@ export class BufferShares {
     this.#lendableBytes = Math.floor(maxBytes / 2) - sum(above)
   }
 
+  /** Whether an empty topic would get less than half of an equal share. */
+  get isOverdrawn(): boolean {
+    return this.limitBytes(0) < this.#equalBytes / 2
+  }
+
+  isAboveShare(ownBytes: number): boolean {
+    return ownBytes > this.#equalBytes
+  }
+
   limitBytes(ownBytes: number): number {
     const shareBytes = ownBytes > this.#equalBytes ? this.#equalBytes : this.#reducedBytes
     return Math.min(shareBytes, this.#equalBytes, this.#freeBytes + ownBytes)

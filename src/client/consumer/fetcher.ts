@@ -185,6 +185,7 @@ export class Fetcher {
     if (session.isOpen && inSession.length >= FETCHES_PER_SESSION_MAX) return
     if (additions.size === 0 && inSession.some(isStillWanted)) return
     const shares = this.bufferShares()
+    if (shares.isOverdrawn) this.#reclaimBorrowed(shares)
     const allowances = this.#allowances(session, additions, shares)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
     const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
@@ -216,13 +217,23 @@ export class Fetcher {
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
   }
 
+  /** Evicts the paused records of topics above their share, which could otherwise starve the others for good. */
+  #reclaimBorrowed(shares: BufferShares): void {
+    const topics = [...this.#topics]
+    if (!topics.some(({ subscription }) => subscription.isReading)) return
+    for (const topic of topics)
+      if (shares.isAboveShare(topic.subscription.bufferedBytes)) this.wakeAt(topic.evictPaused(this.#nowMs()))
+  }
+
   /** The topics that can take part in the session's next fetch, each with the free part of its share of the buffer. */
   #allowances(
     session: FetchSessionHandler,
     additions: Additions,
     shares: BufferShares,
   ): ReadonlyMap<TopicFetch, FetchLimits> {
-    const earlier = [...this.#fetches].filter(isStillWanted)
+    const earlier = [...this.#fetches]
+      .filter(isStillWanted)
+      .map((one) => ({ session: one.session, reservedBytes: wantedReservations(one) }))
     const { options, hasDynamicAssignment } = this.#options
     const watched = session.isOpen ? [...session.topicIds()].map((id) => this.#topicsById.get(id)) : []
     const mayOverlap = session.isOpen && additions.size > 0
@@ -240,10 +251,14 @@ export class Fetcher {
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
         partitionsCount: subscription.size,
       })
-      const takenBytes = bufferedBytes + sum(earlier.map((one) => one.reservedBytes.get(topic) ?? 0))
+      // A long poll from before the share shrank must not block the part that it was meant to leave free.
+      const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
+      const reserved = earlier.map((one) => Math.min(one.reservedBytes.get(topic) ?? 0, perFetchBytes))
+      const takenBytes = bufferedBytes + sum(reserved)
       const bytes = shares.isFull(bufferedBytes) ? null : fetchBytes({ ...limits, ...divided, takenBytes })
-      if (bytes === null) this.wakeAt(topic.evictPaused(this.#nowMs()))
-      else allowances.set(topic, { maxBytes: bytes, maxPartitionBytes: divided.maxPartitionBytes })
+      if (bytes !== null)
+        allowances.set(topic, { maxBytes: bytes, maxPartitionBytes: divided.maxPartitionBytes })
+      else if (subscription.isReading) this.wakeAt(topic.evictPaused(this.#nowMs()))
     }
     return allowances
   }
@@ -300,9 +315,16 @@ export class Fetcher {
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
     if (cameEarly) session.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
     // Batches of several topics are copied out of the response, or a slow topic would keep the others' bytes in memory.
-    const withRecords = matched.filter((one, i) => one !== null && partitions[i]!.batchesBytes > 0)
-    const topicIds = new Set(withRecords.map((one) => one!.fetchState.body.topicId))
-    const wholeFrame = topicIds.size > 1 ? null : new FetchedFrame(payload.length)
+    // They still count as one frame per topic, because each released frame makes the loop plan all partitions.
+    const topicBytes = new Map<TopicId, number>()
+    for (const [i, one] of matched.entries()) {
+      const { batchesBytes } = partitions[i]!
+      if (one === null || batchesBytes === 0) continue
+      const { topicId } = one.fetchState.body
+      topicBytes.set(topicId, (topicBytes.get(topicId) ?? 0) + batchesBytes)
+    }
+    const wholeFrame = topicBytes.size > 1 ? null : new FetchedFrame(payload.length)
+    const frames = new Map([...topicBytes].map(([topicId, bytes]) => [topicId, new FetchedFrame(bytes)]))
     let position = 0
     for (const [i, one] of matched.entries()) {
       const result = partitions[i]!
@@ -316,7 +338,7 @@ export class Fetcher {
       if (hasEnded) state.fetch.end()
       const succeeded = topic.handleResponse(one.fetchState, result, {
         batches: wholeFrame ? payload.subarray(start, position) : copyBytes(payload, start, position),
-        frame: wholeFrame ?? new FetchedFrame(result.batchesBytes),
+        frame: wholeFrame ?? frames.get(topic.topicId!) ?? new FetchedFrame(0),
       })
       if (succeeded && cameEarly && hasEnded) state.fetch.retry.waitUntil(nowMs + EMPTY_RESPONSE_BACKOFF_MS)
     }
@@ -339,6 +361,18 @@ export class Fetcher {
   #nowMs(): number {
     return this.#options.context.environment.clock.monotonicMs()
   }
+}
+
+/** Outside a session, a fetch neither blocks a topic nor takes its space once all of the topic's requests are invalid. */
+function wantedReservations({
+  session,
+  request,
+  reservedBytes,
+}: FetchInFlight): ReadonlyMap<TopicFetch, number> {
+  if (request.session !== null && session.isOpen) return reservedBytes
+  const wanted = new Set<TopicId | null>()
+  for (const { fetchState } of request.updates) if (isCurrent(fetchState)) wanted.add(fetchState.body.topicId)
+  return new Map([...reservedBytes].filter(([{ topicId }]) => wanted.has(topicId)))
 }
 
 /** Whether any part of the response will be used. If not, the fetch needs no buffer space and blocks no other. */

@@ -10,10 +10,9 @@ export class PausedRecords {
   /** Each paused partition's position, and since when it has held buffer space at that position. */
   readonly #stalledAt = new WeakMap<PartitionState, { readonly offset: Offset; readonly sinceMs: number }>()
 
-  /** Call when the buffer is too full for a fetch. @returns when to check again; Infinity if nothing can be evicted. */
+  /** Call when another partition lacks space for a fetch. @returns when to check again; Infinity if nothing can be evicted. */
   evict(subscription: SubscriptionState, nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
-    if (!subscription.isReading) return dueMs
     for (const state of subscription.partitions()) {
       const { isPaused, position, failure } = state
       if (!isPaused || !position.hasBuffered || failure !== null) continue
