@@ -235,13 +235,13 @@ describe('the delta for a broker', () => {
   it('equal images have no delta', () => {
     const image = startingImage()
     expect(deltaFor(1, image, image)).toEqual({
-      configuredTopics: [],
+      reconfiguredTopics: [],
       lead: [],
       follow: [],
       stop: [],
       deletedTopics: [],
       changed: [],
-      configured: [],
+      reconfigured: [],
       brokers: [],
     })
   })

@@ -63,12 +63,12 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
   it('a partition got records -> stated again where it is now', () => {
     const { reader, positions, next } = opened()
     const request = next()
-    expect(reader.handleResponse(request, about([B], [B]))).toEqual([{ key: B, statement: 0 }])
+    expect(reader.handleResponse(request, about([B], [B]))).toEqual([{ key: B, fetchState: 0 }])
     positions.set(B, null)
     expect(reader.pruneDue((key) => positions.get(key) ?? null)).toBe(false)
     expect(stated(next())).toEqual([])
     positions.set(B, 7)
-    expect(next().updates).toEqual([{ key: B, statement: 7 }])
+    expect(next().updates).toEqual([{ key: B, fetchState: 7 }])
   })
 
   it('an answer without records, and nothing changed -> not stated again', () => {
@@ -83,7 +83,7 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     reader.markTouched(B)
     positions.set(A, 1)
     expect(reader.pruneDue((key) => positions.get(key) ?? null)).toBe(false)
-    expect(next().updates).toEqual([{ key: A, statement: 1 }])
+    expect(next().updates).toEqual([{ key: A, fetchState: 1 }])
   })
 
   it('REP-41: stated anew while an answer is under way -> that answer is about what was said before, and dropped', () => {
@@ -93,8 +93,8 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     reader.markDue(A)
     const after = next()
     expect(stated(after)).toEqual([A])
-    expect(reader.handleResponse(before, about([A, B], [A]))).toEqual([null, { key: B, statement: 0 }])
-    expect(reader.handleResponse(after, about([A], [A]))).toEqual([{ key: A, statement: 4 }])
+    expect(reader.handleResponse(before, about([A, B], [A]))).toEqual([null, { key: B, fetchState: 0 }])
+    expect(reader.handleResponse(after, about([A], [A]))).toEqual([{ key: A, fetchState: 4 }])
   })
 
   it('removed while an answer is under way -> dropped, and forgotten with the next request', () => {
@@ -130,7 +130,7 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
     expect([again.session, stated(again)]).toEqual([{ id: 1, epoch: 0 }, [A, B, C]])
     expect(reader.handleResponse(late, about([A], [A]))).toEqual([null])
     reader.requestFailed(late)
-    expect(reader.handleResponse(again, about([A]))).toEqual([{ key: A, statement: 0 }])
+    expect(reader.handleResponse(again, about([A]))).toEqual([{ key: A, fetchState: 0 }])
     expect(next().session).toEqual({ id: 1, epoch: 1 })
   })
 
@@ -186,8 +186,8 @@ describe('FetchSessionReader with a broker that keeps no sessions', () => {
     reader.add(B)
     positions.set(B, 0)
     const second = next()
-    expect(reader.handleResponse(second, plain(second))).toEqual([{ key: B, statement: 0 }])
-    expect(reader.handleResponse(first, plain(first))).toEqual([{ key: A, statement: 0 }])
+    expect(reader.handleResponse(second, plain(second))).toEqual([{ key: B, fetchState: 0 }])
+    expect(reader.handleResponse(first, plain(first))).toEqual([{ key: A, fetchState: 0 }])
     expect(stated(next())).toEqual([B, A])
   })
 })

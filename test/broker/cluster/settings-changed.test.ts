@@ -56,7 +56,7 @@ describe('a setting changes while something waits by it', () => {
     const settings = { backoffMs: DAY_MS, dedupeBufferBytes: 1, ioMaxBytesPerSecond: 1 }
     let looks = 0
     const compaction = {
-      isWanted: true,
+      isEnabled: true,
       plan: async () => {
         looks++
         return { isDue: false, dirtyRatio: 0 }

@@ -154,12 +154,12 @@ describe('alter configs of a topic', () => {
     expect(deltaFor(1, image, after)).toMatchObject({
       lead: [],
       changed: [],
-      configured: [{ topic: { topicId: TOPIC } }],
+      reconfigured: [{ topic: { topicId: TOPIC } }],
     })
     expect(deltaFor(4, image, after).reconfigured).toEqual([])
     expect(deltaFor(1, image, altered(image, { 'min.insync.replicas': '1' }))).toMatchObject({
       lead: [{ topic: { topicId: TOPIC } }],
-      configured: [],
+      reconfigured: [],
     })
   })
 })

@@ -174,7 +174,7 @@ describe('the certificate of a node', () => {
     const unchecked = /rejectUnauthorized(?!: true)|checkServerIdentity/
     // The gate judges client certificates itself, as the tests below show.
     expect(files.filter((path) => unchecked.test(readFileSync(`src/${path}`, 'utf8')))).toEqual([
-      'net/node/tls-gate.ts',
+      'net/node/tls-terminator.ts',
     ])
   })
 })

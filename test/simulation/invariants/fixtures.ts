@@ -176,7 +176,7 @@ export class FakeNode {
       broker: {
         image,
         registry: { hosted: replica === null ? [] : [replica] },
-        fetchers: { countOf: (hosted: FakeReplica) => hosted.fetchers },
+        fetchers: { fetcherCount: (hosted: FakeReplica) => hosted.fetchers },
       },
       controller: controller === null ? null : observedController(controller),
     }

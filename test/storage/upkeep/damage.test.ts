@@ -263,7 +263,7 @@ describe('segments that are missing or do not fit', () => {
     const { log } = await openTestLog(disk, OPTIONS)
     const gone = TEXTS.map((text, i) => (i === 2 || i === 3 ? 'CORRUPT_MESSAGE' : text))
     expect(await readEach(log)).toEqual(gone)
-    expect(log.health.corruptRanges).toMatchObject([{ segmentBase: 0, offset: 2, endOffset: 4 }])
+    expect(log.health.corruptRanges).toMatchObject([{ segmentBaseOffset: 0, offset: 2, endOffset: 4 }])
     await repairAll(log, await copySource())
     expect(await textsOf(log)).toEqual(TEXTS)
     await log.close()
