@@ -6,7 +6,7 @@ interface Group {
   readonly name: string
   /** Globs below test/, without the `.test.ts`. A file belongs to the first group that matches it. */
   readonly files: readonly string[]
-  /** The files that `npm test` leaves out. As a guide, these take more than five seconds or need more than Node. */
+  /** The files that `npm test` leaves out. They take several seconds each, need more than Node, or test the simulation. */
   readonly slow: readonly string[]
   /** Whether each file gets a new process. Otherwise a worker loads and compiles the source only once. */
   readonly isolate?: true
@@ -30,13 +30,23 @@ const GROUPS: readonly Group[] = [
       'storage/segment/tail-cache',
       'testing/{handles,sandboxes}',
     ],
-    slow: ['server/memory-limit', 'testing/{handles,sandboxes}'],
+    slow: [
+      'server/memory-limit',
+      'simulation/{main,report,run-seed,worker-pool}',
+      'testing/{handles,sandboxes}',
+    ],
     isolate: true,
   },
   {
     name: 'docs-and-structure',
     files: ['docs/*', 'public-exports', 'simulation/mutants/*', 'testing/guide', 'tidy'],
-    slow: ['docs/{readme,security}', 'public-exports', 'simulation/mutants/*', 'testing/guide'],
+    slow: [
+      'docs/{acceptance,consuming,readme,security}',
+      'public-exports',
+      'simulation/mutants/*',
+      'testing/guide',
+      'tidy',
+    ],
   },
   {
     // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
@@ -46,16 +56,17 @@ const GROUPS: readonly Group[] = [
       'raft/simulation',
     ],
     slow: [
-      'cli/{bench/bench,stories/stories}',
+      'cli/{bench/bench,local/local-lock,stories/stories,wrong-files}',
       'client/group/model',
       'client/producer/producer-idempotence',
-      'controller/{crash-sweep,voter-changes}',
+      'controller/{crash-sweep,formation,voter-changes}',
       'raft/simulation',
-      'scenarios/faults/{damaged-logs,flips-above-high-watermark,gray-failures,restart-order,storage-faults}',
+      'scenarios/faults/{controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures,restart-order,storage-faults}',
       'scenarios/links/*',
-      'scenarios/operations/{added-partitions,large-topics,throttled-move}',
+      'scenarios/operations/!(quorum|reassignment|topic-settings)',
       'scenarios/{reads/point-reads,retention,virtual-time}',
-      'simulation/run/simulation-run',
+      'server/secured-network',
+      'simulation/**/*',
       'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis}',
     ],
   },

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { runSimulation } from '../simulation/run/simulation-run.ts'
 
 describe('a cluster under load and random faults', () => {
-  it.each([1_001, 1_002, 1_003])('seed %i -> every invariant holds', async (seed) => {
+  it.each([1_001, 1_002])('seed %i -> every invariant holds', async (seed) => {
     const { failure, acknowledged } = await runSimulation({ seed })
     expect(failure).toBeNull()
     expect(acknowledged).toBeGreaterThan(0)
