@@ -61,6 +61,8 @@ export class DerivedStateManager {
   #unsavedBytes = 0
   /** Replaying from the snapshot file would not reproduce the current state. */
   #isStale = false
+  /** Even if saves have failed since, the file holds a correct snapshot that reaches this offset; 0 if unknown. */
+  #fallbackOffset: Offset = 0
   #hasFile: boolean
   #savesInFlight = 0
   #isClosed = false
@@ -112,19 +114,28 @@ export class DerivedStateManager {
   async applyRepaired(batches: readonly Uint8Array[]): Promise<void> {
     for (const batch of batches) this.#state.apply(batch)
     if (!batches.some((batch) => this.#state.dependsOn(batch))) return
+    this.markStale()
     this.#save()
     await this.#saving
   }
 
   /** Saves a snapshot at a segment roll. Skipped while one is in flight, so that tiny segments cannot queue up copies of the state. */
   onRoll(): void {
-    if (this.#savesInFlight === 0 && this.#isUnsavedBelow(this.#endOffset)) this.#save()
+    if (this.#savesInFlight > 0 || !this.#isUnsavedBelow(this.#endOffset)) return
+    if (!this.#isStale) this.#fallbackOffset = this.#savedOffset
+    this.#save()
   }
 
+  /** Resolves when no save is in flight. */
+  async settled(): Promise<void> {
+    await this.#saving
+  }
+
+  /** Call `checkpoint` once the segments are truncated. */
   truncateTo(endOffset: Offset): void {
     this.#state.truncateTo(endOffset)
     this.#endOffset = endOffset
-    if (this.#savedOffset > endOffset) this.#save()
+    if (this.#savedOffset > endOffset) this.markStale()
   }
 
   /** Await this before the log is emptied: without the old leader epochs, startup could not reject the old snapshot. */
@@ -138,11 +149,12 @@ export class DerivedStateManager {
   async beforeTrim(startOffset: Offset): Promise<void> {
     if (this.#isUnsavedBelow(startOffset) || this.#isStale) this.#save()
     await this.#saving
-    if (this.#isStale) await this.#remove()
+    if (this.#isStale && this.#fallbackOffset < startOffset) await this.#remove()
   }
 
   /** Call after changing the state in a way that a replay would not reproduce. */
   markStale(): void {
+    this.#fallbackOffset = 0
     this.#isStale = true
   }
 
@@ -209,6 +221,7 @@ export class DerivedStateManager {
     const { file } = this.#options
     if (file === null || !this.#hasFile) return
     this.#savedOffset = 0
+    this.#fallbackOffset = 0
     const removed = this.#saving.then(() => file.remove())
     this.#saving = removed.catch(() => {})
     await removed

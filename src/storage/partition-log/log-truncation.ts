@@ -108,12 +108,15 @@ export class LogTruncation {
   async #truncateAt(boundary: OffsetPosition, offset: Offset): Promise<void> {
     const { localLog, derived, health, flusher } = this.#options
     const lastKept = localLog.floor(offset)!
+    // No snapshot is saved meanwhile: it could take the last descriptor, and a truncation that fails midway fails the directory.
+    await derived.settled()
     await this.#lowerRecoveryPoint(boundary.offset)
     health.truncateTo(boundary.offset)
     this.#lowerEndOffset(boundary.offset)
     derived.truncateTo(boundary.offset)
     await localLog.truncateTo(lastKept, boundary)
     flusher.reset(boundary.offset)
+    await derived.checkpoint()
   }
 
   async #emptyLog(endOffset: Offset, keepsStart = false): Promise<void> {

@@ -22,7 +22,7 @@ import {
   textsOf,
   writeFile,
 } from '../fixtures.ts'
-import { settled } from './gated-disk.ts'
+import { GatedDisk, settled } from './gated-disk.ts'
 
 const SNAPSHOT = `${LOG_PATH}/producer-state`
 
@@ -135,6 +135,33 @@ describe('the producers of a log', () => {
       'duplicate of 0 in 1',
       'duplicate of 4 in 1',
     ])
+  })
+
+  it.each([
+    ['still covers the deleted batches -> it stays', false, 'duplicate of 1 in 1'],
+    ['has distrusted batches -> it is removed', true, 'new at 9'],
+  ])('the disk is full at a roll and a trim, and the last snapshot %s', async (_name, distrusts, retry) => {
+    const gated = new GatedDisk()
+    const before = await fiveBatches(gated.disk)
+    await send(before, 5)
+    await before.close()
+    const log = await open(gated.disk)
+    gated.fail({ kind: 'write', path: 'producer-state.tmp' }, posixError('ENOSPC', SNAPSHOT), 100)
+    for (const sequence of [0, 1, 2]) await send(log, sequence, { producerId: 8 })
+    await settled()
+    if (distrusts) log.producers.distrust(0, 6)
+    await log.trimTo(6)
+    expect(await send(await open(gated.disk.afterPowerLoss()), 1)).toBe(retry)
+  })
+
+  it('STO-17: one descriptor is left, and a truncation undoes a roll -> the directory does not fail', async () => {
+    const gated = new GatedDisk()
+    const log = await fiveBatches(gated.disk)
+    await settled()
+    gated.disk.descriptorsMax = 1
+    gated.hold({ kind: 'write', path: 'producer-state.tmp' })
+    await Promise.all([log.truncateTo(3), settled().then(() => gated.open())])
+    expect(await send(log, 3)).toBe('new at 3')
   })
 
   it('a truncation below the only snapshot -> batches that retention has deleted stay known, which no replay could achieve', async () => {
