@@ -30,29 +30,38 @@ interface BatchWalkOptions {
 }
 
 /** Bytes of batches that are buffered before they are yielded. */
-const STEP_BYTES = 4 * 1024 * 1024
+const STEP_MAX_BYTES = 4 * 1024 * 1024
+/** Reads start small after invalid bytes: more may follow, and each discards what was read ahead. */
+const STEP_MIN_BYTES = 16 * 1024
+const CHUNK_MAX_BYTES = 1024 * 1024
 
 /** Every byte of the range belongs to exactly one yielded item. */
 export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<FoundBatch | FoundGarbage> {
   const { handle, cpu, endPosition } = options
   let start: ScanPoint = { position: options.position, offset: 0, leaderEpoch: -1 }
+  let stepBytes = STEP_MAX_BYTES
   while (start.position < endPosition) {
     const batches: FoundBatch[] = []
-    const { end, corruption } = await scanBatches({
+    const scan = scanBatches({
       handle,
       start,
       endPosition,
+      chunkBytes: Math.min(stepBytes, CHUNK_MAX_BYTES),
       wholeBatches: true,
       checksContinuity: false,
       visit(batch) {
-        if (batch.position - start.position >= STEP_BYTES) return 'stop'
+        if (batch.position - start.position >= stepBytes) return 'stop'
         const bytes = batch.bytes.slice(batch.at, batch.at + batch.sizeBytes)
         batches.push({ ...batch, kind: 'batch', bytes, at: 0, isCrcRight: hasValidCrc(batch, cpu) })
         return undefined
       },
     })
+    // Yield the batches before a read error too.
+    await Promise.allSettled([scan])
     yield* batches
+    const { end, corruption } = await scan
     start = end
+    stepBytes = corruption === null ? Math.min(2 * stepBytes, STEP_MAX_BYTES) : STEP_MIN_BYTES
     if (corruption === null) continue
     start = { ...end, position: await nextValidPosition(options, end) }
     yield { kind: 'garbage', position: end.position, endPosition: start.position, reason: corruption }
@@ -63,7 +72,8 @@ async function nextValidPosition(
   { handle, cpu, endPosition }: BatchWalkOptions,
   corruption: ScanPoint,
 ): Promise<number> {
-  for await (const { position, sizeBytes } of findHeaders({ handle, sizeBytes: endPosition, corruption })) {
+  const headers = findHeaders({ handle, sizeBytes: endPosition, corruption }, () => true, STEP_MIN_BYTES)
+  for await (const { position, sizeBytes } of headers) {
     const bytes = await readRange(handle, { position, endPosition: position + sizeBytes })
     if (hasValidCrc({ bytes, at: 0, sizeBytes }, cpu)) return position
   }

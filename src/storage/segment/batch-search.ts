@@ -123,8 +123,9 @@ function candidateHeaders(search: BatchSearch): AsyncGenerator<ScannedBatch> {
 export async function* findHeaders(
   { handle, sizeBytes, corruption }: Pick<BatchSearch, 'handle' | 'sizeBytes' | 'corruption'>,
   accepts: (batch: ScannedBatch) => boolean = () => true,
+  chunkBytes = CHUNK_BYTES,
 ): AsyncGenerator<ScannedBatch> {
-  const chunk = new Uint8Array(Math.min(CHUNK_BYTES, sizeBytes - corruption.position))
+  const chunk = new Uint8Array(Math.min(chunkBytes, sizeBytes - corruption.position))
   let chunkPosition = corruption.position + 1
   while (sizeBytes - chunkPosition >= HEADER_BYTES) {
     const filled = await readFully(handle, chunk, chunkPosition)
