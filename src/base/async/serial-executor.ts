@@ -29,7 +29,13 @@ export class SerialExecutor {
       return Promise.reject(new ExecutorFullError(`${this.#waitingMax} tasks are waiting already`))
     }
     const result = deferred<T>()
-    this.#waiting.push(() => task().then(result.resolve, result.reject))
+    this.#waiting.push(async () => {
+      try {
+        result.resolve(await task())
+      } catch (error) {
+        result.reject(error)
+      }
+    })
     if (!this.#running) {
       this.#running = true
       this.#idle = deferred<void>()

@@ -25,6 +25,15 @@ describe('SerialExecutor', () => {
     expect(steps).toEqual(['a starts', 'a ends', 'b starts', 'b ends', 'c starts', 'c ends'])
   })
 
+  it('a task that throws synchronously -> rejects its own promise, the next one runs', async () => {
+    const executor = new SerialExecutor()
+    const failed = executor.run(() => {
+      throw new Error('at once')
+    })
+    await expect(failed).rejects.toThrow('at once')
+    expect(await executor.run(async () => 'next')).toBe('next')
+  })
+
   it('a task that fails -> rejects its own promise, the next one runs', async () => {
     const executor = new SerialExecutor()
     const failed = executor.run(async () => {
