@@ -177,7 +177,8 @@ describe('a cluster of three nodes', () => {
     expect(alone.isReady).toBe(false)
     expect([...alone.broker!.registry.hosted]).toEqual([])
     expect(alone.broker!.brokerEpoch).toBeNull()
-    await expect(cluster.client().admin.describeTopic(TOPIC)).rejects.toMatchObject({ name: 'VltavaError' })
+    const described = cluster.client().admin.describeTopic(TOPIC, { timeoutMs: 2_000 })
+    await expect(described).rejects.toMatchObject({ name: 'VltavaError' })
   })
 })
 

@@ -149,7 +149,7 @@ describe('the producers of a log', () => {
     gated.fail({ kind: 'write', path: 'producer-state.tmp' }, posixError('ENOSPC', SNAPSHOT), 100)
     for (const sequence of [0, 1, 2]) await send(log, sequence, { producerId: 8 })
     await settled()
-    if (distrusts) log.producers.distrust(0, 6)
+    if (distrusts) log.producers.forgetUncommitted(0, 6)
     await log.trimTo(6)
     expect(await send(await open(gated.disk.afterPowerLoss()), 1)).toBe(retry)
   })
