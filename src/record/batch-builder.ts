@@ -49,11 +49,9 @@ export interface BatchStamp {
   readonly baseOffset?: Offset
   /** Default -1; the leader assigns the real epoch. */
   readonly leaderEpoch?: LeaderEpoch
-  /** Default -1: not idempotent. */
+  /** The three producer fields default to -1: not idempotent. */
   readonly producerId?: number
-  /** Default -1. */
   readonly producerEpoch?: number
-  /** Default -1. */
   readonly baseSequence?: number
 }
 

@@ -56,7 +56,7 @@ export function filterRecords(
   writeAttributes(copy, 0, withCompression(attributesOf(batch, 0), 'none'))
   writeBatchSize(copy, 0, copy.length)
   writeRecordsCount(copy, 0, kept.recordsCount)
-  // Timestamp lookups rely on a record having exactly the max timestamp. With log append time all records have it.
+  // Timestamp lookups expect some record to have the batch's max timestamp. With LogAppendTime, all records have it.
   if (!isLogAppendTime(batch, 0)) writeMaxTimestamp(copy, 0, kept.maxTimestampMs)
   writeCrc(copy, 0, cpu.crc32c(copy.subarray(ATTRIBUTES_POSITION)))
   const compression = compressionOf(batch, 0)

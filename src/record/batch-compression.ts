@@ -13,7 +13,7 @@ import {
 } from './batch-format.ts'
 import { recordBytes, withRecords } from './batch-rewrite.ts'
 
-/** A decompressed batch obeys the limit of an uncompressed one, so compaction can always store what is left of it. */
+/** Keeps a decompressed batch within the size limit of an uncompressed one, so compaction can always store the result. */
 export const DECOMPRESSED_MAX_BYTES = BATCH_ABSOLUTE_MAX_BYTES - HEADER_BYTES
 
 /** Whether one of the consecutive batches is compressed. The bytes need not be valid. */

@@ -107,7 +107,7 @@ function writeInt64(bytes: Uint8Array, position: number, value: number): void {
   writeInt32(bytes, position + 4, value >>> 0)
 }
 
-/** The first offset; 0 in a batch that a producer sends. @throws VltavaError CORRUPT_MESSAGE beyond 2^53. */
+/** The base offset; 0 in a batch from a producer. @throws VltavaError CORRUPT_MESSAGE if it exceeds 2^53. */
 export function baseOffsetOf(bytes: Uint8Array, position: number): Offset {
   return readInt64(bytes, position + BASE_OFFSET_POSITION, 'base offset')
 }
@@ -181,7 +181,7 @@ export function nextOffsetOf(bytes: Uint8Array, position: number): Offset {
   return baseOffsetOf(bytes, position) + lastOffsetDeltaOf(bytes, position) + 1
 }
 
-/** @throws VltavaError CORRUPT_MESSAGE beyond 2^53. */
+/** @throws VltavaError CORRUPT_MESSAGE if the timestamp exceeds 2^53. */
 export function baseTimestampOf(bytes: Uint8Array, position: number): number {
   return readInt64(bytes, position + BASE_TIMESTAMP_POSITION, 'base timestamp')
 }

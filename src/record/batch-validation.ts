@@ -208,7 +208,7 @@ function checkTimestamps(
   const baseTimestampMs = baseTimestampOf(bytes, position)
   const maxTimestampMs = maxTimestampOf(bytes, position)
   const timestampMin = isEmptyBatch(bytes, position) ? -1 : 0
-  // Sarama leaves the max timestamp -1, and the leader corrects it.
+  // The Go client Sarama sends -1 as the max timestamp; the leader corrects it.
   const isUnset = origin === 'producer' && maxTimestampMs === -1
   if (baseTimestampMs < timestampMin || (maxTimestampMs < timestampMin && !isUnset)) {
     throw batchError(

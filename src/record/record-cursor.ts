@@ -43,7 +43,6 @@ export class RecordCursor {
   headersCount = 0
   /** The position of the record's length prefix. */
   recordPosition = 0
-  /** Exclusive. */
   recordEnd = 0
   #headersPosition = 0
   #index = -1
@@ -191,7 +190,6 @@ export class RecordCursor {
     this.#readHeaders(end, bodyBytes)
   }
 
-  /** The headers must fill the rest of the record. */
   #readHeaders(end: number, bodyBytes: number): void {
     const read = this.#read
     this.headersCount = this.#readVarint(end, 'headers count')

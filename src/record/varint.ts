@@ -13,14 +13,12 @@ export const VARLONG_MAX_BYTES = 10
 // The hot-path functions are kept small, with rare cases split out: beyond a bytecode budget V8 stops inlining them into
 // `BatchBuilder.tryAppend`, which costs 10 ns per record (Node 20).
 
-/** The encoded size of an int32. */
 export function varintBytes(value: number): number {
   const zigZag = (value << 1) ^ (value >> 31)
   // Seven bits a byte: (352 - 9 * leading zeros) / 64 is ceil(bits / 7) for 1 to 32 bits.
   return (352 - 9 * Math.clz32(zigZag | 1)) >> 6
 }
 
-/** The encoded size of a safe integer. */
 export function varlongBytes(value: number): number {
   return value === (value | 0) ? varintBytes(value) : wideVarlongBytes(value)
 }
@@ -87,7 +85,7 @@ export const NOT_SHORT = -(2 ** 30)
 
 /**
  * Reads a varint of one or two bytes without a cursor.
- * @returns `value << 2 | bytes`; NOT_SHORT if the varint is longer, or truncated by the end of `bytes`.
+ * @returns `value << 2 | bytes`; NO_SHORT_VARINT if the varint is longer, or cut off by the end of `bytes`.
  */
 export function peekVarint(bytes: Uint8Array, position: number): number {
   // An out-of-bounds read yields undefined, for which both comparisons below are false.
@@ -134,7 +132,7 @@ export function readVarlong(bytes: Uint8Array, cursor: VarintCursor, end: number
   while (byte >= 0x80) {
     if (position >= end || position - cursor.position >= VARLONG_MAX_BYTES) return false
     byte = bytes[position++]!
-    // A sum beyond 2^53 may round, but never back below it, so the check after the loop sees it.
+    // A sum above 2^53 may be rounded, but stays unsafe, so the isSafeInteger check below rejects it.
     magnitude += (byte & 0x7f) * weight
     weight *= 128
   }
