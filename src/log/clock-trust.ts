@@ -90,7 +90,7 @@ function checkAgainstVoters(now: ClockReading, voters: readonly VoterTime[]): Cl
   return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
 }
 
-/** A slow response proves little, because it leaves a wide range for the voter's current time. */
+/** A slow response is inconclusive: the voter may have read its clock at any time during the round trip. */
 function compareWithVoter(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   { response }: VoterTime,

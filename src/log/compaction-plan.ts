@@ -1,7 +1,6 @@
 // Decides which segments of a log can be compacted, and whether a compaction is due.
 import type { Offset } from '../model/ids.ts'
 
-/** A sealed segment. */
 export interface CleanableSegment {
   readonly baseOffset: Offset
   readonly endOffset: Offset

@@ -82,7 +82,7 @@ export class EpochHistory implements EpochView {
     const entry = { epoch, startOffset }
     checkEntry(entry)
     const kept = latest?.startOffset === startOffset ? this.#entries.slice(0, -1) : this.#entries
-    // Compare with the replaced entry too: epochs never go backwards.
+    // Check this even if the latest entry is being replaced: leader epochs never decrease.
     if (latest !== undefined) assert(epoch > latest.epoch, `leader epoch ${epoch} after ${latest.epoch}`)
     if (kept.length > 0) checkOrder(kept.at(-1)!, entry)
     this.#entries = [...kept, entry]

@@ -5,7 +5,6 @@ import { PRODUCER_IDS_PER_BLOCK } from '../model/limits.ts'
 import type { ProducerEntry } from './producer-table.ts'
 
 export interface EvictedRange {
-  /** Both inclusive. */
   firstProducerId: number
   lastProducerId: number
   maxTimestampMs: number
@@ -13,9 +12,9 @@ export interface EvictedRange {
   seenAtMs: number
 }
 
-/** The number of ranges that can still be widened. Each broker assigns ids from one block, which usually makes one range. */
+/** The limit of ranges that still accept evictions. A broker's block of producer ids usually makes one range. */
 const OPEN_RANGES_MAX = 64
-/** A producer whose timestamps differ by more gets its own range, so that its wrong clock cannot get others rejected. */
+/** A producer whose timestamps are further than this from every range gets its own, so its wrong clock cannot affect others. */
 const TIMESTAMP_DISTANCE_MAX_MS = 3_600_000
 /** The estimated memory of a range: an object with four boxed numbers, and its array slot. */
 const RANGE_BYTES = 128
@@ -32,7 +31,6 @@ export class EvictedProducers {
     }
   }
 
-  /** A copy of all ranges, oldest first. */
   get ranges(): readonly EvictedRange[] {
     return [...this.#closed, ...this.#open].map((range) => ({ ...range }))
   }
@@ -86,7 +84,7 @@ export class EvictedProducers {
   }
 }
 
-/** A different id block outweighs any timestamp difference: a range across blocks would cover ids not yet assigned. */
+/** How poorly two ranges would merge. Different producer id blocks dominate: a range across blocks would cover unassigned ids. */
 function distance(a: EvictedRange, b: EvictedRange): number {
   const blocksApart = Math.abs(idBlock(a.lastProducerId) - idBlock(b.lastProducerId))
   return blocksApart * Number.MAX_SAFE_INTEGER + Math.abs(a.maxTimestampMs - b.maxTimestampMs)

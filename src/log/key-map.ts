@@ -21,7 +21,6 @@ interface KeySlice {
 
 const SLOT_BYTES = 16
 const CHUNK_BYTES = 1024 * 1024
-/** The length prefix of each stored key. */
 const LENGTH_BYTES = 4
 /** Linear probing gets slow above this load factor. */
 const LOAD_FACTOR_MAX = 0.75
@@ -40,7 +39,7 @@ export class KeyMap {
   /** The same memory as float64: the second half of each slot is the offset. */
   readonly #offsets: Float64Array
   readonly #chunks: Uint8Array[] = []
-  /** Starts as full, so that the first key allocates a chunk. */
+  /** Bytes used in the last key chunk. Starts as full, so that the first key allocates a chunk. */
   #chunkBytes = CHUNK_BYTES
   #count = 0
 
@@ -86,7 +85,7 @@ export class KeyMap {
     return true
   }
 
-  /** The highest offset of the key; -1 for an unknown key. */
+  /** The highest offset of the key; -1 if unknown. */
   latest(key: KeySlice): Offset {
     const slot = this.#find(halfSipHash(key, this.#seed), key)
     return this.#words[addressIndex(slot)] === 0 ? -1 : this.#offsets[offsetIndex(slot)]!

@@ -17,7 +17,7 @@ export class ProducerBudget {
   /** The last reported size of each non-empty state. */
   readonly #sizes = new Map<EvictableState, number>()
   #usedBytes = 0
-  /** Exceeds the limit only while nothing is left to evict, so that not every append starts a futile eviction pass. */
+  /** The usage that triggers eviction. Raised above the limit while nothing can be evicted, to avoid a futile pass per append. */
   #evictAboveBytes: number
 
   constructor(limitBytes: number) {

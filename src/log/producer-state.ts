@@ -41,7 +41,7 @@ export class ProducerState implements EvictableState {
     this.#budget = budget
   }
 
-  /** Reflects written batches only. */
+  /** The producers as of the last written batch; queued appends are not included. */
   get entries(): ProducerEntries {
     return this.#written
   }
@@ -54,7 +54,6 @@ export class ProducerState implements EvictableState {
     return this.#written.sizeBytes + this.#evicted.sizeBytes
   }
 
-  /** A copy that later batches do not affect. */
   snapshot(): ProducerStateSnapshot {
     return { entries: this.#written.copy(), evicted: this.#evicted.ranges }
   }
@@ -99,7 +98,7 @@ export class ProducerState implements EvictableState {
       (batch) => batch.baseSequence === baseSequence && batch.count === count,
     )
     if (original !== undefined) return original
-    // The entry may have been recreated after the original batch was evicted.
+    // If the producer was evicted and has since returned, this may be a retry of a forgotten batch.
     if (baseSequence < entry.nextSequence) this.#rejectIfEvicted(bytes, producerId)
     if (baseSequence !== entry.nextSequence)
       throw outOfOrderError(sequence, `the log expects ${entry.nextSequence}`)

@@ -37,7 +37,7 @@ const ID_POSITION = 2
 const BUFFER_GROWTH = 1.25
 const SLOTS_PER_ROW = 2
 const INDEX_LOAD_MAX = 0.75
-/** Prevents a rebuild for every batch in a log with a single producer. */
+/** Without a minimum size, a log with one producer would rebuild its table for every batch. */
 const BUFFER_MIN_BYTES = 256
 const SLOTS_MIN = 4
 

@@ -4,7 +4,6 @@ import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
 import type { RecordCursor } from '../record/record-cursor.ts'
 import type { KeyMap } from './key-map.ts'
 
-/** A finished compaction. */
 export interface Cleaning {
   /** The exclusive end of the compacted offsets. */
   readonly below: Offset
@@ -12,7 +11,7 @@ export interface Cleaning {
   readonly atMs: number
 }
 
-/** The granularity of tombstone expiry: a tombstone may outlive delete.retention.ms by that time divided by this. */
+/** The granularity of tombstone expiry: a tombstone may be kept up to delete.retention.ms / 32 longer. */
 const TOMBSTONE_EXPIRY_STEPS = 32
 
 interface RecordFilterOptions {

@@ -13,16 +13,13 @@ export interface RetainedSegment {
 }
 
 export interface RetentionLimits {
-  /** `retention.ms`; null: no limit. */
   readonly retentionMs: number | null
-  /** `retention.bytes`; null: no limit. */
   readonly retentionBytes: number | null
 }
 
 export interface RetentionTime {
   readonly wallMs: number
   readonly monotonicMs: number
-  /** Whether the wall clock can be trusted (clock-trust.ts). */
   readonly isTrusted: boolean
 }
 
