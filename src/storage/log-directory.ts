@@ -109,7 +109,6 @@ export class LogDirectory {
   readonly #files: DirectoryFiles
   readonly #diskSpace: DiskSpaceMonitor
   readonly #partitions = new Map<PartitionKey, TopicPartition>()
-  /** The open logs. */
   readonly #logs: Map<PartitionKey, PartitionLog>
   readonly #opening = new Set<PartitionKey>()
   /** New logs that are in the in-memory recovery point checkpoint, but perhaps not yet in its file. */
@@ -288,7 +287,7 @@ export class LogDirectory {
     })
   }
 
-  /** Stores the epoch of the broker's registration, durably. Calls must not overlap. */
+  /** Durably stores the broker epoch. Calls must not overlap. */
   setBrokerEpoch(brokerEpoch: BrokerEpoch): Promise<void> {
     return this.#files.writeBrokerEpoch(brokerEpoch)
   }
@@ -339,7 +338,7 @@ export class LogDirectory {
   async openMetadataLog(options: Omit<OpenPartitionOptions, 'create'>): Promise<PartitionLog> {
     const path = joinPath(this.#options.path, 'metadata')
     await makeDurableDirectory(this.#environment.fileSystem, path)
-    // The metadata log ignores the disk space limit: deleting anything needs a metadata write.
+    // The metadata log ignores the disk space limit, because deleting a topic to free space needs a metadata write.
     return this.#openLog({
       ...METADATA_LOG,
       ...options,
@@ -360,7 +359,7 @@ export class LogDirectory {
     const log = this.#logs.get(key)
     await log?.close({ flush: false })
     this.#logs.delete(key)
-    // The default applies to a topic that was deleted while this node was down, whose config is unknown.
+    // If the topic was deleted while this node was down, its config is unknown, so use the default delay.
     const { fileDeleteDelayMs: lastKnownMs } =
       log?.settings ?? this.#cleanlyClosed.get(key) ?? LOG_SETTINGS_DEFAULT
     const fileDeleteDelayMs = delayMs ?? lastKnownMs
@@ -472,7 +471,7 @@ export class LogDirectory {
       await this.#files.forget(key)
     } catch (error) {
       if (this.#environment.failure.isTripped) throw error
-      // The next checkpoint omits the log, and creating a new log under the same key retries this first.
+      // Not fatal: the next checkpoint omits the log, and creating a log under the same key first retries the removal.
       this.#options.log.warn('checkpoint-failed', { path: this.path, error })
     }
   }
@@ -502,5 +501,5 @@ export class LogDirectory {
   }
 }
 
-/** Generous: a queued call is a small closure, and a starting broker may create all its partitions at once. */
+/** The queue limit for directory changes. It is high because a starting broker may create all its partitions at once. */
 const DIRECTORY_CHANGES_MAX = 1_000_000

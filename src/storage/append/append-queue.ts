@@ -30,7 +30,6 @@ export interface LeaderAppended extends Appended {
   readonly isDuplicate: boolean
 }
 
-/** Appends that are written to one segment with one writev. */
 export interface WriteGroup {
   readonly kind: 'write'
   readonly appends: Append[]
@@ -53,7 +52,6 @@ export class AppendQueue {
   readonly #items: (WriteGroup | QueuedTask)[] = []
   #queuedBytes = 0
 
-  /** Bytes of the appends that are queued or being written. */
   get queuedBytes(): number {
     return this.#queuedBytes
   }

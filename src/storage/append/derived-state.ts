@@ -13,9 +13,9 @@ import type { LogSegments } from '../segment/log-segment.ts'
 
 /** Bytes of batches between two snapshots of a busy log. Replaying that much takes about 40 ms. */
 export const SNAPSHOT_INTERVAL_BYTES = 32 * 1024 * 1024
-/** The time between two snapshots of a slow log. */
+/** The time between two snapshots of a low-traffic log. */
 const SNAPSHOT_INTERVAL_MS = 300_000
-/** Replaying fewer bytes costs less than the two fsyncs of a snapshot. */
+/** Periodic snapshots need this many new bytes: replaying fewer costs less than a snapshot's two fsyncs. */
 const SNAPSHOT_MIN_BYTES = 256 * 1024
 
 /** Identifies the prefix of the log that a snapshot covers. */
@@ -77,7 +77,7 @@ export class DerivedStateManager {
   }
 
   /**
-   * Restores the snapshot, as far as the log confirms it.
+   * Restores the snapshot, minus any batches that the log no longer has.
    * @returns the offset at which the replay must start; null if there is no snapshot file.
    */
   async load(startOffset: Offset): Promise<Offset | null> {
@@ -164,14 +164,13 @@ export class DerivedStateManager {
     await this.#saving
   }
 
-  /** Resolves after the last change of the file. */
   async close({ save }: { readonly save: boolean }): Promise<void> {
     if (save && (this.#isStale || this.#isWorthSaving)) this.#save()
     this.#isClosed = true
     await this.#saving
   }
 
-  /** An empty state without a snapshot file has nothing to save. */
+  /** Whether the snapshot misses batches below `offset`. An empty state without a snapshot file needs no snapshot. */
   #isUnsavedBelow(offset: Offset): boolean {
     return this.#savedOffset < offset && (this.#hasFile || !this.#state.isEmpty)
   }
@@ -202,7 +201,7 @@ export class DerivedStateManager {
     this.#unsavedBytes = 0
     if (file === null || this.#isClosed) return
     const endOffset = this.#endOffset
-    // Encode late: all logs may save at once, and the encoded form takes several times the memory.
+    // Copy now, but encode just before the write: all logs may save at once, and JSON takes several times the memory.
     const encode = this.#state.snapshot({ endOffset, leaderEpoch: epochs.epochAt(endOffset - 1) })
     this.#savedAtMs = clock.monotonicMs()
     this.#savedOffset = endOffset

@@ -27,7 +27,6 @@ export class Flusher {
   #isPaused = false
   #isRunning = false
   #run: Promise<void> = Promise.resolve()
-  /** The `flush.ms` timer. */
   #timer: Timer | null = null
 
   constructor(options: FlusherOptions) {
@@ -41,7 +40,6 @@ export class Flusher {
     return this.#flushedOffset
   }
 
-  /** Call when a write has returned. */
   written(endOffset: Offset): void {
     this.#writtenOffset = endOffset
   }
@@ -87,7 +85,7 @@ export class Flusher {
     if (this.#isRequested) this.#start()
   }
 
-  /** Lowers both offsets before a truncation. Call while paused. */
+  /** Lowers the written and flushed offsets before a truncation. Call while paused. */
   lower(endOffset: Offset): void {
     this.#writtenOffset = Math.min(this.#writtenOffset, endOffset)
     this.#flushedOffset = Math.min(this.#flushedOffset, endOffset)
@@ -99,7 +97,7 @@ export class Flusher {
     this.#flushedOffset = before.flushedOffset
   }
 
-  /** Sets both offsets to the new log end offset after a durable truncation. Call while paused. */
+  /** Sets the written and flushed offsets after a durable truncation. Call while paused. */
   reset(endOffset: Offset): void {
     const isProgress = endOffset > this.#flushedOffset
     this.#writtenOffset = endOffset

@@ -34,7 +34,6 @@ export class LeaderEpochsFile {
     this.#history.assign(entry.epoch, entry.startOffset)
   }
 
-  /** Persists the epochs added by `begin`. */
   async save(): Promise<void> {
     if (!this.isSaved) await this.#write(this.#history.entries)
   }
@@ -77,7 +76,7 @@ export class LeaderEpochsFile {
     if (mustWrite || isSaved) this.#saved = this.#history.entries
   }
 
-  /** Persists a changed copy first: memory must not lose an epoch before the file does. */
+  /** Applies the change to a copy and persists that first, so that memory never drops an epoch that is still in the file. */
   async #change(change: (history: EpochHistory) => boolean): Promise<void> {
     const copy = new EpochHistory(this.#history.entries)
     if (!change(copy)) return

@@ -1,4 +1,4 @@
-// The idempotent producers of one log: adapts the pure ProducerState to DerivedState.
+// The idempotent producer state of one log: connects ProducerState to snapshots and replay (DerivedState).
 import type { Clock } from '../../base/clock.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import { NO_PRODUCERS, ProducerState } from '../../log/producer-state.ts'

@@ -59,7 +59,6 @@ export const LOG_SETTINGS_DEFAULT: LogSettings = {
 
 /** Called synchronously, after the log's own state reflects the change. The callbacks must not throw. */
 export interface LogObserver {
-  /** The log end offset has advanced. */
   onWritten?(endOffset: Offset): void
   onFlushed?(flushedOffset: Offset): void
   /** The log start offset has advanced durably. */

@@ -28,7 +28,6 @@ interface LogWriterOptions {
   readonly clock: Clock
   readonly diskSpace: DiskSpaceLimit
   readonly observer: LogObserver
-  /** Called when all queued appends have been rejected. */
   readonly onQueueFailed: () => void
 }
 
@@ -117,7 +116,7 @@ export class LogWriter {
     if (endOffset > this.#endOffset) await this.#lastWritten
   }
 
-  /** Queues a task that runs exclusively of writes, after all earlier appends are written or rejected. */
+  /** Queues a task that runs while no write is in flight, after all earlier appends are written or rejected. */
   run<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#queue.pushTask(() => work().then(resolve, reject))
@@ -240,7 +239,7 @@ export class LogWriter {
     const { epochs, onQueueFailed } = this.#options
     onQueueFailed()
     this.#assignedEndOffset = this.#endOffset
-    // The epochs of the failed appends must go: records of another leader may continue the log here.
+    // Drop the leader epochs of the failed appends: another leader's records may get these offsets.
     epochs.discardBeyond(this.#endOffset)
     this.#assignedEpoch = epochs.view.latestEpoch
     for (const group of groups) {

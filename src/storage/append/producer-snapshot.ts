@@ -29,7 +29,7 @@ export function encodeProducers(
     endOffset,
     leaderEpoch,
     producers,
-    // Separate fields, which release 0.2.0 ignores; it would reject longer rows.
+    // These are separate fields so that release 0.2.0, which rejects longer rows, can still read the file.
     ...(producers.length > 0 && { maxTimestamps }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedRow(range, nowMs)) }),
   }

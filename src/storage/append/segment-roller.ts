@@ -1,4 +1,4 @@
-// Decides when the active segment is full or old enough to be rolled, and rolls it.
+// Decides when the active segment is full or old enough, and rolls it. No call may overlap with a write to the log.
 import type { Clock } from '../../base/clock.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
@@ -17,7 +17,6 @@ interface SegmentRollerOptions {
   readonly clock: Clock
 }
 
-/** Its methods must not overlap with a write to the log. */
 export class SegmentRoller {
   readonly #options: SegmentRollerOptions
   /**
@@ -30,7 +29,6 @@ export class SegmentRoller {
     this.#options = options
   }
 
-  /** Call when the first record is appended to the active segment. */
   onFirstAppend(): void {
     this.#firstAppendMs = this.#options.clock.monotonicMs()
   }

@@ -24,7 +24,6 @@ interface DirectoryFilesOptions {
   readonly path: string
   readonly log: Log
   readonly failure: StorageFailure
-  /** The open logs. */
   readonly logs: ReadonlyMap<PartitionKey, { readonly flushedOffset: Offset }>
 }
 
@@ -36,7 +35,7 @@ export class DirectoryFiles {
   readonly #recoveryPointsFile: OffsetCheckpoint
   readonly #highWatermarksFile: OffsetCheckpoint
   readonly #logStartsFile: OffsetCheckpoint
-  /** The next content of the checkpoint file. The entries of open logs are refreshed at each write. */
+  /** The recovery points to checkpoint. The entries of open logs are refreshed at each write. */
   #recoveryPoints = new Map<PartitionKey, Offset>()
   #highWatermarks = new Map<PartitionKey, Offset>()
   /** Checkpoints whose last write failed: their files are older than memory. */
@@ -120,12 +119,11 @@ export class DirectoryFiles {
     this.#brokerEpoch = brokerEpoch
   }
 
-  /** 0 when none is known. */
   recoveryPoint(key: PartitionKey): Offset {
     return this.#recoveryPoints.get(key) ?? 0
   }
 
-  /** Whether this log was created here and not deleted. Also true if the checkpoint was corrupt, so that it is unknown. */
+  /** Whether the log was created here and not deleted. Also true if a corrupt checkpoint makes that unknown. */
   hadLog(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }
@@ -201,8 +199,8 @@ export class DirectoryFiles {
   }
 
   /**
-   * A failed write fails the directory, because recovery would later start at the wrong offset (STO-21). Lack of space or
-   * descriptors only throws: the old file stays, and is still valid for a log that has only grown.
+   * An I/O error marks the data directory as failed, because recovery would later start at the wrong offset (STO-21). Lack of
+   * space or descriptors only throws: the old file is still valid for a log that has only grown.
    */
   async #save(checkpoint: OffsetCheckpoint): Promise<void> {
     const { failure } = this.#options

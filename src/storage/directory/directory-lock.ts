@@ -162,7 +162,7 @@ export class DirectoryLock {
       if (await this.#options.fileSystem.exists(joinPath(original, this.#claimName))) return false
       return (await this.#read(joinPath(original, 'lock')))?.id === owner.id
     } catch {
-      // If in doubt, report the directory as in use.
+      // If the other directory cannot be read, report this one as in use.
       return false
     }
   }

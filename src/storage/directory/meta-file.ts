@@ -57,7 +57,7 @@ export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<Direct
   return meta
 }
 
-/** Uses the old format as long as earlier releases can read the metadata. */
+/** Writes format version 1 while the metadata version is 0, so that a downgrade stays possible. */
 export async function writeMeta(file: AtomicFile, meta: DirectoryMeta): Promise<void> {
   const { metadataVersion, ...identity } = meta
   if (metadataVersion === 0) await file.write(identity, WITHOUT_METADATA_VERSION)

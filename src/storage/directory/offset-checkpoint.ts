@@ -40,7 +40,6 @@ export class OffsetCheckpoint {
     return offsets ?? new Map()
   }
 
-  /** Whether the file was corrupt when it was loaded, so that its content is unknown. */
   get wasCorrupt(): boolean {
     return this.#isCorrupt
   }

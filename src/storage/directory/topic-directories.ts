@@ -32,7 +32,6 @@ export function isPartitionName(name: string): boolean {
 
 interface TopicDirectoriesOptions {
   readonly fileSystem: FileSystem
-  /** The `topics` directory. */
   readonly path: string
   readonly random: Random
   readonly log: Log

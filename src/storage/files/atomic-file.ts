@@ -67,7 +67,7 @@ export class AtomicFile {
       await handle.truncate(content.length)
       await handle.sync()
       await this.#fileSystem.rename(temporary, this.path)
-      // Sync before closing: the pool can reuse this descriptor for the directory if no other is left.
+      // Sync the directory while the file is open: if descriptors run out, FilePool can then reclaim this file's.
       await this.#fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
       await handle.close()
@@ -104,7 +104,7 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Whether a value can be an offset or an epoch. */
+/** Whether a value is a non-negative safe integer, such as an offset or epoch. */
 export function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
 }

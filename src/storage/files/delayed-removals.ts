@@ -7,7 +7,6 @@ import type { Log } from '../../base/log.ts'
 const RETRY_MS = 60_000
 
 interface Removal {
-  /** Used in log events. */
   readonly path: string
   /** Removes the files. Must be idempotent. */
   readonly run: () => Promise<void>

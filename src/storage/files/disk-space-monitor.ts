@@ -39,7 +39,7 @@ interface DiskSpaceMonitorOptions {
   readonly path: string
   readonly clock: Clock
   readonly log: Log
-  /** Tripped if the directory is removed: writes to its open files would be acknowledged and then lost. */
+  /** Marked as failed if the directory is removed: writes to its open files would be acknowledged and then lost. */
   readonly failure: StorageFailure
   readonly settings: DiskSpaceSettings
   readonly onFull?: () => void
@@ -49,7 +49,7 @@ type UsageLevel = 'low' | 'high' | 'full'
 
 /** On a large disk, warn when free space falls below this multiple of the reserve (the ratio of the default percentages). */
 const WARN_RESERVE_MULTIPLE = 3
-/** Extra free space needed to leave a level: the smaller of these fractions of the disk and of the reserve. */
+/** Extra free space needed to leave the 'high' or 'full' level: the smaller of these fractions of the disk and the reserve. */
 const HYSTERESIS = { disk: 1 / 100, reserve: 1 / 4 } as const
 /** After an out-of-space write error, appends are rejected for this many check intervals: statfs does not show quotas. */
 const BLOCKED_CHECK_INTERVALS = 5
@@ -59,7 +59,6 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
   #level: UsageLevel = 'low'
   /** The result of the last check; null before the first one, or if it failed. */
   #space: DiskSpace | null = null
-  /** Bytes reserved for appends since the last check. */
   #reservedBytes = 0
   #blockedUntilMs = Number.NEGATIVE_INFINITY
   #isUnknown = false

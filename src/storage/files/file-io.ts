@@ -116,7 +116,6 @@ export async function syncAncestors(fileSystem: FileSystem, path: string): Promi
   }
 }
 
-/** Like `rm -rf`. */
 export async function removeTree(fileSystem: FileSystem, path: string): Promise<void> {
   try {
     for (const entry of await fileSystem.list(path)) {

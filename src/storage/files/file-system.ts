@@ -91,7 +91,7 @@ export function isTransientError(thrown: unknown): boolean {
   return code !== undefined && TRANSIENT_CODES.has(code)
 }
 
-/** Calls on an already open file never fail this way. */
+/** Whether the error is EMFILE or ENFILE, which calls on an open file never return. */
 export function isOutOfDescriptors(thrown: unknown): boolean {
   const code = fileErrorCodeOf(thrown)
   return code === 'EMFILE' || code === 'ENFILE'
@@ -110,7 +110,6 @@ export function joinPath(directory: string, name: string): string {
   return directory.endsWith('/') ? `${directory}${name}` : `${directory}/${name}`
 }
 
-/** Like `dirname`; '.' for a bare name. */
 export function directoryOf(path: string): string {
   const slash = path.lastIndexOf('/')
   if (slash < 0) return '.'

@@ -1,4 +1,4 @@
-// Wraps the file system of a data directory: limits concurrent fsyncs, and fails the whole directory when one fails.
+// Wraps the file system of a data directory: limits concurrent fsyncs, and marks the directory as failed if an fsync fails.
 import { assert } from '../../base/assert.ts'
 import { type FileHandle, type FileSystem, isOutOfDescriptors, type OpenMode } from './file-system.ts'
 import type { StorageFailure } from './storage-failure.ts'
@@ -16,7 +16,7 @@ export interface GuardedFileSystem extends FileSystem {
 }
 
 export interface Guard {
-  /** Tripped when an fsync fails; no fsync runs after that. */
+  /** Marked as failed by the first failed fsync; no fsync runs after that. */
   readonly failure: StorageFailure
   readonly limiter: FlushLimiter
 }

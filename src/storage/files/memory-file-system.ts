@@ -337,7 +337,7 @@ export class MemoryFileSystem implements FileSystem {
     if (this.#halted) await never()
     const fault = await this.#onOperation?.({ kind, path, sequence: ++this.#operations })
     if (this.#halted) await never()
-    // `sync` throws by itself, after it has simulated the loss of the dirty sectors.
+    // A failed `sync` is thrown by MemoryFileHandle.sync, which must first drop the dirty sectors.
     if (fault instanceof Error && kind !== 'sync') throw fault
     return fault
   }

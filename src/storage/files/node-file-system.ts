@@ -191,7 +191,7 @@ const STAT_TIMEOUT_MS = 5_000
 
 function blockSizeFromStat(path: string): Promise<number | null> {
   return new Promise((settle, reject) => {
-    // An absolute path cannot be mistaken for an option.
+    // Pass an absolute path, which `stat` cannot mistake for an option.
     const args = ['-f', '-c', '%S', absolute(path)]
     execFile('stat', args, { timeout: STAT_TIMEOUT_MS }, (error, stdout) => {
       const blockBytes = Number(stdout)
@@ -218,7 +218,6 @@ type QueryBlockSize = (path: string) => Promise<number | null>
  */
 export class BlockSizes {
   readonly #query: QueryBlockSize
-  /** Cached by path. */
   readonly #known = new Map<string, number | null>()
 
   constructor(query: QueryBlockSize) {

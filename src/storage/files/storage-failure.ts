@@ -20,7 +20,6 @@ export class StorageFailure {
     this.#listeners.clear()
   }
 
-  /** @returns a function that unsubscribes. */
   onTrip(listener: (error: unknown) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -31,7 +30,7 @@ export class StorageFailure {
     return this.#createError({ definite: false })
   }
 
-  /** @throws VltavaError STORAGE_ERROR, definite, when the directory has failed. */
+  /** @throws VltavaError STORAGE_ERROR (definite: nothing was written) if the directory has failed. */
   check(): void {
     if (this.#cause !== null) throw this.#createError({ definite: true })
   }

@@ -23,7 +23,7 @@ export interface FoundGarbage {
 interface BatchWalkOptions {
   readonly handle: ReadableFile
   readonly cpu: Cpu
-  /** A batch boundary. */
+  /** The file position to start at, which must be a batch boundary. */
   readonly position: number
   /** The walk ends here: a running broker may be writing the bytes after it. */
   readonly endPosition: number

@@ -21,7 +21,6 @@ export interface LogOverview {
   /** The partition key; null for a log copied out of its data directory. */
   readonly key: string | null
   readonly segments: readonly SegmentOverview[]
-  /** null when unknown. */
   readonly recoveryPoint: Offset | null
   readonly highWatermark: Offset | null
   readonly smallFiles: readonly NamedFile[]

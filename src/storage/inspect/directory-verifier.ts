@@ -15,7 +15,6 @@ interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly process: Pick<Process, 'isRunning'>
-  /** A data directory, or the directory of one log. */
   readonly path: string
   /** Aborts the verification between two batches. */
   readonly signal: AbortSignal
@@ -23,7 +22,6 @@ interface VerifyDirectoryOptions {
   readonly progress?: VerifyProgress
 }
 
-/** Counters that are updated while the verification runs. */
 export interface VerifyProgress {
   logs: number
   segments: number

@@ -16,7 +16,6 @@ import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 interface DumpOptions {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
-  /** A file or directory, absolute. */
   readonly path: string
   readonly records: boolean
   /** Skips batches, records and index entries below this offset. */

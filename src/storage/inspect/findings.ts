@@ -12,7 +12,6 @@ export interface Finding {
   readonly path: string
   /** The byte position; null if the finding concerns the whole file. */
   readonly position: number | null
-  /** The first affected offset, if any. */
   readonly offset: Offset | null
   readonly what: string
   /** What the operator should do; null for severity `note`. */

@@ -16,7 +16,6 @@ export interface TimeEntry {
   readonly offset: Offset
 }
 
-/** The first wrong entry of an index file. */
 export interface IndexProblem {
   readonly position: number
   readonly what: string

@@ -15,7 +15,7 @@ export interface VerifyContext {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly findings: FindingList
-  /** Whether a process uses the data directory. */
+  /** Whether a running broker holds the directory lock. */
   readonly isInUse: boolean
   readonly signal: AbortSignal
   readonly onBatch: (batch: FoundBatch) => void
@@ -25,7 +25,6 @@ interface LogToVerify {
   readonly directory: string
   /** All records below this offset were flushed; 0 if unknown. */
   readonly recoveryPoint: Offset
-  /** null when unknown. */
   readonly highWatermark: Offset | null
 }
 
@@ -169,7 +168,7 @@ class LogCheck {
       for (const offset of [run.startOffset, run.lastOffset]) {
         const epoch = stored.epochAt(offset)
         if (epoch === run.epoch) continue
-        // The file omits epochs below the log start offset, but they cannot be newer than its first entry.
+        // The leader-epochs file omits epochs below the log start offset; those are never newer than its first entry.
         if (epoch === -1 && run.epoch <= (first?.epoch ?? run.epoch)) continue
         const what = `the batches of the offsets ${run.startOffset} to ${run.lastOffset} have the leader epoch ${run.epoch}, but leader-epochs says ${epoch} at offset ${offset}`
         this.#addCorruption({ path: run.path, position: run.position, offset, what })

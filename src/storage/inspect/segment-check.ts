@@ -25,7 +25,6 @@ export interface EpochRun {
   readonly startOffset: Offset
   readonly path: string
   readonly position: number
-  /** Inclusive. */
   lastOffset: Offset
 }
 
@@ -43,7 +42,7 @@ interface SegmentCheckOptions {
   readonly leaderEpoch: LeaderEpoch
   /** The stored leader epochs; null if the file is missing or corrupt. */
   readonly epochs: EpochView | null
-  /** Whether a process uses the directory. */
+  /** Whether a running broker holds the directory lock. */
   readonly isInUse: boolean
   readonly onBatch: (batch: FoundBatch) => void
   readonly signal: AbortSignal
@@ -101,7 +100,7 @@ class SegmentCheck {
   readonly #input: SegmentInput
   readonly #runs: EpochRun[] = []
   #end: ScanPoint
-  /** If set, index errors are not reported: entries that point into the corruption would be reported twice. */
+  /** Once the segment is corrupt, index errors are not reported, since they probably have the same cause. */
   #hasCorruption = false
   /** Whether invalid bytes precede this batch, so that the offset gap is already reported. */
   #isAfterGarbage = false

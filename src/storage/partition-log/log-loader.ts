@@ -93,14 +93,14 @@ class LogLoader {
         beforeTruncate: async () => {
           if (!this.#reportsDroppedTail) return
           tailDropped = true
-          // Persist this first, because the truncation leaves no trace.
+          // Persist `tailDropped` before truncating: afterwards nothing else shows that a tail was dropped.
           await this.#corruptRangesFile.write({ ...storedCorruption, tailDropped })
         },
       })
       this.#logDroppedTail(recovered)
       const startOffset = Math.max(localLog.first.baseOffset, this.#options.logStart.offset)
       if (startOffset > recovered.endOffset) {
-        // The remaining records are all deleted ones; those above the log start were never flushed.
+        // The log ends below its start offset: the later records were never flushed, and the remaining ones count as deleted.
         this.#log.warn('log-lost-above-start', { startOffset, logEndOffset: recovered.endOffset })
         await localLog.restartAt(startOffset)
       }
@@ -130,7 +130,7 @@ class LogLoader {
     }
   }
 
-  /** Not after a clean shutdown, which loses nothing, nor for the metadata log, which has no ISR. */
+  /** Whether to report a truncated tail to the controller: not after a clean shutdown, nor for the metadata log (no ISR). */
   get #reportsDroppedTail(): boolean {
     return this.#options.toleratesCorruption && !this.#options.wasClosedCleanly
   }
@@ -156,7 +156,7 @@ class LogLoader {
       if (!wasCorrupt || (segment === active && found.length > 0)) continue
       found.push(...(await findCorruption(segment, { cpu, epochs: epochs.view })))
     }
-    // Keep ranges below the log start offset if they are in its segment: reads must still skip them.
+    // Keep corrupt ranges below the log start offset if their segment still exists: reads must skip them.
     const firstBase = localLog.floor(startOffset)?.baseOffset ?? startOffset
     const ranges = found.filter(({ endOffset }) => endOffset > firstBase)
     ranges.sort((a, b) => a.offset - b.offset)

@@ -32,7 +32,6 @@ export class LogReader {
     this.#options = options
   }
 
-  /** @param range must not be empty. */
   read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]> {
     return this.#options.tailCache.read(range) ?? this.#readFiles(range)
   }
@@ -94,7 +93,7 @@ export class LogReader {
         if (generation === segments.generation) return found
       } catch (error) {
         if (generation !== segments.generation) continue
-        // If the generation is unchanged, a retired segment means that the log was closed.
+        // No segment was removed or replaced during the read, so SegmentRetiredError means that the log was closed.
         throw error instanceof SegmentRetiredError ? logClosedError(this.#options) : storageError(error)
       }
     }

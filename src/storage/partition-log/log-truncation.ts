@@ -44,7 +44,6 @@ export class LogTruncation {
     this.#options = options
   }
 
-  /** No append is allowed while this is true. */
   get isRunning(): boolean {
     return this.#isRunning
   }
@@ -134,7 +133,7 @@ export class LogTruncation {
     try {
       await epochs.truncateFromEnd(0)
     } catch (error) {
-      // The epochs no longer match the segments.
+      // The leader epochs no longer match the segments, so mark the data directory as failed.
       failure.trip(error)
       throw error
     }

@@ -43,7 +43,7 @@ import { LogTruncation } from './log-truncation.ts'
 
 /** The dependencies that all logs of a data directory share. */
 export interface LogEnvironment {
-  /** A failed fsync through it trips `failure`. */
+  /** Its first failed fsync marks `failure` as failed. */
   readonly fileSystem: PooledFileSystem
   readonly cpu: Cpu
   readonly clock: Clock
@@ -63,7 +63,6 @@ export interface PartitionLogOptions {
   readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
   readonly logStart: LogStartCheckpoint
   readonly observer?: LogObserver
-  /** Default: no disk space limit. */
   readonly diskSpace?: DiskSpaceLimit
 }
 
@@ -200,7 +199,6 @@ export class PartitionLog {
     return this.#flusher.flushedOffset
   }
 
-  /** A live view of the leader epochs. */
   get epochs(): EpochView {
     return this.#epochs.view
   }
@@ -407,7 +405,7 @@ export class PartitionLog {
     }
   }
 
-  /** Runs a change to the segments exclusively of writes. Does nothing once the log is closed. */
+  /** Changes the segments while no write is in flight. Does nothing once the log is closed. */
   async #exclusively(change: () => Promise<void>): Promise<void> {
     await this.#writer.run(async () => {
       if (this.#isClosed) return

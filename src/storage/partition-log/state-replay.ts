@@ -11,8 +11,8 @@ import type { PartitionLog } from './partition-log.ts'
 const READ_BYTES = 1024 * 1024
 
 /**
- * How far back a log without a snapshot is replayed. A log of this release has a snapshot before it is this long; one of release
- * 0.1.0 can have terabytes, but no idempotent batches from before the upgrade.
+ * How far back a log without a snapshot is replayed. Current releases write a snapshot before a log is this long. A log from
+ * release 0.1.0 can hold terabytes, but no idempotent batches.
  */
 const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 

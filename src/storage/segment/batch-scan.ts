@@ -32,7 +32,7 @@ export interface ScanPoint {
 /** A batch in the scan buffer. `bytes` is valid only during the `visit` call. */
 export interface ScannedBatch {
   readonly bytes: Uint8Array
-  /** The start of the batch in `bytes`. */
+  /** The index in `bytes` at which the batch starts. */
   readonly at: number
   readonly sizeBytes: number
   readonly position: number
@@ -46,7 +46,6 @@ interface ScanOptions {
   readonly handle: ReadableFile
   readonly start: ScanPoint
   readonly endPosition: number
-  /** The read buffer size. */
   readonly chunkBytes?: number
   /** Whether `visit` needs the records too. If not, a scan of large batches reads little more than their headers. */
   readonly wholeBatches: boolean

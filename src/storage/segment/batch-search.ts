@@ -23,7 +23,7 @@ import {
 import { RELATIVE_OFFSET_MAX } from './offset-index.ts'
 
 const CHUNK_BYTES = 1024 * 1024
-/** A record value can contain any number of fake batch headers, and each candidate costs a checksum of all bytes before it. */
+/** Limits the search by checksum: a record value can contain any number of fake batch headers, each costing one checksum. */
 const CHECKSUM_TRIES_MAX = 16
 
 export interface BatchSearch {
@@ -49,8 +49,8 @@ export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch 
 }
 
 /**
- * The valid batch exactly where the corrupt one ends according to its length field. That is strong enough evidence to ignore the
- * bytes after it.
+ * Finds the valid batch that starts exactly where the corrupt one ends according to its length field. Such a match is reliable,
+ * so the rest of the file need not be valid.
  */
 export async function findFramedBatch(search: BatchSearch): Promise<ScannedBatch | null> {
   const { handle, sizeBytes, corruption, validation } = search
@@ -69,7 +69,7 @@ export async function findFramedBatch(search: BatchSearch): Promise<ScannedBatch
   if (next.baseOffset === corruption.offset + lastOffsetDeltaOf(header, 0) + 1) return batch
   const following = await readHeaderAt(search, endPosition)
   if (following !== null) return following.baseOffset === next.nextOffset ? batch : null
-  // A record takes more than a byte, so a batch has fewer offsets than bytes.
+  // No header follows, so only check plausibility: the corrupt batch cannot span more offsets than it has bytes.
   return next.baseOffset < corruption.offset + corruptBytes ? batch : null
 }
 
@@ -149,7 +149,7 @@ async function readHeader(handle: ReadableFile, position: number): Promise<Uint8
 async function reachesEnd(search: BatchSearch, first: ScannedBatch): Promise<boolean> {
   const { handle, sizeBytes, validation, untilOffset = Number.POSITIVE_INFINITY } = search
   const start = { position: first.position, offset: first.baseOffset, leaderEpoch: first.leaderEpoch }
-  // The first batch alone proves nothing: its base offset may be corrupt.
+  // The first batch counts only on an exact match, because its base offset may be corrupt.
   const isPastTarget = ({ baseOffset, position }: ScannedBatch): boolean =>
     baseOffset === untilOffset || (baseOffset > untilOffset && position > first.position)
   const framing = { handle, start, endPosition: sizeBytes }

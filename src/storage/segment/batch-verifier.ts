@@ -25,7 +25,6 @@ export interface Corruption {
   readonly position: number
   /** Exclusive; equal to `position` if bytes are missing. */
   readonly endPosition: number
-  /** The first offset that cannot be read. */
   readonly offset: Offset
   /** Exclusive; may exceed the verified range if the next valid batch lies beyond it. */
   readonly endOffset: Offset
@@ -35,7 +34,6 @@ export interface Corruption {
 interface VerifyOptions extends ValidationContext {
   readonly open: SegmentView
   readonly start: ScanPoint
-  /** Exclusive: the offset up to which to verify. */
   readonly endOffset: Offset
   /** Whether `endOffset` is the end of the segment, so that a batch that extends beyond it is corrupt. */
   readonly isSegmentEnd: boolean

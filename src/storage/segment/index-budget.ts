@@ -33,7 +33,7 @@ export class IndexBudget {
     this.#active.add(segment)
   }
 
-  /** The indexes of the segment must never be written again. */
+  /** Accounts for a sealed segment. Its indexes may be downsampled, so they must never be written again. */
   addSealed(segment: OpenSegment): void {
     this.remove(segment)
     this.#sealed.add(segment)
@@ -68,7 +68,7 @@ export class IndexBudget {
     return loaded
   }
 
-  /** Indexes grow by doubling, so this runs a few times for each segment. */
+  /** Recounts the large indexes of active segments. Indexes grow by doubling, so this is rare. */
   #measureActive(): void {
     this.#large.clear()
     for (const segment of this.#active)

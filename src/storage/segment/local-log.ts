@@ -16,7 +16,7 @@ import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './s
 import { commitSwap, finishSwap } from './segment-swap.ts'
 
 interface LocalLogContext extends SegmentContext {
-  /** Tripped when an error leaves memory and files inconsistent. */
+  /** Marked as failed when an error leaves memory and files inconsistent. */
   readonly failure: StorageFailure
   readonly removals: DelayedRemovals
 }
@@ -123,7 +123,7 @@ export class LocalLog implements LogSegments {
   write(parts: readonly Uint8Array[]): Promise<void> {
     const open = this.#active.writable
     const position = open.sizeBytes
-    // Hold the descriptor, so that the rollback cannot fail for lack of one.
+    // Pin the file descriptor, so that the rollback cannot fail with EMFILE.
     return open.handle.pin(async () => {
       try {
         await writeFully(open.handle, parts, position)
@@ -160,7 +160,7 @@ export class LocalLog implements LogSegments {
     try {
       await next.activate({ discardContent: true })
     } catch (error) {
-      // An empty segment left at this offset would contradict the log after a truncation below it.
+      // Remove the new file: after a later truncation, a leftover empty segment would leave a gap in the log.
       await removeIfPresent(fileSystem, next.path).catch((leftover: unknown) => failure.trip(leftover))
       throw error
     }
@@ -318,7 +318,7 @@ export class LocalLog implements LogSegments {
     this.#segments.push(next)
   }
 
-  /** A failure is only logged: the indexes are rebuilt when the segment is next opened. */
+  /** Writes the final index files. A failure is only logged: they are rebuilt when the segment is next opened. */
   #sealIndexes(open: OpenSegment, endOffset: Offset): Promise<void> {
     return open.sealIndexes(endOffset).catch((error: unknown) => {
       this.context.log.warn('index-not-written', { path: open.files.offsetIndex, error })

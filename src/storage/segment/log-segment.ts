@@ -11,7 +11,7 @@ export interface SegmentView {
   readonly baseOffset: Offset
   readonly path: string
   readonly handle: ReadableFile
-  /** Covers whole, written batches only. */
+  /** The size of the completely written batches, excluding a write in flight. */
   readonly sizeBytes: number
   /** -1 if the segment has no records. */
   readonly maxTimestampMs: number
@@ -27,7 +27,6 @@ export interface LogSegment {
   readonly endOffset: Offset
   /** Identifies the segment in errors and log events. */
   readonly path: string
-  /** Whether the segment is open for writing. */
   readonly isActive: boolean
   /** Synchronous access to the active segment, which is always open; null for a sealed one. */
   readonly activeView: SegmentView | null

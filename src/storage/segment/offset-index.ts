@@ -82,7 +82,6 @@ export class OffsetIndex {
     return this.#at(this.#countBelow(offset + 1) - 1)
   }
 
-  /** Drops the entries at or beyond the offset. */
   truncate(offset: Offset): void {
     this.#count = this.#countBelow(offset)
   }
@@ -97,7 +96,6 @@ export class OffsetIndex {
     return index
   }
 
-  /** Serializes the entries from index `fromEntry` on. */
   toBytes(fromEntry: number): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * OFFSET_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)

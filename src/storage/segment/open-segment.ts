@@ -95,7 +95,6 @@ export class OpenSegment implements SegmentView {
     this.#sizeBytes = Math.max(this.#sizeBytes, batch.position + batch.sizeBytes)
   }
 
-  /** Indexes batches that were just written at the end of the file. */
   indexAppended(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length; ) {
       const sizeBytes = batchSizeOf(bytes, at)

@@ -23,16 +23,13 @@ export class PooledFile implements GuardedFileHandle {
   readonly #pool: DescriptorPool
   readonly #path: string
   readonly #owner: FileOwner
-  /** The mode for reopening the file. */
   #mode: OpenMode = 'read'
-  /** null while the file has no descriptor. */
   #handle: GuardedFileHandle | null = null
   /** The open or close in flight. */
   #transition: Promise<void> | null = null
   #callsInFlight = 0
-  /** The number of completed writes and truncations. */
   #writes = 0
-  /** How many of `#writes` have been fsynced. */
+  /** How many of the completed writes and truncations (`#writes`) have been fsynced. */
   #syncedWrites = 0
   /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
   #failure: { readonly error: unknown } | null = null
@@ -103,7 +100,7 @@ export class PooledFile implements GuardedFileHandle {
       try {
         await this.#transition
       } catch {
-        // The next use of the file reports the error.
+        // Ignore a failed open or close here: the next use of the file reports it.
       }
     }
   }

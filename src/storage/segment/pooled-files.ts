@@ -18,7 +18,6 @@ export interface PooledFileSystem extends GuardedFileSystem {
 
 interface FilePoolOptions {
   readonly fileSystem: GuardedFileSystem
-  /** Files that may be open at a time; 1 or more. */
   readonly openFilesMax: number
   readonly log: Log
 }
@@ -47,7 +46,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     let closed = 0
     for (const file of this.#idle) {
       if (file.idleSinceSweep >= this.#sweeps) break
-      // Closing would force an fsync, and that decision belongs to the writer.
+      // Keep an unsynced file open: closing it would force an fsync earlier than the flush config asks for.
       if (!file.isSynced) continue
       await file.evict()
       closed++

@@ -3,7 +3,6 @@ import { IndexBudget } from './index-budget.ts'
 
 export interface CachedSegment {
   readonly path: string
-  /** Whether no read is in flight. */
   readonly isUnused: boolean
   close(): Promise<void>
 }
@@ -13,7 +12,6 @@ export class SegmentCache {
   readonly indexes: IndexBudget
   readonly #openMax: number
   readonly #log: Log
-  /** Least recently used first. */
   readonly #open = new Set<CachedSegment>()
 
   /**

@@ -45,7 +45,6 @@ function isDeletedLogFile(name: string): boolean {
   return name.endsWith(DELETED_SUFFIX) && baseOffsetOfLogFile(name.slice(0, -DELETED_SUFFIX.length)) !== null
 }
 
-/** Parses the name of an index file; null for any other name. */
 function baseOffsetOfIndexFile(name: string): Offset | null {
   for (const suffix of [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX]) {
     if (name.length === DIGITS + suffix.length && name.endsWith(suffix))
@@ -55,7 +54,6 @@ function baseOffsetOfIndexFile(name: string): Offset | null {
 }
 
 interface LogFiles {
-  /** Base offsets of the segments, ascending. */
   readonly baseOffsets: readonly Offset[]
   /** Paths to remove: `.deleted` files left by a crash, and segments and indexes below the log start offset. */
   readonly leftovers: readonly string[]

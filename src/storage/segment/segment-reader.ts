@@ -58,7 +58,6 @@ class SegmentRead {
   readonly #start: StartPoint
   readonly #options: SegmentReadOptions
   #position: number
-  /** The expected base offset of the next batch. */
   #offset: Offset
   #bytes = new Uint8Array(0)
   /** The file position of `#bytes[0]`. */
@@ -101,7 +100,7 @@ class SegmentRead {
     const bytes = this.#bytes.subarray(startPosition - this.#bytesPosition)
     let batch: ScannedBatch | string = first
     let endPosition = startPosition
-    // A corrupt batch only ends the result. The read that starts at its offset reports it.
+    // Stop before a corrupt batch without an error; the read that starts at its offset reports it.
     while (typeof batch !== 'string' && batch.nextOffset <= range.endOffset) {
       const sizeBytes = endPosition - startPosition + batch.sizeBytes
       if (batch !== first && sizeBytes > range.maxBytes) break

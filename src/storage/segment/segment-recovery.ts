@@ -43,7 +43,6 @@ export interface DroppedTail {
 export interface RecoveredSegment {
   readonly endOffset: Offset
   readonly droppedTail: DroppedTail | null
-  /** In offset order. */
   readonly corruptions: readonly Corruption[]
   /** Whether the corruption extends to the end of the file. `endOffset` is then the recovery point; the real end is unknown. */
   readonly isEndLost: boolean
@@ -144,7 +143,6 @@ interface VerifiedTail {
   readonly tornReason: string | null
 }
 
-/** Verifies the batches above the recovery point. */
 async function verifyTail(options: RecoveryOptions, start: ScanPoint): Promise<VerifiedTail> {
   const { open } = options
   const corruptions: Corruption[] = []

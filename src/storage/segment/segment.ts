@@ -37,7 +37,6 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   endOffset: Offset
   readonly #context: SegmentContext
   #open: OpenSegment | null = null
-  /** Set while a read is opening the sealed segment. */
   #opening: Promise<OpenSegment> | null = null
   #isActive = false
   #readsInFlight = 0
@@ -64,7 +63,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
 
   /**
    * Makes this the active segment: opens the log file for writing, creating it if absent.
-   * @param options `emptied`: discard any content that an earlier attempt left under this name.
+   * @param options `discardContent`: truncate a file that an earlier attempt left under this name.
    */
   activate({ discardContent }: { readonly discardContent: boolean }): Promise<OpenSegment> {
     return this.#blockReads(this.#activate(discardContent))
@@ -93,7 +92,6 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return this.#isRetired
   }
 
-  /** Undoes `retire`. */
   reinstate(): void {
     this.#isRetired = false
   }
@@ -106,7 +104,6 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return this.#isActive ? this.#open : null
   }
 
-  /** Asserts that the segment is active. */
   get writable(): OpenSegment {
     assert(this.#isActive && this.#open !== null, `the segment at ${this.baseOffset} is not open for writing`)
     return this.#open
@@ -223,7 +220,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   async #rebuildIndexes(open: OpenSegment): Promise<void> {
     const start = open.truncateIndexes(this.baseOffset)
     await indexBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRetired)
-    // Stop early: `retire` is waiting, and another segment may need the index file names.
+    // Skip writing the indexes of a removed segment: `retire` is waiting, and another segment may reuse the file names.
     if (this.#isRetired) throw new SegmentRetiredError(this.path)
     // A segment too small for an index entry has no offset index file, so that is no reason to warn.
     const entries = open.offsetIndex.count

@@ -49,7 +49,6 @@ export class TailCacheBudget {
   /** The number of entries that reference each buffer. */
   readonly #bufferRefs = new Map<ArrayBufferLike, number>()
 
-  /** @param maxBytes 0 disables the cache. */
   constructor(maxBytes: number) {
     this.limitBytes = maxBytes
   }
@@ -134,7 +133,6 @@ export class TailCache {
     this.#budget.add(entry)
   }
 
-  /** @returns the batches of the range; null on a cache miss. */
   read(range: ReadRange): Uint8Array[] | null {
     const first = this.#entries[this.#first]
     if (first === undefined || range.offset < first.baseOffset) return null
@@ -178,7 +176,7 @@ export class TailCache {
     assert(this.#entries[this.#first] === entry, 'the hot tail drops its parts in order')
     this.#budget.release(entry)
     this.#first++
-    // Shrink the array once half of it is evicted, which keeps eviction amortized O(1) and an empty cache free.
+    // Shrink the array once half of it is evicted: eviction stays amortized O(1), and an empty cache holds no memory.
     if (this.#first < this.#entries.length / 2) return
     this.#entries = this.#entries.slice(this.#first)
     this.#first = 0

@@ -13,7 +13,7 @@ import type { Offset } from '../../model/ids.ts'
 
 export const TIME_INDEX_ENTRY_BYTES = 12
 
-/** Below every valid timestamp; -1 is the timestamp of a batch without records. */
+/** Marks the checksum entry. -1 cannot, because it is the timestamp of an empty batch. */
 const TRAILER_TIMESTAMP_MS = -2
 
 interface TimeIndexEntry {
@@ -110,7 +110,6 @@ export class TimeIndex {
     return index
   }
 
-  /** Serializes the entries from index `fromEntry` on. */
   toBytes(fromEntry: number): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * TIME_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)

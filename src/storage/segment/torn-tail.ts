@@ -17,7 +17,7 @@ const CHUNK_BYTES = 1024 * 1024
 /** @returns the batch at which the log continues after corruption; null if the invalid bytes are a torn tail. */
 export async function findBatchAfterCorruption(search: BatchSearch): Promise<ScannedBatch | null> {
   const { handle, corruption } = search
-  // If the checksum locates the end of the batch, a length field that disagrees is the corrupt part.
+  // Try the checksum first: it finds the end of the batch even if the length field is corrupt.
   const byChecksum = await findBatchByChecksum(search)
   const later = byChecksum ?? (await findFramedBatch(search)) ?? (await findLaterBatch(search))
   if (later === null) return null
@@ -74,7 +74,6 @@ async function hasLostSector(
   const chunk = new Uint8Array(CHUNK_BYTES)
   let { position } = corruption
   while (position < endPosition) {
-    // Keep chunks aligned to sectors.
     const chunkEnd = Math.min(endPosition, (Math.floor(position / CHUNK_BYTES) + 1) * CHUNK_BYTES)
     const bytes = chunk.subarray(0, chunkEnd - position)
     await readFully(handle, bytes, position)

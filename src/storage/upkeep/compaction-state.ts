@@ -29,7 +29,6 @@ const NEVER_COMPACTED: CompactionProgress = { compactedBelow: 0, cleanedBelow: 0
 export class CompactionState {
   readonly #file: AtomicFile
   #progress: CompactionProgress
-  /** Whether the file was corrupt and must be rewritten. */
   #isCorrupt: boolean
 
   private constructor(
@@ -125,7 +124,6 @@ export class CompactionState {
   }
 }
 
-/** @returns null if the data is malformed. */
 export function decodeCompaction(data: unknown): CompactionProgress | null {
   if (!isObject(data)) return null
   const { compactedBelow, cleanedBelow } = data

@@ -12,7 +12,6 @@ import type { Corruption } from '../segment/batch-verifier.ts'
 
 export interface CorruptRange extends Corruption {
   readonly segmentBaseOffset: Offset
-  /** The path of the segment's log file. */
   readonly path: string
 }
 
@@ -91,7 +90,7 @@ function isSame(a: CorruptRange, b: CorruptRange): boolean {
 export interface StoredCorruption {
   /** End offsets are exclusive. */
   readonly ranges: readonly (readonly [offset: Offset, endOffset: Offset])[]
-  /** The end of the log was lost to corruption, and the controller may not know yet. */
+  /** Corruption destroyed the end of the log, and the controller may not know yet. */
   readonly endLost: boolean
   /** Recovery truncated possibly acknowledged bytes, and the controller may not know yet. */
   readonly tailDropped: boolean
@@ -117,8 +116,8 @@ export class CorruptRangesFile {
   }
 
   /**
-   * If the file itself is corrupt, the scrub will find the ranges again. A truncated tail leaves no trace, so `tailDropped` is
-   * assumed then.
+   * If this file is corrupt, the scrub finds the ranges again. A dropped tail cannot be detected again, so `tailDropped` is
+   * assumed.
    */
   async read(): Promise<StoredCorruption> {
     const content = await this.#file.read()
@@ -143,7 +142,6 @@ export class CorruptRangesFile {
   }
 }
 
-/** @returns null if the data is malformed. */
 export function decodeCorruptRanges(data: unknown): StoredCorruption | null {
   if (!isObject(data)) return null
   const { ranges, endLost, tailDropped } = data

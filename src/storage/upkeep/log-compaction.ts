@@ -46,7 +46,6 @@ export interface CompactionRun {
   readonly nowMs: () => number | null
   /** Memory for the KeyMap, 1 MiB or more. Keys that do not fit are left for the next run. */
   readonly keyMapBytes: number
-  /** The secret hash seed of the KeyMap. */
   readonly seed: readonly [number, number]
   /** Awaited after each chunk, with its size, to throttle the compaction. */
   readonly pause: (bytes: number) => Promise<void>
@@ -87,7 +86,6 @@ export class LogCompaction {
     return this.#options.compactionState.compactedBelow
   }
 
-  /** Whether `cleanup.policy` includes `compact`. */
   get isEnabled(): boolean {
     return this.#options.writer.settings.cleanupCompacts
   }
@@ -213,7 +211,7 @@ export class LogCompaction {
       const { removedCount } = filter
       const cleaned = await rewrite.write()
       const sizes = { bytesBefore, bytesAfter: cleaned.sizeBytes }
-      // Keep a single segment that lost no record. The size alone cannot tell: fewer records may compress to as many bytes.
+      // Skip the swap if the only segment lost no record. Equal size is no proof: fewer records may compress to as many bytes.
       if (
         oldSegments.length === 1 &&
         filter.removedCount === removedCount &&
@@ -235,7 +233,7 @@ export class LogCompaction {
     }
   }
 
-  /** Runs a file change exclusively of writes. @throws AbortedError if the log is closed. */
+  /** Changes files while no write is in flight. @throws AbortedError if the log is closed. */
   async #exclusively<T>(run: CompactionRun, change: () => Promise<T>): Promise<T> {
     return await this.#options.writer.run(async () => {
       if (run.isStopped() || !this.#options.localLog.active.isActive)

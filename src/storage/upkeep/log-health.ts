@@ -19,9 +19,9 @@ import type { LogTrim } from './log-trim.ts'
 export interface LoadedCorruption {
   readonly file: CorruptRangesFile
   readonly ranges: readonly CorruptRange[]
-  /** See `LogHealth.isEndLost`; may stem from an earlier run. */
+  /** See `LogHealth.isEndLost`; may be from before a restart. */
   readonly endLost: boolean
-  /** See `LogHealth.isTailDropped`; may stem from an earlier run. */
+  /** See `LogHealth.isTailDropped`; may be from before a restart. */
   readonly tailDropped: boolean
 }
 

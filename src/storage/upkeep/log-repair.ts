@@ -19,7 +19,7 @@ import type { CorruptRange } from './corrupt-ranges.ts'
 import type { LogHealth } from './log-health.ts'
 
 const COPY_BYTES = 1024 * 1024
-/** A larger corrupt range is repaired through a new file. A single batch always fits. */
+/** A larger corrupt range is repaired by copying the segment. A single batch is always below this limit. */
 const IN_PLACE_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
 interface LogRepairOptions {
@@ -134,7 +134,7 @@ export class LogRepair {
     try {
       const replacement = await this.#fetchSameSize(plan)
       if (replacement === null) return false
-      // Write exclusively of appends and truncations, and only if no truncation has removed the range.
+      // Write while no append or truncation runs, and only if no truncation has removed the range.
       await this.#options.writer.run(async () => {
         if (this.#options.health.isCorrupt(range))
           await writeFully(handle, replacement.parts, replacement.position)

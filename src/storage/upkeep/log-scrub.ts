@@ -28,7 +28,6 @@ interface LogScrubOptions {
   readonly clock: Clock
   readonly log: Log
   readonly settings: LogScrubSettings
-  /** The open logs. */
   readonly logs: () => Iterable<ScrubbedLog>
 }
 

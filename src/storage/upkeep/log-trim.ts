@@ -30,7 +30,6 @@ interface LogTrimOptions {
   readonly derived: DerivedStateManager
   readonly writer: LogWriter
   readonly checkpoint: LogStartCheckpoint
-  /** The log start offset when the log was opened. */
   readonly startOffset: Offset
 }
 

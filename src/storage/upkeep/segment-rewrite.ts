@@ -26,7 +26,6 @@ const REWRITTEN_MAX_BYTES = 2 ** 32 - 1
 interface SegmentRewriteOptions {
   readonly context: SegmentContext
   readonly derived: Pick<DerivedState, 'dependsOn'>
-  /** The adjacent sealed segments to be replaced. */
   readonly oldSegments: readonly LogSegment[]
   readonly filter: RecordFilter
   readonly scan: CompactionScan
