@@ -3,17 +3,15 @@
 import { assert } from '../base/assert.ts'
 import type { Offset, PartitionKey } from '../model/ids.ts'
 
-/** The partition offsets last sent to the fetcher. */
 export interface SentOffsets {
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
 }
 
-/** A read-only view of one partition in a fetch session. */
 export interface SessionPartition<S> {
   readonly key: PartitionKey
   readonly request: S
-  /** Whether a response has included the partition since its last request. Every request gets one, as a confirmation. */
+  /** Whether a response has included the partition since the fetcher last listed it. Each listing is confirmed once. */
   readonly hasResponse: boolean
   /** Null until a response was sent under the current partition leader. */
   readonly lastSent: SentOffsets | null
@@ -62,7 +60,6 @@ export class FetchSession<S> {
     return true
   }
 
-  /** Counts the keys that are not in the session yet. */
   countNew(keys: readonly PartitionKey[]): number {
     let count = 0
     for (const key of keys) if (!this.#partitions.has(key)) count++
@@ -82,7 +79,6 @@ export class FetchSession<S> {
     } else {
       if (before.source !== update.source) before.lastSent = null
       Object.assign(before, update, { hasResponse: false, isActive: true } satisfies Partial<Entry<S>>)
-      // Move the partition to the back of the queue.
       this.#dirty.delete(before)
       this.#changedSinceRequest.delete(before)
     }

@@ -4,7 +4,6 @@ import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 /** An unknown offset or broker epoch. Compares lower than any real value. */
 export const UNKNOWN = -1
 
-/** The leader's log end offset at a point in time. */
 export interface LeaderLogEnd {
   readonly logEndOffset: Offset
   readonly nowMs: number
@@ -61,7 +60,7 @@ export class FollowerProgress {
     return this.#logStartOffset
   }
 
-  /** When the follower's counted offset last reached the leader's log end (Kafka's lastCaughtUpTimeMs). */
+  /** When `countedOffset` last reached the leader's log end offset (Kafka's lastCaughtUpTimeMs). */
   get caughtUpAtMs(): number {
     return this.#caughtUpAtMs
   }
@@ -163,7 +162,6 @@ export interface FollowerHealth {
   isFull(replicaId: NodeId): boolean
 }
 
-/** Reports every follower as healthy. */
 export const ALL_HEALTHY: FollowerHealth = {
   goneAfterMs: Number.POSITIVE_INFINITY,
   silentMs: () => 0,

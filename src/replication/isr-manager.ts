@@ -41,7 +41,6 @@ export interface IsrManagerOptions {
   readonly nowMs: number
 }
 
-/** The leader's current offsets and time. */
 export interface LeaderPosition {
   readonly highWatermark: Offset
   readonly leaderEpochStartOffset: Offset
@@ -234,7 +233,7 @@ export class IsrManager {
     return silentMs > this.#health.goneAfterMs ? `and silent for ${Math.round(silentMs)} ms` : null
   }
 
-  /** A follower with a full disk would be removed again immediately. */
+  /** Whether the follower may join the ISR. Not with a full disk: it would be removed again immediately. */
   #mayJoin(follower: FollowerProgress, leader: LeaderPosition): boolean {
     return this.#eligibility.mayJoin(follower, leader) && !this.#health.isFull(follower.replicaId)
   }

@@ -17,7 +17,7 @@ export interface IsrProposal {
   /** The partition epoch that the proposal is based on. The controller rejects the change if it is stale. */
   readonly partitionEpoch: PartitionEpoch
   readonly isr: readonly IsrMember[]
-  /** `sync` keeps the members and records that each has fsynced all committed records. */
+  /** `sync` leaves the ISR unchanged, and records that every member has fsynced all committed records. */
   readonly change: 'expand' | 'shrink' | 'sync'
   /** Human-readable reason, stored in the metadata log; at most 300 characters. */
   readonly reason: string

@@ -41,7 +41,6 @@ export class JoinEligibility {
     return this.#brokers.get(replicaId)?.brokerEpoch ?? -1
   }
 
-  /** Whether the broker is registered, unfenced and not shutting down. */
   isActive(replicaId: NodeId): boolean {
     const broker = this.#brokers.get(replicaId)
     return broker !== undefined && !broker.fenced && !broker.shuttingDown

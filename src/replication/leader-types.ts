@@ -32,7 +32,7 @@ export interface PartitionLeaderOptions {
   readonly flushedOffset: Offset
   /** The last known high watermark; clamped to the log's range. */
   readonly highWatermark: Offset
-  /** A live view of the leader epoch cache, which must already contain this epoch durably (REP-08). */
+  /** A live view of the leader epoch cache, which must already contain this epoch (REP-08). */
   readonly epochs: EpochView
   /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
@@ -47,9 +47,8 @@ export interface LeaderUpdate {
   /** If true, complete delayed produce requests, wake parked fetches and notify the followers. */
   readonly highWatermarkAdvanced: boolean
   /**
-   * Send this to the controller and pass the response to `onIsrResponse`. Resend only after the connection is closed on both
-   * sides: if a duplicate were committed after the original was rejected, the ISR would gain a member that the leader does not
-   * wait for.
+   * An ISR change to send to the controller; pass the response to `onIsrResponse`. The controller must never process the original
+   * after a resend: if one were rejected and the other committed, the ISR would gain a member that the leader does not wait for.
    */
   readonly isrProposal: IsrProposal | null
 }

@@ -38,7 +38,6 @@ export type FetchResponse<B> =
       readonly kind: 'records'
       readonly batches: readonly B[]
       readonly highWatermark: Offset
-      /** The leader's log start offset. */
       readonly logStartOffset: Offset
     }
   | {
@@ -54,7 +53,6 @@ export type FetchResponse<B> =
       readonly logStartOffset: Offset | null
     }
 
-/** The action that the caller must execute next. */
 export type FollowerStep<B> =
   /** Append the batches at the log end, then call `appended`. */
   | { readonly kind: 'append'; readonly batches: readonly B[] }
@@ -130,7 +128,6 @@ export class PartitionFollower {
     return this.#matchesLeader
   }
 
-  /** Whether a truncation or a restart of the log is in progress. */
   get isTruncating(): boolean {
     return this.#activity === 'truncating' || this.#activity === 'restarting'
   }
@@ -196,7 +193,6 @@ export class PartitionFollower {
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
-  /** Completes a `restart-at` step. */
   restarted(): void {
     this.#endStep('restarting')
     this.#logStartOffset = this.#activityOffset

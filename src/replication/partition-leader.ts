@@ -129,7 +129,7 @@ export class PartitionLeader {
     return this.#update(null)
   }
 
-  /** Records below the offset were deleted, by retention or by request. */
+  /** Called after retention or DeleteRecords has deleted the records below the offset. */
   logStartMoved(logStartOffset: Offset): void {
     assert(logStartOffset >= this.#logStartOffset, 'the log start must not go back')
     assert(
@@ -219,7 +219,6 @@ export class PartitionLeader {
     this.#isrManager.lagTimeMaxChanged(lagTimeMaxMs)
   }
 
-  /** Changing flush.messages never lowers the high watermark. */
   flushMessagesChanged(flushMessages: number): LeaderUpdate {
     assert(flushMessages >= 1, 'flush.messages must be 1 or more')
     this.#flushMessages = flushMessages
@@ -278,7 +277,6 @@ export class PartitionLeader {
     return replicas
   }
 
-  /** Describes all replicas, starting with the leader. */
   describe(): readonly ReplicaDescription[] {
     const own: ReplicaDescription = {
       replicaId: this.brokerId,
@@ -301,7 +299,7 @@ export class PartitionLeader {
     return [own, ...followers]
   }
 
-  /** Skipped below min.insync.replicas: the ELR members could then be elected too, and their fsync state is unknown. */
+  /** Skipped below min.insync.replicas: eligible leader replicas (ELR) could then be elected too, and may not have fsynced. */
   #proposeSynced(): IsrProposal | null {
     if (this.#countsWritten || this.isBelowMinIsr) return null
     return this.#isrManager.proposeSynced(this, this.#flushedOffset)
@@ -356,7 +354,7 @@ export class PartitionLeader {
     return Math.min(this.#minInsyncReplicas, voters)
   }
 
-  /** The candidate high watermark: the lowest counted offset among the replicas required for a commit. */
+  /** The candidate high watermark: the lowest `countedOffset` among the replicas required for a commit. */
   #minCountedOffset(): Offset {
     let lowest = this.#countedOffset
     for (const follower of this.#followers) {

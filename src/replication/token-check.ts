@@ -26,7 +26,7 @@ export function checkToken(mark: EpochPosition, replica: TokenReplica): TokenVer
   const isCommitted = offset <= highWatermark
   const isSameRecord = leaderEpoch < 0 || epochs.epochAt(offset - 1) === leaderEpoch
   if (offset <= logEndOffset && isSameRecord) return isCommitted ? 'met' : 'behind'
-  // Epochs only increase along a log, so a committed record of a later epoch rules this one out.
+  // Leader epochs only increase along a log, so once a later epoch has committed a record, the token's record cannot arrive.
   if (isCommitted || (leaderEpoch >= 0 && epochs.epochAt(highWatermark - 1) > leaderEpoch)) return 'lost'
   if (leader === null) return 'behind'
   if (leaderEpoch === replica.leaderEpoch) return 'unwritten'
