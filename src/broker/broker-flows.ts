@@ -22,7 +22,7 @@ export interface BrokerFlows {
   readonly settings: BrokerSettings
   /** The metadata image that clients see. */
   readonly image: ClusterImage
-  /** Briefly ahead of `image`, while the partitions change their roles. */
+  /** The newest metadata image; briefly ahead of `image` while partitions change their roles. */
   readonly newestImage: ClusterImage
   readonly registry: PartitionRegistry
   readonly directory: LogDirectory

@@ -83,8 +83,8 @@ export interface BrokerNodeOptions {
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectVia
   /**
-   * Whether the broker writes the cluster id to the data directory. On a combined node only the controller does: the broker would
-   * write it first, and a directory with a cluster id but no Raft vote state never votes again.
+   * Whether the broker writes the cluster id to the data directory. On a combined node only the controller does, because a node
+   * that finds a cluster id but no Raft state assumes that it lost its vote, and never votes again.
    */
   readonly adoptsClusterId: boolean
 }
@@ -410,7 +410,7 @@ export class BrokerNode {
     router.handle(highWatermarkNote, ({ connection, body }) => {
       for (const { topicId, partition, ...update } of body.partitions) {
         const key = partitionKey(topicId, partition)
-        // If the log does not exist yet, the notification means that a commit is waiting for this replica.
+        // If this replica's log is not created yet, create it first: a commit is waiting for it.
         registry.prioritize(key, 'write')
         const role = registry.find(key)?.follower ?? null
         if (role !== null && role.leaderId === connection.identity!.nodeId) role.onLeaderHighWatermark(update)
@@ -466,7 +466,7 @@ export class BrokerNode {
     this.#notifier.publish(this.#options.identity.nodeId, { before, after })
     this.#rolesChanged()
     this.#offsetWaiters.reached(after.metadataOffset)
-    // The controller acknowledges a security change only after the heartbeats report it as applied.
+    // Heartbeat now: the controller acknowledges a user, ACL or quota change only once the brokers report it as applied.
     if (before.users !== after.users || before.acls !== after.acls || before.quotas !== after.quotas)
       this.#lifecycle.heartbeatNow()
   }
@@ -494,7 +494,7 @@ export class BrokerNode {
     for (const setting of ignored) environment.log.warn('setting-ignored', { ...setting })
     const hasChanged = changed.length > 0
     if (hasChanged) this.#maintenance.settingsChanged()
-    // A replica that has joined the ISR is no longer throttled.
+    // Wake throttled fetches: the rate may have changed, or their replica may have joined the ISR.
     if (hasChanged || this.#leaderThrottle.isOn) this.#leaderThrottle.wake()
     if (hasChanged || this.#followerThrottle.isOn) this.fetchers.wake()
   }

@@ -14,7 +14,6 @@ import type { ControllerLink } from './controller-link.ts'
 import type { PeerProber } from './peer-prober.ts'
 
 const REGISTRATION_PAUSE_MS = 200
-/** The heartbeat interval during a controlled shutdown. */
 const SHUTDOWN_POLL_MS = 20
 /**
  * How long a stopping broker waits for a controller majority, without which no leadership can move. Long enough for an election
@@ -67,12 +66,10 @@ export interface BrokerLifecycleOptions {
 export class BrokerLifecycle {
   readonly #options: BrokerLifecycleOptions
   #brokerEpoch: BrokerEpoch | null = null
-  /** As reported in the last heartbeat response. */
   #isFenced = true
   #wantsShutdown = false
   /** Whether the last heartbeat response said that this broker no longer leads any partition. */
   #mayShutDown = false
-  /** Whether `heartbeatNow` was called since the last heartbeat began. */
   #isHeartbeatDue = false
   /** When the active controller last responded to a heartbeat. */
   #respondedAtMs = Number.NEGATIVE_INFINITY
@@ -97,9 +94,9 @@ export class BrokerLifecycle {
       this.#isHeartbeatDue = false
       const sentAtMs = environment.clock.monotonicMs()
       await this.#heartbeat()
-      // Time spent on a failed heartbeat counts toward the interval, so that another route is found within the session timeout.
+      // Time spent on a failed heartbeat counts toward the interval, so that the retry comes within the session timeout.
       const waitedMs = this.#respondedAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
-      // A change during the heartbeat is reported at once.
+      // If `heartbeatNow` was called during the request, send the next heartbeat at once.
       if (!this.#isHeartbeatDue) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
     }
   }

@@ -14,7 +14,10 @@ import { type ConnectVia, ControllerRelay, type Route } from './controller-relay
 const DISCOVERY_TIMEOUT_MS = 1_000
 /** The pause between discovery rounds while no voter knows a leader. An election takes a few hundred milliseconds. */
 const DISCOVERY_PAUSE_MS = 50
-/** The head start of the direct link over a relay. A relay must still open within broker.disconnect.grace.ms. */
+/**
+ * How long to wait for the controller itself before trying to relay through another voter. The relay must still open within
+ * broker.disconnect.grace.ms.
+ */
 const DIRECT_HEAD_START_MS = 100
 /** After waiting this long for a relay, discovery restarts: the controller may be dead, and another one elected. */
 const RELAY_WAIT_MS = 500
@@ -43,7 +46,6 @@ export interface ControllerAddress {
   readonly nodeId: NodeId
   /** null: `connectPeer` uses the configured address. */
   readonly url: string | null
-  /** Whether it counts toward a majority. */
   readonly isVoter: boolean
 }
 
@@ -78,7 +80,6 @@ export class ControllerLink {
   #stopWatching: () => void = () => {}
   #majorityAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: Sleeper
-  /** The abort function and route of each request in flight. */
   readonly #inFlight = new Map<(reason: string) => void, Route>()
   /** The error of each voter that did not respond to the last discovery. */
   readonly #voterErrors = new Map<NodeId, string>()
@@ -273,7 +274,7 @@ export class ControllerLink {
       : this.#use({ controllerId: controller.nodeId, connection, viaNodeId: null })
   }
 
-  /** `direct`: the controller itself responded, or no voter can relay. `undecided`: neither is known yet. */
+  /** Opens a relay if the controller does not respond. `direct`: it responded, or no voter can relay. `undecided`: timed out. */
   async #relayIfSilent(controllerId: NodeId, responses: Responses): Promise<Route | 'direct' | 'undecided'> {
     const { clock } = this.#environment
     const own = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]

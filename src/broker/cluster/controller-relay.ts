@@ -9,7 +9,7 @@ const CHECK_INTERVAL_MS = 1_000
 /** The direct link must pass this many probes in a row, so that a flapping link is not used. */
 const DIRECT_PROBES_MIN = 2
 /**
- * An unused relay stays open for this many checks. By then the controller has heard from this broker on its new route, and does
+ * An unused relay stays open for this many checks, so that the controller hears from this broker on its new route first and does
  * not mistake the close for a crash.
  */
 const UNUSED_CHECKS_MAX = 3
@@ -43,7 +43,6 @@ interface Attempt {
 export class ControllerRelay {
   readonly #options: ControllerRelayOptions
   readonly #sleeper: Sleeper
-  /** The relay that is opening or open. */
   #attempt: Attempt | null = null
   /** Relays on which a request has timed out. They are closed without waiting for their other requests. */
   readonly #suspect = new WeakSet<Route>()
@@ -72,7 +71,7 @@ export class ControllerRelay {
     return opened
   }
 
-  /** Call it after a request timeout. The relaying voter may be the cause, so the next discovery opens a new relay. */
+  /** Stops reusing a relay after a request timeout, which the relaying voter may have caused. */
   discard(route: Route): void {
     this.#suspect.add(route)
     if (this.#attempt?.route === route) this.#attempt = null

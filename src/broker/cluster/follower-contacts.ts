@@ -4,10 +4,10 @@ import type { FollowerHealth } from '../../replication/follower-progress.ts'
 
 /** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
 const TICK_GAP_MAX_MS = 1_000
-/** A follower counts as gone after this much silence, or GONE_AFTER_WAITS times the fetch wait if that is longer. */
+/** A follower counts as down after this much silence, or GONE_AFTER_WAITS * replica.fetch.wait.max.ms if that is longer. */
 const GONE_AFTER_MIN_MS = 2_000
 const GONE_AFTER_WAITS = 3
-/** After this much silence, on top of the fetch wait, the broker probes whether it can reach the follower. */
+/** A follower that is silent for this long plus replica.fetch.wait.max.ms is probed for reachability. */
 const PROBE_AFTER_MS = 500
 
 interface Contact {

@@ -15,7 +15,7 @@ import { downloadSnapshot } from './snapshot-fetch.ts'
 const FETCH_WAIT_MS = 1_000
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
-/** The active controller responds every FETCH_WAIT_MS, and an election takes up to two more such intervals. */
+/** The image counts as stale after this long without a fetch response: one FETCH_WAIT_MS, plus two for an election. */
 const STALE_AFTER_MS = 3 * FETCH_WAIT_MS
 
 export interface MetadataFollowerOptions {
@@ -76,7 +76,7 @@ export class MetadataFollower {
       const response = await link.request(fetchMetadata, request, { timeoutMs: FETCH_WAIT_MS * 2 })
       this.#confirmedAtMs = environment.clock.monotonicMs()
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
-      // A controller whose snapshot ends before this offset has nothing new.
+      // The snapshot is older than this broker's image, so ignore it.
       if (response.snapshot.metadataOffset < fromOffset) return null
       const image = await downloadSnapshot({ link, cpu: environment.cpu }, response.snapshot)
       return { kind: 'snapshot', image }

@@ -12,7 +12,7 @@ import { decodeWire } from '../../protocol/wire/codec.ts'
 import { unpackValues } from '../../record/batch-values.ts'
 import type { ControllerLink } from './controller-link.ts'
 
-/** A chunk takes 0.3 s at 1 MB/s, so it does not make the heartbeats behind it late. */
+/** A chunk takes 0.3 s at 1 MB/s, so heartbeats on the same connection are not delayed much. */
 const CHUNK_MAX_BYTES = 256 * 1024
 const CHUNK_TIMEOUT_MS = 10_000
 

@@ -25,7 +25,7 @@ export interface BrokerEnvironment {
 /** The settings from node-settings.ts, plus derived ones. Some are dynamic, so read them at each use. */
 export interface BrokerSettings extends SettingsOf<'broker'> {
   readonly controllerRequestTimeoutMs: number
-  /** Well below the session timeout, so that a controller that dies silently costs one heartbeat and not the session. */
+  /** Well below the session timeout, so that a broker can retry with a new controller before its session expires. */
   readonly heartbeatTimeoutMs: number
   /** `queued.max.response.bytes`, or a default derived from the memory limit. */
   readonly responsesMaxBytes: number
@@ -48,7 +48,6 @@ export interface BrokerIdentity {
   readonly url: string
   /** Whether `url` was guessed and may not work for every client. If so, each client gets back the URL that it dialed. */
   readonly isUrlGuess?: boolean
-  /** broker.rack; null if unset. */
   readonly rack: string | null
   /** The advertised host:port of the Kafka listener, if there is one. */
   readonly kafkaAddress?: string | null

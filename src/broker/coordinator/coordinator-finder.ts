@@ -9,7 +9,7 @@ import type { ControllerLink } from '../cluster/controller-link.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** Applies to the controller request, and again to the wait for its metadata. */
+/** The timeout for creating the offsets topic, and again for seeing it in the local metadata. */
 const CREATE_TIMEOUT_MS = 2_000
 
 export interface CoordinatorFinderOptions {
@@ -30,7 +30,7 @@ export function findOffsetsTopic({ topics, topicIds }: ClusterImage): TopicImage
 
 export class CoordinatorFinder {
   readonly #options: CoordinatorFinderOptions
-  /** Shared by all concurrent callers. */
+  /** The creation of the offsets topic in flight; concurrent callers share it. */
   #creating: Promise<void> | null = null
 
   constructor(options: CoordinatorFinderOptions) {

@@ -27,9 +27,9 @@ import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup, type LogEndLookupOptions } from './log-end-lookup.ts'
 import { type MemberLink, memberKey } from './member-links.ts'
 
-/** A session survives two lost heartbeats, whatever the config. */
+/** Caps the heartbeat interval, so that a member's session survives two lost heartbeats. */
 const HEARTBEATS_PER_SESSION_MIN = 3
-/** A process wake-up costs more than a heartbeat, so heartbeats are aligned to a few time slots. */
+/** Waking the process costs more than handling a heartbeat, so members' heartbeats are aligned to this many time slots. */
 const WAKES_PER_HEARTBEAT_INTERVAL = 20
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LogEndLookupOptions {
@@ -228,7 +228,7 @@ export class GroupCoordinator {
     const partition = partitionForGroup(groupId, topic.partitions.length)
     const shard = this.#shards.get(partition)
     if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
-    // The shard starts shortly after the partition's log is created.
+    // A led partition whose log is still being created counts as loading; its shard starts right afterwards.
     const { registry } = this.#options
     const key = partitionKey(topic.topicId, partition)
     return registry.prioritize(key, 'write') || (registry.find(key)?.leader ?? null) !== null
@@ -246,7 +246,7 @@ export class GroupCoordinator {
     this.#shardFor(groupId)
   }
 
-  /** Use the result synchronously: the leadership may end at any await. */
+  /** The shard that coordinates the group. Do not keep it across an await: the leadership may end. */
   #shardFor(groupId: string): GroupShard {
     return this.#shardAt(this.#partitionFor(checkGroupId(groupId)))
   }
@@ -275,7 +275,7 @@ export class GroupCoordinator {
       this.#retention.arm(environment.clock.monotonicMs() + settings.retentionCheckIntervalMs)
   }
 
-  /** Skipped while the wall clock is untrusted: a forward jump must not delete offsets. */
+  /** Deletes expired committed offsets, unless the wall clock is untrusted and may have jumped forward. */
   async #expireOffsets(): Promise<void> {
     const { clockCheck, settings } = this.#options
     const { wallMs, isTrusted } = await clockCheck.now()

@@ -25,13 +25,13 @@ import { loadGroups } from './load-groups.ts'
 import { type MemberLink, MemberLinks } from './member-links.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
-/** Loading is retried because a corrupt log may be repaired from a replica. */
+/** The delay between attempts to load the groups; a corrupt log may be repaired meanwhile. */
 const LOAD_RETRY_MS = 1_000
-/** Deadlines are rounded up to this, so that members that fail together cause one rebalance. */
+/** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
 const EXPIRY_STEP_MS = 25
 
 export interface GroupCounts {
-  /** Counts offsets, not requests. */
+  /** The number of committed offsets, not of commit requests. */
   commits: number
   rebalances: number
 }
@@ -81,7 +81,7 @@ export class GroupShard {
     return this.role.hasEnded || this.#sleeper.isStopped
   }
 
-  /** Includes uncommitted changes. */
+  /** The groups of this shard, including changes that are not replicated yet. */
   get groups(): Iterable<Group> {
     return this.#groups.values()
   }
@@ -254,7 +254,7 @@ export class GroupShard {
     })
   }
 
-  /** Like `apply`, for a request that a later operation may complete. */
+  /** Like `apply`, for a JoinGroup or SyncGroup request, which a later operation may complete. */
   async #park<T extends JoinResult | SyncResult>(
     groupId: string,
     operation: (group: Group, requestId: RequestId, ctx: CoordinatorContext) => void,
@@ -271,7 +271,7 @@ export class GroupShard {
     }
   }
 
-  /** Call outside of an operation: an already closed link runs one synchronously. */
+  /** Tracks a classic member's connection. Do not call it inside `#applyNow`: a closed connection would re-enter that. */
   #attachClassic(groupId: string, { memberId }: MemberIdentity, link: MemberLink): void {
     if (this.find(groupId)?.classic?.has(memberId)) this.#links.attach(groupId, memberId, link)
   }

@@ -17,7 +17,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 
 const APPEND_RETRY_MS = 100
 
-/** Records that are replicated together. One round is in flight while the next one fills. */
+/** Group records that are appended and replicated together. One is in flight while the next one fills. */
 interface Round {
   readonly records: GroupRecord[]
   readonly dueMs: number
@@ -34,11 +34,11 @@ export class GroupWriter {
   readonly #options: GroupWriterOptions
   readonly #sleeper: Sleeper
   readonly #deadline: WakeTimer
-  /** The latest round of each group that has uncommitted records. */
+  /** For each group with uncommitted records, the last write that includes some. */
   readonly #lastRounds = new Map<string, Round>()
   #pending: Round | null = null
   #inFlight: Round | null = null
-  /** Why the in-flight round is stalled; null if it is not. */
+  /** Why the write in flight is stalled; null if it is not. */
   #stallReason: string | null = null
 
   constructor(options: GroupWriterOptions) {
@@ -91,7 +91,7 @@ export class GroupWriter {
     const { environment, settings } = this.#options
     const dueMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
     const round: Round = { records: [], dueMs, stored: deferred() }
-    // Avoids an unhandled rejection: no request awaits the records of an expiry.
+    // Avoid an unhandled rejection: no request awaits the records written when a member or offset expires.
     round.stored.promise.catch(() => {})
     this.#pending = round
     this.#deadline.arm(dueMs)
@@ -99,7 +99,7 @@ export class GroupWriter {
     return round
   }
 
-  /** Waits for pending I/O, so that requests already received join this round. */
+  /** Sends after pending I/O, so that requests already received join this write. */
   #sendSoon(): void {
     const { clock, process } = this.#options.environment
     clock.afterPendingIo(() => {

@@ -2,7 +2,7 @@ import type { TopicCatalog, TopicInfo } from '../../groups/context.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 
-/** A lazily filled view of one metadata image. */
+/** Looks up topics in one metadata image for the group coordinator, and caches the results. */
 export class ImageCatalog implements TopicCatalog {
   readonly #image: ClusterImage
   readonly #known = new Map<TopicId, TopicInfo>()

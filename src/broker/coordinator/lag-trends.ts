@@ -39,7 +39,7 @@ interface SampledGroup {
 
 export class LagTrends {
   readonly #options: LagTrendsOptions
-  /** By group id, for lagging partitions only. Rebuilt for each sample, which bounds its size. */
+  /** Lag samples by group id, for lagging partitions only. Rebuilt for each sample, which bounds its size. */
   #histories = new Map<string, ReadonlyMap<PartitionKey, History>>()
   #timer: Timer | null = null
 
@@ -47,7 +47,7 @@ export class LagTrends {
     this.#options = options
   }
 
-  /** A measurement finishes within the interval, so samples never overlap. */
+  /** Samples periodically. A measurement times out within the interval, so two never overlap. */
   start(): void {
     const { clock, log } = this.#options.environment
     this.#timer = clock.setTimer(LAG_SAMPLE_INTERVAL_MS, () => {
@@ -60,7 +60,7 @@ export class LagTrends {
     this.#timer?.cancel()
   }
 
-  /** Covers the partitions that have lagged for at least two samples. */
+  /** The lag trends of the group's partitions that have lagged for at least two samples. */
   forGroup(groupId: string): readonly LagTrend[] {
     return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ place, samples }) => {
       const { topic, topicId, partition } = place

@@ -11,7 +11,7 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { whenCommitted } from './group-writer.ts'
 
-/** A few milliseconds of work; the event loop runs between reads. */
+/** Replaying this much takes a few milliseconds; the event loop runs between reads. */
 const READ_BYTES = 512 * 1024
 
 /**
@@ -50,7 +50,10 @@ interface TimedRecord extends RecordBytes {
   readonly timestampMs: number
 }
 
-/** Most commits are soon overwritten, so a record is decoded only when another key needs its hash slot, or on `flush`. */
+/**
+ * Replays group records. Most offset commits are soon overwritten, so only the latest record of a key is buffered, and decoded on
+ * a hash collision or `flush`.
+ */
 class Replay {
   readonly groups = new Map<string, StoredGroup>()
   readonly #slots = new Map<number, TimedRecord>()

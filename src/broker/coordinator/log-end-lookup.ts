@@ -8,7 +8,7 @@ import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** A commit waits for at most two lookups: the one in flight, and its own. */
+/** An offset commit waits for at most two lookups: the one in flight, and its own. */
 const LOOKUP_TIMEOUT_MS = 400
 
 export interface LogEndLookupOptions {
@@ -77,7 +77,7 @@ export class LogEndLookup {
   ): Promise<void> {
     const { connectPeer, registry } = this.#options
     const connection = await connectPeer(leaderId, registry.applied.brokers.get(leaderId)?.url ?? null)
-    // Every response includes the log end offset, and a new leader rejects `latest`.
+    // Ask for `earliest`: every response includes the log end offset, and a new leader may reject `latest`.
     const partitions = keys.map((key) => ({
       ...partitionOfKey(key),
       currentLeaderEpoch: -1,

@@ -1,6 +1,6 @@
 /** A protocol-neutral handle for a member's connection. */
 export interface MemberLink {
-  /** Requests an immediate heartbeat. Kafka's protocol cannot do this. */
+  /** Asks the member to heartbeat now. Absent for Kafka clients, whose protocol has no server push. */
   notify?(groupId: string, memberId: string): void
   /** Calls back immediately if already closed. @returns a function that unsubscribes */
   onClose(callback: () => void): () => void
@@ -13,7 +13,7 @@ interface Attachment {
   readonly unsubscribe: () => void
 }
 
-/** Unambiguous, because ids contain no control characters. */
+/** A map key for a member. Ids contain no control characters, so keys cannot collide. */
 export function memberKey(groupId: string, memberId: string): string {
   return `${groupId}\n${memberId}`
 }
@@ -46,7 +46,7 @@ export class MemberLinks {
     this.#attachments.delete(key)
   }
 
-  /** Also notifies every member, so that it looks up the new coordinator. */
+  /** Stops tracking all members, and notifies each so that it looks up the new coordinator. */
   detachAll(): void {
     for (const { groupId, memberId, link, unsubscribe } of this.#attachments.values()) {
       unsubscribe()

@@ -36,7 +36,7 @@ export class DelayedFetch<Result> implements ParkedFetch {
       this.fail(new VltavaError('CONNECTION_LOST', 'The reader has gone.'))
     })
     if (this.isDone) this.#removeCloseListener()
-    // A partition may have changed while the caller was reading files, before the request was parked.
+    // Try once now: a partition may have changed while the caller was reading files.
     this.wake()
   }
 

@@ -97,7 +97,7 @@ interface FetchCall<Position, Connection> {
   readonly context: FetchContext<Position>
 }
 
-/** The outcome of reading the partitions once. Its lease must be released, unless it becomes the response. */
+/** The outcome of reading the partitions once. The caller must release its memory lease or send it as the response. */
 interface Attempt<Position> {
   /** The partitions to include in the response, and the data of each. */
   readonly partitions: readonly SessionPartition<Position>[]
@@ -129,7 +129,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
 
   run(): FetchResult | Promise<FetchResult> {
     const respondOrPark = (attempt: Attempt<Position>): FetchResult | Promise<FetchResult> => {
-      // Without a wait list, nothing could ever wake the fetch.
+      // A fetch with no hosted partition to wait on could never be woken, so respond now.
       if (attempt.isSatisfied || this.#call.context.parkOn.length === 0) return this.#respond(attempt)
       attempt.lease.release()
       return this.#park()
@@ -141,7 +141,8 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   #read(): Attempt<Position> | Promise<Attempt<Position>> {
     const attempt = this.#readPartitions()
     if (attempt instanceof Promise || !attempt.lacksMemory || this.#call.context.mustComplete) return attempt
-    // An error in one partition must be reported soon, but must not starve the other partitions of memory.
+    // If there is an error to report, wait only the minimum time for memory. Not waiting at all would starve the other
+    // partitions.
     const timeoutMs = attempt.isSatisfied ? 0 : this.#deadlineMs - this.#options.clock.monotonicMs()
     return this.#readWhenMemoryIsFree(timeoutMs)
   }
@@ -167,7 +168,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       bytesLeft -= read instanceof Promise ? maxBytes : read.batchesBytes
       if (read instanceof Promise) fileBytes += Math.max(maxBytes, READ_MIN_BYTES)
       else cacheBytes += retainedBytes(read.batches, 'cache')
-      // A session leaves the remaining partitions for its next response.
+      // Once the byte limit is reached, a fetch session leaves the remaining partitions for its next response.
       const isLeaseUsed = lease.maxBytes > 0 && cacheBytes + fileBytes >= lease.maxBytes
       isPartial = (bytesLeft <= 0 || isLeaseUsed) && context.id !== null
       if (isPartial) break

@@ -149,7 +149,7 @@ export class SessionlessContext<Position> implements FetchContext<Position> {
   responded(): void {}
 }
 
-/** The accounting of the session cache, in partitions. */
+/** Counts a session's partitions against the memory limit of the session cache. */
 interface SessionQuota {
   canGrowBy(partitions: number): boolean
   onResized(addedPartitions: number): void
@@ -185,7 +185,6 @@ export class ServedSession<Position> implements FetchContext<Position> {
     return this.#isEnded ? 0 : this.#core.size
   }
 
-  /** The number of parked fetches: 0 or 1. */
   get parked(): number {
     return this.#parked.size
   }
@@ -243,7 +242,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
     this.#reportSize()
   }
 
-  /** The partitions that changed since the previous request, and whose position the current request does not replace. */
+  /** The partitions that changed since the previous fetch request and that the current one does not list. */
   takeUnconfirmed(): readonly SessionPartition<Position>[] {
     return this.#core.takeChanged()
   }

@@ -25,14 +25,16 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   resolve(partition: Request['partitions'][number], request: Request, connection: Connection): Position
   /** Called for each partition of a session that changed since the previous request, and that this request omits. */
   confirm?(position: Position): void
-  /** The role that serves the partition. When it changes, a session sends the log bounds again. */
+  /**
+   * The leader or follower role that serves the partition. When it changes, a session resends the high watermark and log start.
+   */
   servingRole(position: Position): unknown
   /** The wait lists that wake a fetch when the partition changes. */
   parkOn(position: Position): readonly ParkedFetches[]
   read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
   /** Whether the client may read records at or after its position. */
   hasRecords(position: Position): boolean
-  /** Whether readable records remain after these batches. Omit it if the client's priority does not depend on that. */
+  /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
   hasMoreAfter?(data: PartitionData): boolean
   /** Pushes new high watermarks to the client while its fetch stays parked. */
   sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void

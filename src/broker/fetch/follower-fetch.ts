@@ -27,7 +27,10 @@ interface FollowerPosition extends TopicPartition, ReadPosition {
   /** null if this broker is not the leader, or rejected the position. Then `rejection` is the response. */
   readonly role: LeaderRole | null
   readonly rejection: PartitionData | null
-  /** A follower serves no reads until its first fetch in a leader epoch is accepted, so that fetch never parks. */
+  /**
+   * Whether this is the follower's first fetch in the leader epoch. It never parks: the follower serves no reads until it
+   * returns.
+   */
   readonly isFirst: boolean
 }
 
@@ -50,7 +53,7 @@ export class FollowerFetch {
       strategy: new FollowerStrategy(options),
       budget: options.budget,
       servesFollowers: true,
-      // Peers are few and trusted, and each has one session.
+      // No memory limit: followers are few and trusted, and each has one session.
       sessionsMaxBytes: Number.POSITIVE_INFINITY,
     })
     this.sessions = this.#handler.sessions
@@ -65,7 +68,6 @@ export class FollowerFetch {
     return this.#handler.handle({ ...request, minBytes: 1 }, connection, response)
   }
 
-  /** Handles a follower's notification that it has fsynced. */
   flushed(message: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
     const { contacts, registry } = this.#options
     contacts.recordContact(replicaId, message.diskFull)
@@ -117,7 +119,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return { topicId, partition, maxBytes, replicaId, brokerEpoch, request, role, rejection, isFirst }
   }
 
-  /** The follower is alive and still at its position, so a replica that left the ISR may rejoin it (REP-39). */
+  /** An incremental fetch that omits the partition shows that the follower is alive, so it may rejoin the ISR (REP-39). */
   confirm({ role, replicaId, brokerEpoch, request: { flushedOffset } }: FollowerPosition): void {
     role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset })
   }
@@ -136,9 +138,9 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     if (role === null) return rejection!
     if (role.hasEnded) return rejected({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
     const found = ({ batches }: ReadResult): PartitionData => {
-      // The bounds after the read, because retention or compaction may have removed records during it.
+      // Take the log's offsets after the read, because retention or compaction may have removed records during it.
       const { bounds, log } = role
-      // DeleteRecords waits until the follower has deleted the records too.
+      // Respond at once if the follower must advance its log start offset, because DeleteRecords waits for that.
       const mustDelete = request.logStartOffset < bounds.logStartOffset
       return fetched({ batches, bounds }, log.compaction.compactedBelow, mustDelete || position.isFirst)
     }
@@ -188,7 +190,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   /** Caps `maxBytes` for a replica that a reassignment adds. If the result is 0, the throttle wakes the fetch later. */
   #throttledBytes(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
     const { throttle, registry } = this.#options
-    // Produce requests already wait for a replica that is joining the ISR, before the metadata image shows it there.
+    // Do not throttle a replica that is joining the ISR: produce requests already wait for it.
     if (!throttle.isOn || role.core.isr.maximalIsr.includes(position.replicaId)) return maxBytes
     if (throttle.waitMs(position) === 0) return throttle.limitBytes(position, maxBytes)
     const hosted = registry.find(partitionKey(position.topicId, position.partition))
@@ -197,7 +199,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 }
 
-/** Includes the bounds, because after OFFSET_OUT_OF_RANGE the follower needs the leader's log start offset. */
+/** An error result that includes the leader's log start offset, which the follower needs after OFFSET_OUT_OF_RANGE. */
 function readFailed({ bounds, log }: LeaderRole, thrown: unknown): PartitionData {
   return rejected({ error: toPartitionError(thrown) }, bounds, log.compaction.compactedBelow)
 }

@@ -1,4 +1,4 @@
-// Handles the `read` API: waits until this replica has the records that the client's token refers to, then reads once.
+// Handles the `read` API: waits until this replica has the records named by the client's read-your-writes token, then reads.
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
@@ -34,7 +34,7 @@ interface Ready {
 /** Most point reads want only a few records, so the first read of the log is small. */
 const FIRST_READ_BYTES = 32 * 1024
 
-/** Many large responses at once must not overflow the output buffer, which would close the connection. */
+/** Reads get SERVER_BUSY above this many unsent bytes, because an output buffer overflow would close the connection. */
 const UNSENT_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 4
 
 export class PointRead {
@@ -96,7 +96,7 @@ export class PointRead {
   }
 }
 
-/** A user is probably waiting for a read of the latest records, or of the client's own writes. */
+/** Reads of the latest records or of the client's own writes get priority, because a user is probably waiting. */
 function readPriority({ from, after }: Request): ReadPriority {
   return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
 }
@@ -114,7 +114,7 @@ function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Re
   replica.checkEpoch(currentLeaderEpoch)
   const { logStartOffset, highWatermark, logEndOffset } = bounds
   const start = from.type === 'place' ? from : { offset: logStartOffset, leaderEpoch: -1 }
-  // The response reports the end of the log, which a follower with a silent leader does not know.
+  // The response reports the log's committed end, which a follower does not know if it has lost contact with its leader.
   const unavailable = partition.follower?.replica.unavailableError(highWatermark) ?? null
   if (unavailable !== null) return unavailable.message
   const leader = partition.leader?.core ?? null
@@ -160,7 +160,7 @@ async function readNow(partition: Partition, request: Request): Promise<Result> 
     requireSameLog()
     return { body: { ...body, firstOffset }, payload }
   } catch (error) {
-    // A point read takes several reads of the log. A leader change during any of them is reported with the same error.
+    // If the leader changed during the read, report that instead of the error that it caused.
     if (error instanceof VltavaError) requireSameLog()
     throw error
   }
@@ -203,7 +203,8 @@ async function readBatches(
   ) {
     range.requireSameLog()
     const maxBytes = Math.min(stepBytes, bytesLeft)
-    // A corrupt length field looks like a batch that does not fit. A `last` read has no next page that would reveal it.
+    // Force a batch so that it is validated: a corrupt length field looks like a batch that does not fit, and no later page of a
+    // `last` read would expose it.
     const verifies = range.from.type === 'last' && maxBytes === bytesLeft
     const atLeastOneBatch = parts.length === 0 || verifies
     const request = { offset, endOffset, isolation: 'highWatermark', maxBytes, atLeastOneBatch } as const

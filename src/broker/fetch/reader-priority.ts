@@ -1,6 +1,6 @@
 import type { ReadPriority } from './response-budget.ts'
 
-/** A tailing consumer keeps its priority through a burst that takes this many responses. */
+/** A caught-up consumer keeps its `tailing` priority until it has been behind for this many responses. */
 const BURST_RESPONSES_MAX = 4
 
 /** The memory priority of a fetch session, or of a connection's sessionless fetches. A consumer that has caught up is tailing. */
@@ -17,7 +17,6 @@ export class ReaderPriority {
     return this.#responsesBehind < BURST_RESPONSES_MAX ? 'tailing' : 'backlog'
   }
 
-  /** Called when a fetch reached the end of all its partitions. */
   caughtUp(): void {
     this.#responsesBehind = 0
   }

@@ -41,7 +41,7 @@ export class RepairRead {
       const inRange = await replica.read({ ...read, endOffset, maxBytes })
       // Compaction may have replaced several batches with an empty one that extends beyond the corrupt range.
       const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
-      // Read this after the batches, because a compaction may have finished in the meantime.
+      // Read `compactedBelow` after the batches, because a compaction may have finished meanwhile.
       const { compactedBelow } = log.compaction
       return { body: { error: null, batchesBytes: totalBytes(batches), compactedBelow }, payload: batches }
     } catch (thrown) {

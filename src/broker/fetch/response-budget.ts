@@ -25,15 +25,14 @@ export type ReadPriority = 'follower' | 'tailing' | 'backlog'
 
 /** The minimum wait for memory, so that a client with `maxWaitMs` 0 does not spin on empty responses. */
 export const MEMORY_WAIT_MIN_MS = 500
-/** Smaller responses would cost more in round trips than they save. */
+/** The smallest response size limit worth granting; less would only add round trips. */
 const GRANT_MIN_BYTES = 64 * 1024
-/** Per connection and priority. Two shares, each exceeded by one batch, must fit in the connection's send queue. */
+/** The most memory for one connection at one priority. Twice this, plus two batches, must fit in its send queue. */
 const SHARE_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 2 - BATCH_ABSOLUTE_MAX_BYTES
 const CHECK_INTERVAL_MS = 1_000
 /** A client whose wait ended with an empty response keeps its queue position if it fetches again within this time. */
 const QUEUE_POSITION_TTL_MS = 5_000
 
-/** The memory accounting of one priority. */
 interface Pool {
   readonly priority: ReadPriority
   readonly reservedBytes: number
@@ -65,7 +64,6 @@ export class ResponseBudget {
   readonly limitBytes: number
   readonly #clock: Clock
   readonly #warnings: RateLimitedLog
-  /** Sorted by descending priority. */
   readonly #pools: readonly Pool[]
   #waiting = 0
   #waits = 0
@@ -94,17 +92,15 @@ export class ResponseBudget {
     return this.#waiting
   }
 
-  /** The total number of requests that had to wait. */
   get waits(): number {
     return this.#waits
   }
 
-  /** The total number of slow readers that were disconnected. */
   get disconnects(): number {
     return this.#disconnects
   }
 
-  /** The new lease is empty. The caller must start its reads and call `hold` synchronously. */
+  /** Grants memory for one response. The caller must start its reads and call the lease's `hold` synchronously. */
   lease(reader: FetchConnection, priority: ReadPriority, wantedBytes: number): ResponseLease {
     const account = this.#account(reader, priority)
     const { pool } = account
@@ -154,7 +150,7 @@ export class ResponseBudget {
     const unsent = new UnsentResponses(this.#clock)
     const account: Account = { reader, pool, heldBytes: 0, unsent, waiting: new Set(), lastWaitEndMs: 0 }
     pool.accounts.set(reader, account)
-    // After a close, the leases remain until their reads have finished and the socket has dropped their bytes.
+    // A close does not release the connection's leases: they last until their reads finish and the socket drops their bytes.
     reader.onClose(() => {
       this.#contenders.delete(reader)
       pool.accounts.delete(reader)
@@ -180,7 +176,7 @@ export class ResponseBudget {
     const freeBytes = this.#freeBytes(pool)
     if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? GRANT_MIN_BYTES : 0
     const others = pool.active.size - Number(heldBytes > 0) + pool.queue.size
-    // One share stays free for the next reader.
+    // The + 2 counts this reader and keeps one share free for a new one.
     const fairBytes = Math.floor((freeBytes + heldBytes) / (others + 2))
     const shareBytes = Math.min(Math.max(fairBytes, GRANT_MIN_BYTES), SHARE_MAX_BYTES)
     return heldBytes >= shareBytes
@@ -222,7 +218,7 @@ export class ResponseBudget {
       const [end] = account.waiting
       if (end === undefined) continue
       pool.queue.delete(account)
-      // An account that has used up its own share joins the queue again when one of its responses is sent.
+      // A connection that has used up its own share is queued again when one of its responses is sent.
       if (this.#allowance(account) === 0) continue
       end()
       if (account.waiting.size > 0) pool.queue.add(account)
@@ -252,8 +248,7 @@ export class ResponseBudget {
   #disconnectSlowReaders(pool: Pool): void {
     let unsentBytes = 0
     for (const { unsent } of pool.active) unsentBytes += unsent.bytes
-    // If most memory is not in unsent responses, readers are waiting for the disk or for themselves, and a disconnect would not
-    // help.
+    // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
     for (const { reader, unsent } of [...pool.active]) {
       if (this.#contenders.size === Number(this.#contenders.has(reader))) continue

@@ -13,7 +13,6 @@ export const RESPONSE_SEND_MAX_MS = 30_000
 export class UnsentResponses {
   readonly #clock: Clock
   #bytes = 0
-  /** null after a disconnect. */
   #output: ResponseOutput | null = null
   /** When the oldest response became the next one to be sent. */
   #sinceMs = 0

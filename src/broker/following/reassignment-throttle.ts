@@ -9,7 +9,6 @@ import type { NodeId, TopicPartition } from '../../model/ids.ts'
 export interface ReassignmentThrottleOptions {
   readonly clock: Clock
   readonly image: () => ClusterImage
-  /** The current limit; null if unlimited. */
   readonly bytesPerSecond: () => number | null
 }
 

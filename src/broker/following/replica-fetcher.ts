@@ -25,9 +25,7 @@ const MERGE_WITHIN_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const APPLY_WAIT_MS = 50
 const SESSION_ID = 1
-/**
- * A fetch uses only this share of the link's window, because controller heartbeats may share the connection and must not be late.
- */
+/** The fraction of the connection's download window that one fetch may use, so that it does not delay controller heartbeats. */
 const WINDOW_SHARE = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MS = 250
@@ -73,7 +71,7 @@ export class ReplicaFetcher {
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
   #isConnecting = false
-  /** The number of responses that the logs are still applying while the next fetch waits. */
+  /** The number of fetch responses still being written to the logs, which the next fetch waits for. */
   #responsesInProgress = 0
   #backoffTimer: Timer | null = null
   #heardAtMs: number
@@ -176,7 +174,7 @@ export class ReplicaFetcher {
     const continuesSession = this.#inFlight.size === 0 && this.#reader.isWatching
     if (!continuesSession && !this.#reader.pruneDue(this.#fetchState)) {
       this.#fetchAfterBackoff()
-      // Check again: a backoff that expired between the two reads of the clock got no timer.
+      // Check again: a backoff that expired since the first check got no timer.
       if (!this.#reader.pruneDue(this.#fetchState)) return
     }
     this.#isConnecting = true
@@ -305,7 +303,7 @@ export class ReplicaFetcher {
     return null
   }
 
-  /** Passes each partition its part of the response. @returns the log operations that must finish before they fetch again */
+  /** Dispatches a response to its partitions. @returns the log operations that must finish before they fetch again */
   #handleResponse(
     request: SessionRequest<FetchState>,
     body: ResponseOf<typeof replicaFetch>,
@@ -347,7 +345,7 @@ export class ReplicaFetcher {
     const records = role.truncatedRecords - before
     if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
     this.#reader.markDue(key)
-    // If a response is still being applied, the fetch that follows it includes this partition.
+    // While another response is being written, do not fetch: the fetch after it will include this partition.
     if (this.#responsesInProgress === 0) this.#fetchIfUseful()
   }
 

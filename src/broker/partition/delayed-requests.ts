@@ -22,7 +22,7 @@ export class PendingAcks {
 
   add(ack: PendingAck): void {
     let at = this.#pending.length
-    // Only a duplicate batch waits for a lower offset than the previous request.
+    // Keep the list sorted. Only the retry of an already appended batch arrives out of order.
     while (at > this.#head && this.#pending[at - 1]!.endOffset > ack.endOffset) at--
     this.#pending.splice(at, 0, ack)
   }
@@ -128,7 +128,6 @@ export class ParkedFetches {
     this.#onAdded = onAdded
   }
 
-  /** The number of parked fetches. Sessions count their own. */
   get size(): number {
     return this.#parked.size
   }

@@ -81,14 +81,13 @@ export class FollowerRole implements TopicPartition {
   }
 
   /**
-   * Frozen while the log has records below the leader's log start offset. They may differ from the committed records, and the
-   * leader has deleted what they could be compared with.
+   * The high watermark, frozen while this log has records below the leader's log start offset: those cannot be checked for
+   * divergence.
    */
   get highWatermark(): Offset {
     return this.#frozenHighWatermark ?? this.core.highWatermark
   }
 
-  /** The number of records truncated because the leader does not have them. */
   get truncatedRecords(): number {
     return this.#truncatedRecords
   }
@@ -137,7 +136,7 @@ export class FollowerRole implements TopicPartition {
     return settled
   }
 
-  /** Called when the log has been written up to the offset. Only then may the core count the records. */
+  /** Called when the log has been written up to the offset; completes the append step of the PartitionFollower. */
   written(endOffset: Offset): void {
     if (this.#appendingTo === null || endOffset < this.#appendingTo) return
     this.#appendingTo = null
@@ -159,7 +158,7 @@ export class FollowerRole implements TopicPartition {
     this.replica.wakeIfChanged()
   }
 
-  /** While consumers wait, the role needs ticks, to reject them if the leader stays silent for too long. */
+  /** False while consumers are parked here: `tick` must then reject them if the leader stops responding. */
   get isIdle(): boolean {
     return this.#committedFetches.isEmpty
   }
@@ -198,7 +197,7 @@ export class FollowerRole implements TopicPartition {
     return (step ?? Promise.resolve()).then(() => this.#trim())
   }
 
-  /** Retries after an error, because a full disk is transient. A trim that needs no space succeeds at once. */
+  /** Deletes the records below the leader's log start offset. Retries after an error, such as a full disk. */
   async #trim(): Promise<void> {
     const { log, topicId, partition } = this
     for (let offset = this.#trimOffset; offset !== null; offset = this.#trimOffset) {
@@ -225,7 +224,7 @@ export class FollowerRole implements TopicPartition {
     const batches = this.#alignToLogEnd(received)
     const baseOffset = this.#baseOffsetBelowStart(batches)
     if (baseOffset === null) return this.#recordCompaction(batches) ?? this.#appendNow(batches)
-    // Do not report the batch before this log starts where the leader's does, because this replica may become the leader.
+    // The batch starts below the log start offset. Freeze the high watermark until it is appended and the log is trimmed.
     this.#freezeHighWatermark(Math.max(this.core.highWatermark, this.log.logStartOffset))
     this.replica.invalidateReads()
     return this.#appendFromBase(batches, baseOffset)
@@ -240,7 +239,7 @@ export class FollowerRole implements TopicPartition {
     // reused.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
     if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
-      // Emptying the log has reset its `compactedBelow`.
+      // Emptying the log has reset its `compactedBelow`, so record that again.
       await (this.#recordCompaction(batches) ?? this.#appendNow(batches))
     } else core.appendRejected()
     // The next role inherits this log, whose end must not be below its start.
@@ -248,7 +247,7 @@ export class FollowerRole implements TopicPartition {
       await this.#retryUntilDone(() => log.truncateFullyAndStartAt(startOffset), fields)
   }
 
-  /** Aligns the first batch with this log's end, around which the leader may have compacted; see `alignToOffset`. */
+  /** Clips a leading empty batch (left by the leader's compaction) that starts before this log's end offset. */
   #alignToLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
     const [first, ...rest] = batches
     if (first === undefined) return batches
@@ -288,7 +287,7 @@ export class FollowerRole implements TopicPartition {
   #appendNow(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { log } = this
     try {
-      // Validate all batches before appending any: a failure halfway would leave the core behind the log.
+      // Validate all batches before appending any: after a partial append, PartitionFollower would have a stale log end offset.
       for (const { bytes } of batches) {
         validateBatches(bytes, {
           cpu: this.#environment.cpu,

@@ -47,7 +47,6 @@ export class ImagePublisher {
     return this.#published
   }
 
-  /** Whether the newest image is published. */
   get isCurrent(): boolean {
     return this.#batch === null
   }
@@ -60,7 +59,7 @@ export class ImagePublisher {
     const { clock } = this.#options
     const before = this.#newest
     this.#newest = image
-    // The image is published together with the first one, and must not delay startup.
+    // During startup, a later image is published together with the first one and must not delay it.
     if (before !== EMPTY_IMAGE && this.#published === EMPTY_IMAGE) return
     this.#batch ??= {
       unfinished: 0,

@@ -50,7 +50,7 @@ export class LagCheck {
       if (partition.isIdle) this.#watched.delete(partition)
       else if (isFull) this.#watched.add(partition)
     }
-    // An event loop stall in this process must not look like follower lag.
+    // The timer fires after pending I/O, so that a local event loop stall does not look like follower lag.
     this.#timer = setTimerAfterIo(this.#clock, INTERVAL_MS, () => this.#check())
   }
 }

@@ -28,7 +28,6 @@ import {
   replicaBounds,
 } from './replica-read.ts'
 
-/** The topic configs that a leader enforces. */
 export interface TopicLimits {
   readonly minInsyncReplicas: number
   readonly maxMessageBytes: number
@@ -62,7 +61,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly pendingDeletions: PendingDeletions
   readonly #options: LeaderRoleOptions
   #limits: TopicLimits
-  /** The committed ISR after the last event. The core creates a new array for each change. */
+  /** The committed ISR after the last event. Each change creates a new array, so `===` detects it. */
   #isr: readonly NodeId[]
   #hasEnded = false
 
@@ -228,7 +227,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.#options.environment.clock.monotonicMs()
   }
 
-  /** A replica must fetch again before it can rejoin the ISR. This wake-up makes its fetch session revisit the partition. */
+  /** After an ISR change, wakes fetch sessions: a removed follower can rejoin only once its session revisits the partition. */
   #wakeIfIsrChanged(): void {
     const { isr } = this.core.isr
     if (isr === this.#isr) return

@@ -9,7 +9,7 @@ import type { LogDirectory } from '../../storage/log-directory.ts'
 import { CorruptLogError } from '../../storage/segment/batch-scan.ts'
 import { Partition, type PartitionServices } from './partition.ts'
 
-/** A partition of which the metadata assigns a replica to this broker. */
+/** A partition with a replica on this broker, according to the metadata. */
 export interface Assignment {
   readonly topic: TopicImage
   readonly image: PartitionImage
@@ -27,7 +27,7 @@ export class LocalLogs {
   readonly #onDisk: Set<PartitionKey>
   /** Logs that must not be opened or created: they are corrupt, or missing although this broker is in the ISR or ELR. */
   readonly #offline = new Map<PartitionKey, TopicPartition>()
-  /** Partitions whose logs have or had corruption or a lost end. Tracked so that heartbeats need not scan all partitions. */
+  /** Partitions whose logs are or were corrupt. Tracked so that heartbeats need not scan all partitions. */
   readonly #unhealthy = new Set<Partition>()
 
   constructor(options: LocalLogsOptions) {
@@ -67,8 +67,8 @@ export class LocalLogs {
     const { directory, environment, nodeId } = this.#options
     if (this.#onDisk.has(key) || !isEligible(image, nodeId)) return
     const target = partitionOfKey(key)
-    // The directory durably records a new log before its first use. Without that record the creation never finished, and no
-    // commit has relied on this replica.
+    // The data directory durably records each new log before its first use. Without that record the log was never created, so
+    // nothing is lost.
     if (!directory.hadLog(target)) return
     this.#offline.set(key, target)
     environment.log.error('log-missing', { topic: topic.name, ...target })

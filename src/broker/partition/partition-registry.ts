@@ -30,7 +30,7 @@ import { areTailsReported, tailReports } from './tail-reports.ts'
 const RETRY_MS = 1_000
 /** Startup logs its progress after this many logs. Opening one takes from 0.1 ms to seconds. */
 const PROGRESS_EVERY = 1_000
-/** Role changes that finish after their image was published are reported together, after this delay. */
+/** `onLateRoles` is debounced by this delay. */
 const LATE_ROLES_DELAY_MS = 50
 
 export interface PartitionRegistryOptions extends LocalLogsOptions {
@@ -53,7 +53,7 @@ export class PartitionRegistry {
   readonly #outdated = new Set<PartitionKey>()
   /** Partitions that committed metadata deleted or reassigned. No other partition's files may be deleted. */
   readonly #toDelete = new Set<PartitionKey>()
-  /** Topics whose deletion is committed and included in the next image. */
+  /** Deleted topics reported by `topicDeleted`, until the next `apply`. */
   readonly #deletedTopics = new Set<TopicId>()
   /** Partitions whose last step failed with a transient error. */
   readonly #failed = new Set<PartitionKey>()
@@ -62,7 +62,7 @@ export class PartitionRegistry {
   #logsAtStartup = 0
   readonly #retryTimer: WakeTimer
   readonly #lateRolesTimer: WakeTimer
-  /** The image that the partitions converge on. */
+  /** The metadata image that the partitions converge on. */
   #target: ClusterImage = EMPTY_IMAGE
   /** An image that is held back until this broker has registered. */
   #heldImage: ClusterImage | null = null
@@ -248,7 +248,7 @@ export class PartitionRegistry {
   /** @returns the assigned partitions that changed in the target image */
   #markChanged(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const changed = new Set<PartitionKey>()
-    // Partition order, not leaders first, so that all brokers create the replicas of a partition at about the same time.
+    // Use partition order rather than leaders first, so that all brokers create a partition's replicas at about the same time.
     for (const { topic, after } of [...delta.changed, ...delta.reconfigured])
       if (after.replicas.includes(this.#options.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
@@ -344,7 +344,7 @@ export class PartitionRegistry {
       minInsyncReplicas: minIsrOf(topic, image),
       isInternal: topic.name === OFFSETS_TOPIC,
     }
-    // Clear the flag first, so that an image that arrives during this step sets it again.
+    // Remove the partition from `#outdated` first, so that an image that arrives during this step adds it again.
     this.#outdated.delete(key)
     try {
       if (log.health.isEndLost && !image.isr.includes(nodeId)) await log.health.clearEndLost()

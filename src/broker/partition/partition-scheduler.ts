@@ -7,7 +7,7 @@ import { type PartitionKey, partitionOfKey, type TopicId } from '../../model/ids
 /** `role`: starts at once. `recover`: opens an existing log. `create`: creates a log. `cleanup`: any other disk work. */
 export type StepKind = 'role' | 'recover' | 'create' | 'cleanup'
 
-/** `write`: a produce request waits for the log. `read`: another request needed it. */
+/** How urgently a log must be created. `write`: a produce request waits for it. `read`: another request needed it. */
 export type Priority = 'write' | 'read' | 'background'
 
 type QueuedKind = Exclude<StepKind, 'role'>

@@ -145,14 +145,12 @@ export class Partition implements TopicPartition, Tickable {
     return this.#epochWaiters.when(leaderEpoch, timeoutMs)
   }
 
-  /** Called when the log has been written up to the offset. */
   written(endOffset: Offset): void {
     this.#role?.written(endOffset)
     this.writtenFetches.wakeAll()
     this.#notifyMissingFollowers()
   }
 
-  /** Called when the log has been fsynced up to the offset. */
   flushed(flushedOffset: Offset): void {
     if (this.#role?.kind === 'leader') this.#role.flushed(flushedOffset)
     else if (this.#role?.kind === 'follower') {
@@ -165,7 +163,7 @@ export class Partition implements TopicPartition, Tickable {
   logStartMoved(startOffset: Offset): void {
     this.leader?.logStartMoved(startOffset)
     this.#services.fetchers.markChanged(this)
-    // Parked followers must learn the new log start offset.
+    // Wake parked follower fetches, so that they learn the new log start offset.
     this.writtenFetches.wakeAll()
   }
 
@@ -200,14 +198,14 @@ export class Partition implements TopicPartition, Tickable {
     this.#notifyMissingFollowers()
   }
 
-  /** Ends the role permanently. The log stays open until the registry closes it. */
+  /** Ends the role permanently. The log stays open until the LogDirectory closes it. */
   async end(): Promise<void> {
     this.#isClosed = true
     this.#epochWaiters?.close()
     await this.#endRole()
   }
 
-  /** Before the first commit, an ISR member that has never fetched may not have created its log yet. */
+  /** Asks ISR members that block the partition's first commit and have never fetched to create their logs now. */
   #notifyMissingFollowers(): void {
     const role = this.leader
     if (role === null || role.highWatermark > 0 || this.log.logEndOffset === 0) return
@@ -264,7 +262,7 @@ export class Partition implements TopicPartition, Tickable {
     const { image, brokers, brokerEpoch, limits } = target
     const { environment, settings, nodeId, contacts, isrProposer, lagCheck } = this.#services
     const { log, committedFetches } = this
-    // Persist the epoch before serving, so that a follower with a stale tail can find where it began (REP-08).
+    // Start the leader epoch before serving, so that followers can find where their logs diverge (REP-08).
     await log.beginEpoch(image.leaderEpoch)
     if (this.#isClosed) return
     const core = new PartitionLeader({

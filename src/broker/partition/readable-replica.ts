@@ -124,7 +124,7 @@ export class ReadableFollower implements ReadableReplica {
       const detail = 'This replica is neither in sync nor an observer; read from the leader.'
       return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
     }
-    // Committed records stay readable, however long the leader is silent.
+    // Reject only reads at the high watermark: committed records stay readable even if the leader does not respond.
     if (offset >= this.highWatermark && this.#isSilent()) {
       const detail = `This replica has got nothing from its leader, broker ${core.leaderId}, for a while; read from there.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)

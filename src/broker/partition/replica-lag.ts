@@ -8,7 +8,7 @@ import type { LeaderRole } from './leader-role.ts'
 
 export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][number]['replicas'][number]
 
-/** The size calculation is retried if a segment is deleted while it runs. */
+/** Attempts to compute the lag in bytes, which fails if a segment is deleted meanwhile. */
 const ATTEMPTS = 3
 
 /** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */

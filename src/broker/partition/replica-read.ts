@@ -59,7 +59,6 @@ export interface Replica {
   read(request: ReadRequest): ReadResult | Promise<ReadResult>
 }
 
-/** Implements `Replica.read`. */
 export function readReplica(
   replica: Omit<Replica, 'read'>,
   { offset, isolation, endOffset: limit = Number.POSITIVE_INFINITY, maxBytes, atLeastOneBatch }: ReadRequest,

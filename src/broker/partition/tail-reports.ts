@@ -28,9 +28,7 @@ export function tailReports({ nodeId, image, hosted }: TailReportsOptions): read
   return reports
 }
 
-/**
- * Whether the metadata shows this run as unfenced. The unfencing batch includes the reports, so the logs may clear their flags.
- */
+/** Whether the controller has committed this broker's reports of truncated logs, which it does when it unfences the broker. */
 export function areTailsReported(
   options: Omit<TailReportsOptions, 'hosted'> & { readonly brokerEpoch: BrokerEpoch },
 ): boolean {

@@ -5,7 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../model/limits.ts'
 import { hasCompressedBatch } from '../../record/batch-compression.ts'
 
-/** The time budget for these appends in one event loop iteration. Simulated time does not advance during an append. */
+/** The time budget for appending compressed batches in one event loop iteration. */
 const TIME_SLICE_MS = 10
 
 type SchedulerClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>

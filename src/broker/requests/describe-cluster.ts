@@ -51,7 +51,6 @@ export interface BrokerImages {
   readonly newest: ClusterImage
 }
 
-/** Builds the cluster-metadata response from the published image. */
 export function describeCluster(
   { applied: image, newest }: BrokerImages,
   request: Request,

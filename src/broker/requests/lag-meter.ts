@@ -1,4 +1,4 @@
-// Measures consumer lag. The lag in records is free; the lag in time needs the read of a batch, so it has a time budget.
+// Measures consumer lag. The lag in records needs no I/O; the lag in time needs a batch read, so it has a time budget.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type NodeId, partitionKey } from '../../model/ids.ts'
@@ -12,9 +12,9 @@ import { type LeaderOffset, RecordTimes } from './record-times.ts'
 const READ_BUDGET_MS = 1_000
 /** Well below Prometheus's default scrape timeout of 10 s. */
 const TIMEOUT_MS = 3_000
-/** Cached reads never block, so the loop yields to the event loop after this time. */
+/** Cached reads never block, so the measuring loop yields to the event loop after this time. */
 const TIME_SLICE_MS = 5
-/** A timestamp further in the future gives an unknown lag, because a lag of 0 would hide a stall. */
+/** A record timestamp more than this far in the future gives an unknown lag: 0 would hide a stalled consumer. */
 const CLOCK_SKEW_MS = 10_000
 
 type Position = RequestOf<typeof measureLag>['positions'][number]
@@ -41,7 +41,7 @@ export class LagMeter {
     this.#times = new RecordTimes(options.environment.cpu)
   }
 
-  /** Never rejects. */
+  /** The lag at each offset; null where unknown. Never rejects. */
   async measure({
     positions,
     relay,

@@ -82,7 +82,7 @@ export class ProduceFlow {
   ): Promise<Response> {
     const deadline = new ProduceDeadline(this.#options.environment, timeoutMs)
     const responses = appends.map((target) => this.#append(target, acks, deadline))
-    // The listener accounts only for the batch bytes. For small batches, the request objects take many times as much memory.
+    // Charge the request objects to the memory pool too: with small batches they take many times the batch bytes.
     const memoryPool = this.#options.environment.listenerCapacity?.memoryPool
     const objectsBytes = appends.length * ITEM_BYTES.append
     memoryPool?.hold(objectsBytes)
@@ -144,8 +144,8 @@ export class ProduceFlow {
 
   #whenCommitted(role: LeaderRole, appended: LeaderAppended, deadline: ProduceDeadline): Promise<void> {
     return new Promise((resolve, reject) => {
-      // A duplicate's original may be from an earlier epoch, whose records are final only once this epoch's start is committed
-      // (REP-46).
+      // For a duplicate, the original may be from an earlier leader epoch, so also wait until this epoch's start offset is
+      // committed (REP-46).
       const endOffset = Math.max(appended.endOffset, role.core.leaderEpochStartOffset)
       let settled = false
       const ack: PendingAck = {
@@ -180,7 +180,7 @@ export class ProduceFlow {
 
 function failedResponse(thrown: unknown): PartitionResponse {
   const producerEvicted = thrown instanceof VltavaError && thrown.code === 'UNKNOWN_PRODUCER_ID'
-  // 0.2.0 clients would keep their producer id after UNKNOWN_PRODUCER_ID, and be rejected forever.
+  // Send INVALID_PRODUCER_EPOCH instead: after UNKNOWN_PRODUCER_ID, 0.2.0 clients keep their id and are rejected forever.
   const error = producerEvicted
     ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
     : toPartitionError(thrown)

@@ -1,4 +1,4 @@
-// Reads the timestamps of the records at committed offsets. It caches them, because an idle group points at cold data.
+// Reads record timestamps at groups' committed offsets, for the lag in time. Cached, because an idle group points at cold data.
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
@@ -8,7 +8,7 @@ import { baseOffsetOf, batchSizeOf, lastOffsetDeltaOf } from '../../record/batch
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
-/** Compaction leaves empty batches. The search gives up after this many batches. */
+/** The search for a record gives up after this many empty batches, which compaction leaves. */
 const BATCHES_MAX = 8
 
 export interface LeaderOffset {

@@ -49,7 +49,7 @@ export class ClockCheck {
     const voters = await voterTimes.query((times) => isConfirmed(this.#read(), times))
     const now = this.#read()
     const doubt = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
-    // Without records there is nothing to delete, and a stopping broker gets no responses.
+    // Log nothing if there are no records to delete, or if the voters did not respond only because the broker is stopping.
     if (this.#newestRecordMs >= 0 && !voterTimes.isStopped) this.#logChange(doubt, { ...now, voters })
     const time = { ...now, isTrusted: doubt === null }
     this.#trusted = time.isTrusted ? time : null

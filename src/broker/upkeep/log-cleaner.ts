@@ -45,7 +45,6 @@ export class LogCleaner {
   /** Starts the cleaner if any hosted topic is compacted. */
   partitionsChanged(): void {
     if (this.#running !== null || this.#sleeper.isStopped) return
-    // Most brokers have no compacted topic, and need no timer.
     if (this.#compacted().length === 0) return
     this.#running = this.#run()
       .catch((error: unknown) => this.#options.environment.process.fail('the log cleaner stopped', error))
@@ -110,7 +109,7 @@ export class LogCleaner {
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.highWatermark,
-        // A compaction may take hours, in which the wall clock may jump.
+        // Extrapolate from the trusted time: a compaction may take hours, in which the wall clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
         keyMapBytes: this.#keyMapBytes,
         seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],

@@ -59,7 +59,6 @@ export class LogMaintenance {
     this.#cleaner.partitionsChanged()
   }
 
-  /** Restarts the timers with the new settings. */
   settingsChanged(): void {
     this.#retention.settingsChanged()
     this.#cleaner.settingsChanged()

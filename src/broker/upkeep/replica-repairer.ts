@@ -71,7 +71,6 @@ export class ReplicaRepairer {
     return isIntact
   }
 
-  /** Tries the other replicas one by one. */
   async #repair(partition: Partition, range: CorruptRange): Promise<boolean> {
     const { environment } = this.#options
     const { topicId, partition: index } = partition
