@@ -13,7 +13,6 @@ import { parseInteger } from './terminal/text-options.ts'
 /** Request timeout; shorter than the client's default because the command is interactive. */
 const REQUEST_TIMEOUT_MS = 15_000
 const MOVES_MAX = 10_000
-/** Polling interval for the progress of a drain. */
 const POLL_INTERVAL_MS = 500
 
 interface ListOptions extends BootstrapOptions {
@@ -58,7 +57,6 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   return EXIT.done
 }
 
-/** The RACK column is shown only if some broker has a rack. */
 export function brokerTable(brokers: readonly BrokerListing[]): readonly (readonly string[])[] {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']

@@ -36,7 +36,6 @@ const STATUS_TIMEOUT_MS = 2_000
 const WATCH_INTERVAL_MS = 500
 const PORT_MAX = 65_535
 
-/** One row of `cluster status`. */
 interface BrokerStatus {
   readonly id: number
   readonly url: string
@@ -284,7 +283,7 @@ async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> 
   )
 }
 
-/** Authenticates only if required, because 0.1.0 nodes do not support authentication. */
+/** Describes the cluster; null on failure. Authenticates only if required, because 0.1.0 nodes do not support it. */
 async function describe(
   cluster: LocalCluster,
   urls: readonly string[],
@@ -350,7 +349,7 @@ async function status(options: { dataDir: string; json?: boolean }, terminal: Te
     `cluster ${found.clusterId ?? '(not reachable)'}, controller ${found.controller ?? '(none)'}\n`,
   )
   terminal.stdout.write(`${columns([['BROKER', 'URL', 'PID', 'STATE'], ...rows])}\n`)
-  // Printed outside the table, because scripts expect each row to end with the broker's state.
+  // Print the Kafka addresses below the table, because scripts expect each row to end with the broker's state.
   const kafka = found.brokers.flatMap((broker) => broker.kafka ?? [])
   if (kafka.length > 0) terminal.stdout.write(`Kafka's clients connect to ${kafka.join(',')}\n`)
   for (const warning of found.warnings ?? []) terminal.stdout.write(`Warning: ${warning}\n`)

@@ -17,7 +17,6 @@ const SHELLS: Readonly<Record<string, (completions: readonly Completions[]) => s
   fish: fishScript,
 }
 
-/** Builds the `completion` command for the given command table. */
 export function completionCommand(entries: readonly CommandEntry[]): ConfigureCommand {
   return (command, terminal, run) => {
     command

@@ -77,7 +77,6 @@ async function describe(options: DescribeOptions, terminal: Terminal): Promise<n
   return EXIT.done
 }
 
-/** The table of `config describe`. For brokers it also shows which configs are dynamic. */
 export function configRows(resource: ConfigResource, configs: readonly ConfigDescription[]): string[][] {
   const isBroker = resource.kind === 'broker'
   const rows = configs.map(({ name, value, source, dynamic }) => [

@@ -9,9 +9,9 @@ const TOPIC = 'demo'
 /** How long the demo produces: long enough to show traffic before and after the kill. */
 const STREAM_MS = 6_000
 const KILL_AFTER_MS = STREAM_MS / 2
-/** Early enough that the second worker has taken over by the time the broker is killed. */
+/** When one of the two group consumers is killed: early enough that the other takes over before the broker is killed. */
 const KILL_WORKER_AFTER_MS = 1_000
-/** Well below the cluster's capacity, so that the measured gap reflects the failover rather than queueing. */
+/** Well below the cluster's capacity, so that the pause in acknowledgements measures the failover and not queueing. */
 const RECORDS_PER_SECOND = 20_000
 const SEND_INTERVAL_MS = 10
 const LEADER_TIMEOUT_MS = 15_000
@@ -42,7 +42,6 @@ export interface DemoStory {
   readonly signal: AbortSignal
 }
 
-/** Tracks the acknowledged record numbers and the longest gap between acknowledgements. */
 class Acknowledgements {
   readonly numbers = new Set<number>()
   bytes = 0
@@ -117,7 +116,6 @@ async function currentLeader(client: Client): Promise<number> {
   return leader
 }
 
-/** Waits until a different broker is the leader, and returns its id. */
 async function waitForNewLeader({ client, narrate, signal }: DemoStory, previous: number): Promise<number> {
   const startMs = performance.now()
   while (performance.now() - startMs < LEADER_TIMEOUT_MS) {

@@ -1,5 +1,5 @@
 // vltava demo: kills the leader of a three-process cluster under load and checks that no acknowledged record is lost. With an
-// argument it runs one of the failure scenarios in stories/ instead.
+// argument it runs a "story" instead: one of the narrated failure scenarios in stories/.
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -8,7 +8,6 @@ import { parseInteger } from './terminal/text-options.ts'
 /** The minimum throttle in bytes per second; with less, a reassignment would never finish. */
 const RATE_MIN = 1_024
 
-/** The subset of the admin client that is used here. */
 export interface ThrottleAdmin {
   listReassignments(): Promise<readonly OngoingReassignment[]>
   readonly brokers: {

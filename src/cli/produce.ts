@@ -213,7 +213,7 @@ async function* readText(
       onTruncated: (problem) => problems.push(problem),
     }),
   )
-  // Thrown only after reading, so that the last line is still sent.
+  // Report a truncated final character only now, so that the last line is still sent.
   for (const problem of problems) throw problem
 }
 

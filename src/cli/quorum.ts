@@ -43,7 +43,6 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
     .action((node: string, options: QuorumOptions) => run(() => transfer(node, options, terminal)))
 }
 
-/** Formats the output of `quorum describe`. */
 export function formatQuorum(description: QuorumDescription): string {
   const { leaderId, term, committedOffset, members, heldBackBy } = description
   const rows = members.map((member) => [
@@ -104,7 +103,6 @@ async function changeVoter(
   return EXIT.done
 }
 
-/** Lists the voters and how many failures the quorum tolerates. */
 export function votersText(voters: readonly number[]): string {
   const shown = voters.toSorted((a, b) => a - b).join(', ')
   const failures = Math.floor((voters.length - 1) / 2)

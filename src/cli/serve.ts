@@ -13,7 +13,7 @@ import { parseSetOptions } from './terminal/set-option.ts'
 import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
 
 const KAFKA_PORT = 9092
-/** Nodes on one machine often use consecutive ports within this range. */
+/** Nodes on one machine often use consecutive ports, so ports this close to a node's own may be taken by its peers. */
 const NEARBY_PORT_RANGE = 10
 
 interface ServeOptions {
@@ -70,7 +70,6 @@ function settingsHelp(): string {
     .join('\n')
 }
 
-/** Maps command-line options to setting names. */
 function flagSettings(options: ServeOptions): ConfigSource {
   const named = {
     'node.id': options.nodeId,
@@ -112,7 +111,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   return EXIT.done
 }
 
-/** Avoids 9092 if this node's own port is close to it, since another local node is likely to need it. */
+/** The default Kafka port: none (-1) with peers; otherwise 9092, or any free port (0) if the node's own port is near 9092. */
 function defaultKafkaPortOf({ peers, integers }: NodeConfig): number {
   if (peers !== null) return -1
   return Math.abs(integers['listener.port'] - KAFKA_PORT) < NEARBY_PORT_RANGE ? 0 : KAFKA_PORT

@@ -78,9 +78,9 @@ function crossProduct(first: readonly AclFilter[], second: readonly AclFilter[])
   return first.flatMap((a) => second.map((b) => ({ ...a, ...b })))
 }
 
-/** Adds the `User:` prefix, as rpk does. Other principal types are kept, for the cluster to reject. */
+/** Adds the `User:` prefix to a bare name, as rpk does. Another prefix, such as `Group:`, is kept for the broker to reject. */
 function parsePrincipal(name: string): string {
-  // rpk accepts comma-separated lists here, but certificate subjects contain commas too.
+  // Reject a comma-separated list, which rpk accepts: certificate subjects contain commas too, so splitting is unsafe.
   if (/^[^=]*,|,\s*User:/.test(name) && !/^User:(?!.*User:)/.test(name))
     throw new UsageError(
       `${JSON.stringify(name)} looks like several principals; repeat the option for each, or write User: in front of a single one`,

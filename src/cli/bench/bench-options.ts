@@ -1,4 +1,3 @@
-// Parses and validates the options of `vltava bench`.
 import type { ProducerOptions } from '../../client/producer/producer-options.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { BootstrapOptions } from '../terminal/client-options.ts'

@@ -11,7 +11,7 @@ import type { BenchStats } from './bench-stats.ts'
 import type { BenchValues } from './bench-values.ts'
 import { dueRecords, type Load } from './load.ts'
 
-/** Stop waiting after this long without receiving a record, since records sent with acks 0 or 1 may be lost. */
+/** The latency benchmark gives up after this long without a record: records sent with acks 0 or 1 may be lost. */
 const SILENCE_MAX_MS = 30_000
 
 export interface WriteRun {

@@ -1,4 +1,3 @@
-// Collects and formats benchmark results.
 import { byteSize, count, plural, seconds } from '../terminal/output.ts'
 import { Latencies, type LatencySummary } from './latencies.ts'
 

@@ -7,7 +7,7 @@ export const DEFAULT_PARTITIONS = 6
 
 export interface TopicSpec {
   readonly name: string
-  /** Null accepts an existing topic's count, and uses the default for a new topic. */
+  /** The partition count. null accepts that of an existing topic, and means DEFAULT_PARTITIONS for a new one. */
   readonly partitions: number | null
   readonly replicationFactor: number | null
   readonly configs: Readonly<Record<string, string>>

@@ -1,7 +1,7 @@
 // Benchmark values are random words, which compress realistically, unlike identical values or random bytes.
 import { seededRandom } from '../../base/random.ts'
 
-/** Larger than several default-size batches, so that no batch contains the same value twice. */
+/** The size of the pool of values. It exceeds several batches, so that no batch contains the same value twice. */
 const TEXT_BYTES = 1024 * 1024
 const VALUES_MAX = 65_536
 const WORDS = 500

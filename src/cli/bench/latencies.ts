@@ -16,7 +16,7 @@ const FIRST_BUCKET_MS = 0.125
 export class Latencies {
   /** An HdrHistogram of microseconds with three significant digits. It accepts only positive integers. */
   readonly #micros = createHistogram()
-  /** Counted separately, because Node does not expose its histogram's buckets. */
+  /** Power-of-two bucket counts, kept here because Node's histogram does not expose its buckets. */
   readonly #buckets = new Float64Array(33)
 
   add(ms: number): void {
@@ -24,7 +24,6 @@ export class Latencies {
     this.#buckets[32 - Math.clz32(Math.max(0, ms) / FIRST_BUCKET_MS)]!++
   }
 
-  /** Returns null if no latency was recorded. */
   summary(): LatencySummary | null {
     if (this.#micros.count === 0) return null
     const at = (percent: number): number => this.#micros.percentile(percent) / 1_000

@@ -144,7 +144,7 @@ export class ChaosCluster {
     this.#removeExitHook()
   }
 
-  /** The voter list as one node sees it: every other voter is reached through the proxy of that link. */
+  /** The controller.quorum.voters value for node `id`, in which every other voter has the address of a fault proxy. */
   #voterList(id: number): string {
     return this.nodes
       .map((node) => `${node.id}@127.0.0.1:${node.id === id ? node.port : this.network.port(id, node.id)}`)
@@ -169,7 +169,6 @@ export class ChaosCluster {
   }
 }
 
-/** Waits, but ends early when the signal aborts. */
 export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
   await delay(ms, undefined, { signal }).catch(() => {})
 }

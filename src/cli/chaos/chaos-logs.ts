@@ -7,14 +7,13 @@ const SHOWN_MAX = 240
 
 export interface LogProblem {
   readonly node: number
-  /** 1-based. */
+  /** The 1-based line number in the log file. */
   readonly line: number
   readonly text: string
   /** How many more times this node logged the same event. */
   readonly repeated: number
 }
 
-/** Lists each distinct problem once per node. */
 export function scanLogs(nodes: readonly LocalNode[]): readonly LogProblem[] {
   return nodes.flatMap(({ id, logFile }) =>
     existsSync(logFile) ? scanLog(id, readFileSync(logFile, 'utf8')) : [],
@@ -22,8 +21,7 @@ export function scanLogs(nodes: readonly LocalNode[]): readonly LogProblem[] {
 }
 
 /**
- * A problem is an event of level error or fatal, or a line that is not a log event, such as Node prints for an uncaught exception
- * or unhandled rejection, or a node for a fatal error. A line truncated by a kill is ignored.
+ * Finds events of level error or fatal, and non-JSON lines, such as an uncaught exception. A line truncated by a kill is ignored.
  */
 export function scanLog(node: number, text: string): readonly LogProblem[] {
   const problems = new Map<string, { line: number; text: string; repeated: number }>()
@@ -46,7 +44,7 @@ function problemIn(line: string): string | null {
   try {
     parsed = JSON.parse(trimmed) as typeof parsed
   } catch {
-    // Either the brace that Node prints around an error's fields, or an event truncated by a kill.
+    // Not JSON: either a line of an error object that Node printed, or a log event truncated by a kill.
     return null
   }
   const { level, event } = parsed

@@ -1,5 +1,3 @@
-// Parses and validates the options of `vltava chaos run`.
-
 import { splitList } from '../../base/text-list.ts'
 import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
 import { unknownSetting } from '../../server/setting-names.ts'

@@ -10,7 +10,7 @@ export interface PipeConditions {
   /** Blocks both data and the close of the connection. Buffered bytes are delivered afterwards. */
   readonly isHeld: boolean
   readonly delayMs: number
-  /** null without a limit. */
+  /** The bandwidth limit; null for none. */
   readonly bytesPerSecond: number | null
 }
 

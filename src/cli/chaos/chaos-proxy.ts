@@ -93,7 +93,7 @@ export class ChaosProxy {
     this.#waiting.clear()
   }
 
-  /** Resets all connections, including waiting ones. @returns their number. */
+  /** Resets all connections, including queued ones, and returns how many there were. */
   reset(): number {
     const count = this.#joined.size + this.#dialling.size + this.#waiting.size
     for (const { inbound, outbound } of this.#joined) {
@@ -102,7 +102,7 @@ export class ChaosProxy {
     }
     for (const { inbound, outbound } of this.#dialling) {
       dropSocket(inbound)
-      // A reset would wait until the connection is open.
+      // Not dropSocket: Node defers a TCP reset until the socket has connected.
       outbound.destroy()
     }
     for (const socket of this.#waiting) dropSocket(socket)
@@ -137,7 +137,7 @@ export class ChaosProxy {
     if (this.#conditions.refuses) dropSocket(inbound)
     else if (!this.#isCut()) this.#dial(inbound)
     else {
-      // TCP needs both directions to open a connection, so it waits when either is cut.
+      // A TCP handshake needs both directions, so queue the connection while either is blocked.
       this.#waiting.add(inbound)
       inbound.once('close', () => this.#waiting.delete(inbound))
       if (this.#waiting.size > WAITING_MAX) dropSocket([...this.#waiting][0]!)

@@ -36,7 +36,7 @@ export interface ChaosRunOptions {
   /** Aborts the run: the nodes are stopped, and the history file is kept. */
   readonly signal: AbortSignal
   readonly announce: (text: string) => void
-  /** Updated during the run. */
+  /** Counters that the run updates, for the caller's progress line. */
   readonly statistics: ChaosStatistics
 }
 
@@ -174,7 +174,7 @@ class ChaosRun {
     }
   }
 
-  /** After the producers have stopped: waits until all replicas are equal, and reads everything. */
+  /** Waits until all replicas are byte-identical, then rereads the whole topic. The producers must have stopped. */
   async #verifyReplicas(client: Client, workload: ChaosWorkload): Promise<void> {
     const { signal, announce } = this.#run
     const { nodes } = this.#cluster

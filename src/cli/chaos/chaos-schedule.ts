@@ -28,6 +28,7 @@ export type Fault =
   | {
       readonly kind: 'pause-kill'
       readonly paused: readonly number[]
+      /** The id of the node to kill. */
       readonly killed: number
       /** The delays from pause to kill, from kill to restart, and from restart to resume. */
       readonly beforeMs: number
@@ -36,7 +37,7 @@ export type Fault =
     }
   | {
       readonly kind: 'partition'
-      /** Describes the two sides, such as "1 | 2, 3". */
+      /** The two sides of the network partition as text, such as "1 | 2, 3". */
       readonly shape: string
       readonly cut: readonly Direction[]
       readonly durationMs: number
@@ -44,7 +45,7 @@ export type Fault =
   | {
       readonly kind: 'reset'
       readonly dialled: readonly DialDirection[]
-      /** null to reset the connections at once. */
+      /** Break a connection after this many more bytes; null resets all connections at once. */
       readonly afterBytes: number | null
       readonly refusedMs: number
     }
@@ -106,7 +107,7 @@ class FaultGenerator {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }
 
-  /** Returns null if every possible target already has a fault, or the fault would take down a majority. */
+  /** Generates a fault. Returns null if it has no available target, and usually if it would take down a majority. */
   fault(kind: ChaosFaultName, atMs: number): Fault | null {
     const free = this.#nodes.filter((node) => (this.#busyUntilMs.get(node) ?? 0) <= atMs)
     switch (kind) {
@@ -257,7 +258,7 @@ class FaultGenerator {
     return this.#logUniform(SHORTEST_MS, LONGEST_MS)
   }
 
-  /** Log-uniform, because the timeouts under test also differ by orders of magnitude. */
+  /** Picks a log-uniform random number, because the timeouts under test span orders of magnitude. */
   #logUniform(least: number, most: number): number {
     return Math.round(least * (most / least) ** (this.#random.below(1_001) / 1_000))
   }

@@ -3,11 +3,11 @@ import type { HistoryEvent, HistoryKey, HistoryOperation } from '../../history/h
 
 export class ChaosStatistics {
   operations = 0
-  /** Sent values by outcome: acknowledged, possibly appended, and definitely not appended. */
+  /** This counter and the next two count sent values: acknowledged, possibly appended, and definitely not appended. */
   acknowledged = 0
   indefinite = 0
   failed = 0
-  /** Records that were read. Repeated reads count again. */
+  /** The number of records read, including repeated reads. */
   read = 0
   /** The longest time without an acknowledgement. */
   worstGapMs = 0

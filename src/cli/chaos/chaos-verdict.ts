@@ -1,4 +1,3 @@
-// The result of a chaos run: its text and JSON summaries, and its exit code.
 import type { CheckedHistory } from '../../history/check-history.ts'
 import { count, plural, seconds } from '../terminal/output.ts'
 import { EXIT } from '../terminal/terminal.ts'

@@ -16,7 +16,7 @@ import { RecordedProducer } from '../../testing/recording/recorded-producer.ts'
 import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
 import { paddedCodec } from './chaos-values.ts'
 
-/** The mean lifetime of a client. */
+/** The mean time until a client is closed abruptly to simulate a crash. */
 const CRASH_INTERVAL_MS = 30_000
 const VALUES_PER_SEND_MAX = 4
 const PADDING_MAX = 2_000
@@ -52,7 +52,6 @@ export class ChaosWorkload {
   readonly #producers: readonly Promise<void>[]
   readonly #consumers: readonly Promise<void>[]
 
-  /** Starts the producers and consumers. */
   constructor(options: WorkloadOptions) {
     const { recorder, nowMs, topic, partitions, seed } = options
     this.#options = options

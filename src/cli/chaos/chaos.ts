@@ -57,7 +57,7 @@ The seed reproduces the schedule of the faults, not how it interleaves with the 
 "vltava verify <file>" judges the history again.`
 }
 
-/** An empty path counts as not set. */
+/** Makes a path option absolute; null if it is missing or blank. */
 function resolvePathOption(path: string | undefined, option: string): string | null {
   return path === undefined || path.trim() === '' ? null : resolve(homePath(path, option))
 }

@@ -129,7 +129,7 @@ function keyIdentifier(key: string): Buffer {
   return createHash('sha256').update(publicKey).digest().subarray(0, 20)
 }
 
-/** Years before 2050 must have two digits. */
+/** Encodes a validity date. RFC 5280 requires UTCTime (two-digit year) before 2050, and GeneralizedTime after. */
 function time(ms: number): Buffer {
   const text = new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '')
   return text < '2050' ? der(TAG.utcTime, Buffer.from(text.slice(2))) : der(TAG.longTime, Buffer.from(text))

@@ -22,13 +22,13 @@ interface ClusterFile {
   readonly formatVersion: 1
   /** The directory's device and inode, to detect copies. Release 0.1.0 did not write this field. */
   readonly directory?: string
-  /** The paths in each node are written only for release 0.1.0 to read. */
+  /** Only release 0.1.0 uses the paths stored in each node; later releases derive them from the directory. */
   readonly nodes: readonly LocalNode[]
 }
 
 export interface ClusterContent {
   readonly nodes: readonly LocalNode[]
-  /** If the directory is a copy: the processes of the original cluster. Otherwise null. */
+  /** If the directory is a copy of another cluster's, the processes recorded for that cluster; otherwise null. */
   readonly original: readonly LocalNode['process'][] | null
 }
 

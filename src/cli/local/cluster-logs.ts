@@ -10,7 +10,7 @@ const TAIL_MAX_BYTES = 4 * 1024 * 1024
 const FOLLOW_INTERVAL_MS = 250
 
 export interface LogsOptions {
-  /** null: all brokers. */
+  /** The broker whose log to print; null for all. */
   readonly broker: number | null
   /** How many past lines to print, across all brokers. */
   readonly lines: number
@@ -62,7 +62,7 @@ export class LogTail {
   }
 }
 
-/** Prints all lines. With `isFollowing` it continues until the command is interrupted. */
+/** Prints the last log lines. With `isFollowing` it then prints new lines until interrupted. */
 export async function printLogs(
   cluster: LocalCluster,
   options: LogsOptions,

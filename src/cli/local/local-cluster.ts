@@ -48,9 +48,9 @@ export interface CreateClusterOptions {
 export class LocalCluster {
   readonly dataDir: string
   #nodes: readonly LocalNode[]
-  /** If the directory is a copy: the processes of the original cluster, until the copy first starts. */
+  /** If the directory is a copy of another cluster's, the processes recorded for that cluster; null after the first start. */
   #original: ClusterContent['original']
-  /** Nodes started by this object. They run the current release, so /readyz includes their run id. */
+  /** Nodes spawned by this object. They are not of release 0.1.0, so their /readyz response must include a run id. */
   readonly #started = new Set<LocalNode>()
 
   private constructor(dataDir: string, { nodes, original }: ClusterContent) {
@@ -200,7 +200,7 @@ export class LocalCluster {
     try {
       process.kill(node.process.pid, signal)
     } catch (error) {
-      // The process has exited in the meantime.
+      // ESRCH means that the process has already exited.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
     }
   }

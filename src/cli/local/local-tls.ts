@@ -33,12 +33,12 @@ export function ensureLocalTls(dataDir: string, nowMs: number): void {
   ] as const) {
     const { cert, key } = issueCertificate({ ...validity, ...request }, ca)
     const keyFile = tlsFilePath(dataDir, `${request.name}.key`)
-    // `mode` applies only to newly created files.
+    // Delete any old key first, because `mode` applies only to newly created files.
     rmSync(keyFile, { force: true })
     writeFileSync(keyFile, key, { mode: 0o600 })
     writeFileSync(tlsFilePath(dataDir, `${request.name}.pem`), cert)
   }
-  // Write the CA last, so that an interrupted attempt is redone next time.
+  // Write the CA certificate last: if this function is interrupted earlier, the next call issues everything again.
   writeFileSync(caFile, ca.cert)
 }
 
@@ -61,7 +61,6 @@ export async function localClientTls(dataDir: string): Promise<ClientTls | undef
   })
 }
 
-/** Instructions for making each kind of client trust the cluster's CA. */
 export function trustAdvice(dataDir: string): string {
   const ca = localCaFileOf(dataDir)
   return [

@@ -2,7 +2,6 @@ import type { DirectoryOverview, LogOverview } from '../../storage/inspect/direc
 import { byteSize, columns, plural } from '../terminal/output.ts'
 import { smallFileAsText } from './log-small-file.ts'
 
-/** Shows a data directory with one line for each log, or a single log with one line for each segment. */
 export function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, logs, foreign } = overview
   const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]

@@ -1,5 +1,3 @@
-// Decides where vltava consume stops.
-
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 
@@ -14,7 +12,6 @@ export interface RecordBudget {
 export class ConsumeLimit {
   /** The end offset of each partition; null without --exit-at-end. */
   readonly #ends: Offsets | null
-  /** The partitions that have not reached their end. */
   readonly #pending: Set<number>
   readonly #quota: RecordBudget
 
@@ -33,7 +30,6 @@ export class ConsumeLimit {
     this.#pending = new Set([...(ends ?? [])].filter(isBehind).map(([partition]) => partition))
   }
 
-  /** Whether all requested records have been printed. */
   get isReached(): boolean {
     return this.#quota.left <= 0 || (this.#ends !== null && this.#pending.size === 0)
   }

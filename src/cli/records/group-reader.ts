@@ -36,7 +36,7 @@ export class GroupReader {
   readonly #options: GroupReaderOptions
   readonly #terminal: Terminal
   readonly #consumer: GroupConsumer
-  /** Stops the consumer at the end offsets. Unlike `close`, aborting still commits a write that is in progress. */
+  /** Aborted to stop the consumer at the end offsets. Unlike `close`, this still commits the batch that is being printed. */
   readonly #atEnd = new AbortController()
   /** The last printed offset of each partition that is not committed yet. */
   readonly #uncommitted = new Map<string, Offset>()
@@ -55,7 +55,7 @@ export class GroupReader {
       causal,
       signal: this.#atEnd.signal,
       onStalled: ({ reason, detail }) => {
-        // A slow handler just means that stdout is being read slowly, e.g. by a pager, so do not warn.
+        // Do not warn about a slow handler: it only means that stdout is being read slowly, e.g. by a pager.
         if (reason !== 'handler') say(terminal, detail)
       },
       onStartedAtEnd: (positions) => {
@@ -103,7 +103,7 @@ export class GroupReader {
     for await (const batch of this.#consumer.batches()) {
       const end = ends === null ? Number.POSITIVE_INFINITY : (ends.get(partitionName(batch)) ?? 0)
       const records = batch.records.filter(({ offset }, i) => offset < end && i < left)
-      // Leaving the loop here keeps the current batch uncommitted.
+      // If the write fails, return without requesting the next batch, so that this one is not committed.
       if (!(await confirmedWrite(this.#terminal, this.#options.render(records)))) return
       if (records.length > 0) this.#uncommitted.set(partitionName(batch), records.at(-1)!.offset)
       left -= records.length

@@ -12,11 +12,10 @@ const START_MAX_BYTES = 64 * 1024
 
 /** Matches the start of a JSON array, but not a line such as `[INFO] started`. */
 const ARRAY_START = /^\s*\[\s*(?:[{\]]|$)/
-/** Applied to the first record only; later, such a line is more likely a truncated JSON line. */
+/** Matches the first line of a multi-line object. Used for the first record only: later it is more likely a truncated line. */
 const FIRST_LINE_OF_OBJECT = /^\s*\{.*[[{,]\s*$/s
 const LONE_BRACE = /^\s*\{\s*$/
 
-/** Yields the JSON values of each input chunk. */
 export async function* jsonValues(
   input: AsyncIterable<Uint8Array>,
   valueMaxBytes: number,
@@ -33,7 +32,7 @@ class JsonInput {
   readonly #valueMaxBytes: number
   /** The buffered start of the input, until it is known whether the input is an array. */
   #start: Uint8Array | null = new Uint8Array(0)
-  /** null if the input begins with an array. */
+  /** Splits the input into lines; null if the input is a JSON array. */
   #lines: RecordSplitter | null
   #document: JsonSplitter | null = null
   #line = 0

@@ -22,7 +22,7 @@ export interface JsonValue {
   readonly line: number
   /** The 1-based index in the top-level array; undefined outside an array. */
   readonly element: number | undefined
-  /** Null if the value is too long or malformed (see `problem`). */
+  /** The value's JSON text; null if it is too long or malformed (see `problem`). */
   readonly bytes: Uint8Array | null
   readonly problem?: string
 }

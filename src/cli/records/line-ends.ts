@@ -8,7 +8,6 @@ const CRLF_WARNING =
 const CR_WARNING =
   "The lines of the input end with a carriage return (CR) alone, which does not separate records. Use --delimiter '\\r'."
 
-/** Whether the delimiter contains LF but not CR. */
 export function expectsLf(delimiter: Uint8Array): boolean {
   return delimiter.includes(LF) && !delimiter.includes(CR)
 }

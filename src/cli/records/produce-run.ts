@@ -1,5 +1,3 @@
-// One run of `vltava produce`: sends records, counts them, and reports the progress.
-
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
@@ -20,9 +18,7 @@ export interface ProduceRunOptions {
   readonly partition: number | undefined
   readonly terminal: Terminal
   readonly producer: Producer
-  /** The verb for completed records in the summary. */
   readonly verb: 'sent' | 'acknowledged'
-  /** Whether to print the summary as JSON too. */
   readonly isJson: boolean
   /** The --depends-on token, attached to every record. */
   readonly dependsOn?: string | undefined

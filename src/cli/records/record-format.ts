@@ -35,7 +35,6 @@ const PLACEHOLDERS: Readonly<Record<string, (record: ConsumerRecord, nullText: U
   '%': () => text('%'),
 }
 
-/** The placeholder list shown in `--help`. */
 export const PLACEHOLDER_HELP =
   '%s value, %k key, %h headers, %t topic, %p partition, %o offset, %T timestamp, %S and %K lengths'
 

@@ -1,4 +1,3 @@
-// Parses the input of `vltava produce` into records with line numbers.
 import type { ProducerHeader, ProducerRecord } from '../../client/common/records.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { UsageError } from '../terminal/terminal.ts'
@@ -13,7 +12,6 @@ const JSON_LINE_MAX_BYTES = 6 * BATCH_ABSOLUTE_MAX_BYTES + 1024 * 1024
 export interface ReaderOptions {
   readonly isJson: boolean
   readonly delimiter: Uint8Array
-  /** The --key for all records, or null. */
   readonly key: Uint8Array | null
   readonly keySeparator: Uint8Array | null
   readonly headers: readonly ProducerHeader[]

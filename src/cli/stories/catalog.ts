@@ -12,7 +12,7 @@ import { slowFollower } from './slow-follower.ts'
 import { splitBrain } from './split-brain.ts'
 import type { Story } from './story.ts'
 
-/** In the recommended order for learning. */
+/** The demo scenarios, in the recommended order for learning. */
 export const STORIES: readonly Story[] = [
   followerReturns,
   lostWrites,

@@ -32,9 +32,8 @@ export function labelsOrErrorCode(read: Promise<ReadResult>): Promise<string> {
   return read.then(readLabels, (error: unknown) => toVltavaError(error).code)
 }
 
-/** A group of sends in flight. */
 export interface Sending {
-  /** Grows with each acknowledgement. */
+  /** The keys of the records acknowledged so far. */
   readonly acknowledged: readonly string[]
   readonly done: Promise<readonly Receipt[]>
 }
@@ -51,7 +50,7 @@ export function sendLabels(producer: Producer, topic: string, labels: readonly s
   return { acknowledged, done: awaitedLater(done) }
 }
 
-/** Suppresses the unhandled rejection if an interrupted story never awaits the promise; it would exit before the cleanup. */
+/** Marks a promise as handled. If an interrupted demo never awaits it, its rejection would exit the process before cleanup. */
 export function awaitedLater<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

@@ -3,7 +3,7 @@ import { awaitedLater } from './labels.ts'
 import type { Stage } from './stage.ts'
 import type { TopicWatch } from './topic-watch.ts'
 
-/** How long a reader is kept waiting. */
+/** How long the link to broker 3 stays cut while a read waits. */
 export const LAG_MS = 500
 /** A read timeout long enough to outlast any stall on a busy machine. */
 export const READ_TIMEOUT_MS = 60_000
@@ -15,7 +15,7 @@ export async function beginLag(stage: Stage, topic: TopicWatch): Promise<void> {
   stage.cluster.partition([1], [3])
 }
 
-/** Heals the link only after the read has reached broker 3, so that a read that fails to wait returns stale records. */
+/** Runs `read` and heals the link only after it has reached broker 3, so that a broker that does not wait returns stale data. */
 export async function readThroughLag<T>(stage: Stage, topic: TopicWatch, read: () => Promise<T>): Promise<T> {
   const before = topic.counters(3).fetchRequests
   const reading = awaitedLater(read())

@@ -1,4 +1,4 @@
-// The output before and after a story's table: title, verdict and commands.
+// The text that a demo scenario prints before and after its timeline: title, check results and commands to try.
 import { isDeepStrictEqual } from 'node:util'
 import { shellCommands } from './by-hand.ts'
 import { rowLines } from './row.ts'

@@ -1,4 +1,3 @@
-// Runs a story, prints its verdict, and always cleans up its cluster.
 import { setTimeout as delay } from 'node:timers/promises'
 import { VltavaError } from '../../model/errors.ts'
 import { seconds } from '../terminal/output.ts'

@@ -1,10 +1,9 @@
-// Formats a row of a story's table: the time, each broker's log, and the narration.
+// Formats one row of a demo scenario's timeline: the time, each broker's log, and the narration.
 
 const PAGE_COLUMNS = 100
 const TIME_COLUMNS = 7
 const LOG_COLUMNS = 8
 
-/** Wraps long narration within its column. */
 export function rowLines(time: string, logs: readonly string[], text: string): readonly string[] {
   const cells = `${time.padStart(TIME_COLUMNS)}  ${logs.map((log) => `${log.padEnd(LOG_COLUMNS)}  `).join('')}`
   const lines: string[] = []

@@ -23,7 +23,7 @@ export const slowFollower: Story = {
   },
 }
 
-/** The state of a write when it was acknowledged. */
+/** A write's latency and replicas at the moment of its acknowledgement. */
 interface Written {
   readonly took: string
   /** The brokers that have the record in their files. */

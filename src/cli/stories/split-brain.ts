@@ -10,7 +10,7 @@ const ATTEMPT_MS = 500
 export const splitBrain: Story = {
   name: 'split-brain',
   summary: 'A replaced leader comes back, believes that it leads, and tries to write.',
-  // The production default.
+  // Use the production session timeout, so that the controller fences the isolated leader.
   settings: { 'broker.session.timeout.ms': 3_000 },
   play,
   byHand: {

@@ -1,4 +1,4 @@
-// The cluster that a story runs on, with helpers to inject faults, wait for conditions and print narration.
+// The in-process cluster of a demo scenario ("story"), with helpers to inject faults, wait and print narration.
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Log, type LogFields, silentLog } from '../../base/log.ts'
 import type { Client } from '../../client/client.ts'
@@ -14,7 +14,7 @@ import { TopicWatch } from './topic-watch.ts'
 
 const POLL_MS = 5
 
-/** Long timeouts, so that a busy machine causes no unscripted failovers. A story overrides the timeout that it demonstrates. */
+/** Long timeouts, so that a busy machine causes no unplanned failovers. Each scenario overrides those that it demonstrates. */
 const LONG_TIMEOUTS: TestSettings = {
   'broker.session.timeout.ms': 600_000,
   'replica.lag.time.max.ms': 600_000,
@@ -76,14 +76,14 @@ export class Stage {
     return new Stage(cluster, { clock, print, alarms })
   }
 
-  /** Creates the topic that the table shows from now on. Broker 1 leads its first partition, broker 2 the second. */
+  /** Creates the topic whose logs `narrate` prints from now on. Broker 1 leads partition 0, broker 2 partition 1. */
   async topic(
     name: string,
     options: { readonly partitions?: number; readonly observer?: NodeId } = {},
   ): Promise<TopicWatch> {
     const { partitions = 1, observer } = options
     const { admin } = this.client
-    // After a stall the client may retry, and find that its first request already created the topic.
+    // ifNotExists: on a slow machine the client may retry a request that has already created the topic.
     const { topicId } = await admin.createTopic({ name, partitions, ifNotExists: true })
     this.#topic = new TopicWatch(this.cluster, name, topicId)
     for (let partition = 0; partition < partitions; partition++) {
@@ -108,7 +108,7 @@ export class Stage {
     this.#print(rowLines(`${((performance.now() - this.#startMs) / 1_000).toFixed(2)} s`, logs, text))
   }
 
-  /** Polls until `isMet`, bounded only by the story's timeout. @param condition completes the phrase "waited until" */
+  /** Polls until `isMet` returns true. @param condition describes it in the error if the whole scenario times out */
   async until(condition: string, isMet: () => boolean): Promise<void> {
     this.awaited = condition
     while (!isMet()) await this.sleep(POLL_MS)
@@ -120,7 +120,7 @@ export class Stage {
     return this.until(`brokers ${ids.join(', ')} agree`, () => this.#topic!.isSettled(ids))
   }
 
-  /** Makes a fault last long enough to show in the printed times. A story's checks must pass with any duration. */
+  /** Waits only to make a fault visible in the printed times. No check may depend on the duration. */
   sleep(ms: number): Promise<void> {
     return delay(ms, undefined, { signal: this.#closed.signal })
   }

@@ -1,8 +1,8 @@
-// A clock that does not count stalls of the process. All nodes of a story share one thread, so after a stall each would see the
-// others time out and start unscripted failovers. The printed times still include stalls.
+// A clock that does not count event loop stalls. All nodes of a demo share one thread, so after a stall each would see the others
+// time out and start unplanned failovers.
 import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 
-/** The most time that is counted between two clock reads. */
+/** A longer gap between two clock reads is a stall, and counts as only this long. */
 const STEP_MAX_MS = 50
 const TICK_INTERVAL_MS = STEP_MAX_MS / 2
 

@@ -1,9 +1,9 @@
-// The stories of `vltava demo`. Each demonstrates one replication failure on real brokers and checks the outcome.
+// A "story" is a narrated scenario of `vltava demo`. It shows one replication failure on real brokers and checks the outcome.
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
 import type { ByHand } from './by-hand.ts'
 import type { Stage } from './stage.ts'
 
-/** One line of the verdict. It passes if `seen` and `expected` are deeply equal. */
+/** An assertion printed at the end of a demo. It passes if `seen` and `expected` are deeply equal. */
 export interface Check {
   readonly claim: string
   readonly seen: unknown
@@ -12,9 +12,8 @@ export interface Check {
 
 export interface Story {
   readonly name: string
-  /** One sentence, for the list and the title. */
   readonly summary: string
-  /** Overrides the timeouts that the story demonstrates. All others are very long. */
+  /** Broker settings for the timeouts that this scenario demonstrates. All other timeouts are very long. */
   readonly settings?: TestSettings
   readonly play: (stage: Stage) => Promise<readonly Check[]>
   readonly byHand: ByHand

@@ -34,7 +34,7 @@ export class TopicWatch {
     return this.#cluster.server(CONTROLLER).controller!.image.topics.get(this.#topicId)!.partitions
   }
 
-  /** The first partition; most stories have no other. */
+  /** The metadata of partition 0, the only partition in most demos. */
   get state(): PartitionImage {
     return this.partitions[0]!
   }
@@ -47,7 +47,7 @@ export class TopicWatch {
       .replace(/, (?=\d+$)/, ' and ')
   }
 
-  /** The labels in the files of a broker, such as "1-70". */
+  /** The record keys in a broker's segment files, as ranges such as "1-70". */
   log(id: NodeId): string {
     return ranges(this.partitions.flatMap(({ partition }) => this.#labels(id, partition)))
   }
@@ -120,7 +120,7 @@ export class TopicWatch {
         )
       })
     } catch (error) {
-      // Another thread may be writing the last batch.
+      // Ignore a partial last batch: the broker may be writing it right now.
       if (!(error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE')) throw error
     }
     return labels

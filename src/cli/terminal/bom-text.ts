@@ -7,7 +7,6 @@ const UTF8_BOM_BYTES = 3
 const LF = 0x0a
 const CR = 0x0d
 
-/** Detects the encoding from a leading BOM; null if there is none. */
 export function detectBom(bytes: Uint8Array): BomEncoding | null {
   if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) return 'UTF-8'
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'UTF-16LE'
@@ -93,7 +92,6 @@ function withoutCr(bytes: Uint8Array): Uint8Array {
   return result.subarray(0, length + bytes.length - from)
 }
 
-/** Converts UTF-16 with a BOM to UTF-8 without one. */
 async function* utf16ToUtf8(
   input: AsyncIterable<Uint8Array>,
   bom: Exclude<BomEncoding, 'UTF-8'>,

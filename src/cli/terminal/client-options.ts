@@ -12,7 +12,7 @@ const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
 /** Shorter than the client's default, because commands are interactive. */
 const BOOTSTRAP_TIMEOUT_MS = 4_000
 const CONNECT_TIMEOUT_MS = 3_000
-/** Long enough to time out on one unresponsive broker and then try the others. */
+/** The timeout of the check for stale metadata: long enough to give up on one unresponsive broker and try the others. */
 const STALE_CHECK_TIMEOUT_MS = 10_000
 /** How long the client may take to close after Ctrl-C. */
 const INTERRUPTED_CLOSE_MS = 2_000
@@ -22,7 +22,6 @@ export interface BootstrapOptions extends TlsOptions, AuthOptions {
   readonly bootstrapServer?: string
 }
 
-/** Adds the bootstrap, TLS and authentication options to a command. */
 export function withBootstrap(command: Command): Command {
   command
     .optionsGroup('Connection:')
@@ -92,7 +91,7 @@ async function withStaleWarning<T>(
       const missing = brokers.map(({ brokerId }) => brokerId).filter((id) => !reachableBrokers.includes(id))
       if (isStale) warnOfStaleMetadata(terminal, missing)
     },
-    // Ignored: the task hits the same error and reports it.
+    // Ignore a failed check: the task hits the same error and reports it.
     () => {},
   )
   try {

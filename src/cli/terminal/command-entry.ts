@@ -1,7 +1,6 @@
 import type { Command } from 'commander'
 import type { RunAction, Terminal } from './terminal.ts'
 
-/** Adds options, subcommands and actions to a command. */
 export type ConfigureCommand = (command: Command, terminal: Terminal, run: RunAction) => void
 
 export interface CommandEntry {

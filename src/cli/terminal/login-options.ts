@@ -39,7 +39,8 @@ export async function resolveAuth(options: AuthOptions, terminal: Terminal): Pro
   )
   if (methods.length > 1)
     throw new UsageError('give one login: --user with --password-file, --token-file or --cluster-secret-file')
-  // Never read this from the environment: on a broker host, every command would send a super user token to any --bootstrap.
+  // The cluster secret has no environment variable here: on a broker host, every command would then send a super user token to
+  // whatever --bootstrap names.
   if (clusterSecretFile !== undefined)
     return operatorAuth(expandHome(clusterSecretFile), '--cluster-secret-file')
   if (tokenFile !== undefined) return tokenAuth(expandHome(tokenFile), '--token-file', terminal)

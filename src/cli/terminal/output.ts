@@ -1,4 +1,3 @@
-// Human-readable formatting of tables, counts, sizes and durations.
 import { printableLine } from '../../base/printable.ts'
 
 /** Aligns rows in columns that are two spaces apart. The last column is not padded. */

@@ -24,7 +24,6 @@ export class ProgressLine {
     say(this.#terminal, line)
   }
 
-  /** Stops updating and erases the progress line. */
   end(): void {
     if (this.#timer === null) return
     clearInterval(this.#timer)

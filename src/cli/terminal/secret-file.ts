@@ -6,7 +6,7 @@ import { addAbortSignal } from 'node:stream'
 import { decodeText } from '../../base/text-encoding.ts'
 import { type Terminal, UsageError } from './terminal.ts'
 
-/** Fits the largest token in UTF-16, and stops reading a wrong file such as /dev/zero. */
+/** Large enough for any token in UTF-16. The limit stops an endless read of a wrong file such as /dev/zero. */
 const FILE_MAX_BYTES = 65_536
 
 export interface SecretFile {
@@ -43,7 +43,7 @@ export function randomPassword(): string {
   return randomBytes(24).toString('hex')
 }
 
-/** Shells do not expand ~ in --password-file=~/secret. */
+/** Expands a leading ~, which shells do not do in --password-file=~/secret. */
 export function expandHome(path: string): string {
   return path.replace(/^~(?=[/\\])/, homedir)
 }

@@ -2,7 +2,7 @@
 import { closeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
-/** Besides Ctrl-C and kill: Ctrl-\, process supervisors, host power failure, and Ctrl-Break on Windows. */
+/** SIGQUIT comes from Ctrl-\, SIGUSR2 from process supervisors, SIGPWR from a power failure, SIGBREAK from Windows. */
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR2', 'SIGPWR', 'SIGBREAK'] as const
 /** npm forwards Ctrl-C to a child that already got it from the terminal, so repeats within this window count as one signal. */
 const SAME_SIGNAL_MS = 500
@@ -42,7 +42,6 @@ export function listenForSignals(controller: AbortController, source: SignalSour
   }
 }
 
-/** The signals of the real process. */
 export function processSignals(exitCode: number): SignalSource {
   const terminals = [0, 1, 2].filter((fd) => isatty(fd))
   process.on('exit', () => closeDeadTerminals(terminals))

@@ -2,7 +2,7 @@ import type { ProducerHealth } from '../../client/producer/producer-health.ts'
 import { plural } from './output.ts'
 
 const CHECK_INTERVAL_MS = 1_000
-/** Matches the delay after which consumers report an unreadable partition. */
+/** The same delay after which a consumer reports an unreadable partition. */
 const NOTICE_AFTER_MS = 10_000
 
 /** While a producer is stalled, prints the reason every NOTICE_AFTER_MS. */

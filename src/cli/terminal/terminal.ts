@@ -88,7 +88,6 @@ export function isBrokenPipe(code: string | undefined, isTty: boolean): boolean 
   return code === 'EPIPE' || (code === 'EIO' && isTty)
 }
 
-/** Creates the Terminal for the current process. */
 export function processTerminal(): Terminal {
   const controller = new AbortController()
   let outputClosed = false

@@ -1,4 +1,3 @@
-// Parses option values: delimiters with escapes, start positions, and key=value pairs.
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { COMPRESSION_TYPES, type CompressionType } from '../../record/batch-format.ts'
 import { UsageError } from './terminal.ts'
@@ -34,7 +33,6 @@ export function parseDelimiter(text: string, option: string): Uint8Array {
   return Uint8Array.from(bytes)
 }
 
-/** Where a consumer starts reading. */
 export type StartPosition =
   | 'beginning'
   | 'end'
@@ -90,7 +88,7 @@ export function parseReadFrom(given: string): ReadFrom {
   throw new UsageError(`--read-from: must be leader, any or a broker id, got ${JSON.stringify(given)}`)
 }
 
-/** Parses `name=value`. @throws UsageError */
+/** @throws UsageError unless the text is `name=value` */
 export function parsePair(text: string, option: string): { readonly name: string; readonly value: string } {
   const at = text.indexOf('=')
   if (at < 1) throw new UsageError(`${option}: must be name=value, got ${JSON.stringify(text)}`)

@@ -1,4 +1,3 @@
-// TLS options for the commands that connect to a cluster.
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Command } from 'commander'
@@ -8,7 +7,6 @@ import type { TlsFiles } from '../../server/security/tls-files.ts'
 import { expandHome } from './secret-file.ts'
 import { envVar, type Terminal, wallMs } from './terminal.ts'
 
-/** The default data directory of a local cluster. */
 export const DEFAULT_DATA_DIR = './.vltava'
 
 export interface TlsOptions {
