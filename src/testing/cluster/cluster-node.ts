@@ -32,7 +32,7 @@ export interface ClusterNodeOptions {
 interface RunState {
   readonly clock: Clock
   readonly endpoint: ControlledEndpoint
-  /** Rejects when the process ends, which fails any start or stop in progress. */
+  /** Rejects when the node is killed or exits, which fails any start() or stop() in progress. */
   readonly end: Deferred<never>
   stopping: Promise<void> | null
 }
@@ -81,7 +81,7 @@ export class ClusterNode {
     if (this.isRunning) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} runs already`)
     const { network, clock, log } = this.#options
     const end = deferred<never>()
-    // Usually no start or stop is in progress to handle the rejection.
+    // Avoid an unhandled rejection: usually no start() or stop() is awaiting this promise.
     end.promise.catch(() => {})
     const state = { clock, endpoint: network.endpoint(this.name), end, stopping: null }
     const run = this.#lifecycle.begin(state, ({ reason, error }) => {
@@ -153,7 +153,7 @@ export class ClusterNode {
     })
   }
 
-  /** Terminates the run immediately, unless it has already ended. Resolves when its files and sockets are closed. */
+  /** Kills this run of the node, unless it has already ended. Resolves when its files and sockets are closed. */
   async #end(
     run: NodeRun & RunState,
     endStorage = (): Promise<void> => this.storage.afterKill(),

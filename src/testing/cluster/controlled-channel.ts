@@ -37,7 +37,7 @@ export class ControlledChannel implements Channel {
   #unsentBytes = 0
   /** Set if the owner closed the channel while it was blocked. Closes the underlying channel on release. */
   #deferredClose: (() => void) | null = null
-  /** `closing`: the owner has called close and still gets `onClose`. `gone`: the owner gets no more events. */
+  /** `closing`: the channel's user has called close() and will still get `onClose`. `gone`: it gets no more events. */
   #state: 'open' | 'closing' | 'gone' = 'open'
   #isClosed = false
 
@@ -134,7 +134,7 @@ export class ControlledChannel implements Channel {
 
   #abortNow(): void {
     this.#channel.abort()
-    // A channel that was never started would not report its close.
+    // Start the channel with empty handlers, because an unstarted channel never reports its close.
     if (this.#handlers === null) this.start({ onMessage() {}, onClose() {} })
   }
 
@@ -160,7 +160,7 @@ export class ControlledChannel implements Channel {
     this.#onGone(this)
   }
 
-  /** Reports the close to the owner now. The underlying channel stays open until the release. */
+  /** Calls the local `onClose` handler without delay. The underlying channel stays open until `release`. */
   #closeWhileBlocked(reason: CloseReason, closeUnderlying: () => void): void {
     if (this.#deferredClose !== null) return
     this.#deferredClose = closeUnderlying

@@ -14,7 +14,7 @@ import { ControlledChannel } from './controlled-channel.ts'
 
 export interface ControlledNetworkOptions {
   readonly clock: Clock
-  /** Returns a party's access to the underlying network. */
+  /** Returns the underlying transport and listener factory of a node, or of the clients. */
   readonly endpoint: (party: string) => Transport & ListenerFactory
 }
 
@@ -24,10 +24,10 @@ interface Link {
   readonly channel: ControlledChannel
 }
 
-/** Blocks channels at the connecting side, which knows both parties. Clients not created by the cluster are never affected. */
+/** Enforces partitions at the connecting end of each channel, where both hosts are known. External clients are unaffected. */
 export class ControlledNetwork {
   readonly #options: ControlledNetworkOptions
-  /** Maps host:port to the party that listens there. */
+  /** Maps host:port to the name of the node that listens there. */
   readonly #owners = new Map<string, string>()
   readonly #cuts = new Set<string>()
   readonly #links = new Set<Link>()
@@ -41,7 +41,7 @@ export class ControlledNetwork {
     this.#owners.set(hostPort(url), party)
   }
 
-  /** Creates the network interface for one process lifetime of a party. */
+  /** Creates the network interface for one run of a node, or for one client. */
   endpoint(party: string): ControlledEndpoint {
     const { clock, endpoint } = this.#options
     return new ControlledEndpoint({

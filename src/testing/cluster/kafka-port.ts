@@ -32,7 +32,7 @@ export class KafkaPort {
     }
   }
 
-  /** Closes the listener of a dead process. A failure to listen was already reported at startup. */
+  /** Closes the listener of a killed node. Ignores a failure to listen, which startup has already reported. */
   async close(): Promise<void> {
     await this.#opened?.then(
       (listener) => listener.close(),

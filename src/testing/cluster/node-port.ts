@@ -77,7 +77,6 @@ export async function reopen(clock: Clock, listen: () => Promise<Listener>): Pro
   }
 }
 
-/** Queues connections until the node listens. */
 class AcceptQueue {
   readonly #waiting: Channel[] = []
   owner: ListenOptions | null = null

@@ -17,7 +17,7 @@ interface TestClientContext {
   readonly defaultAuth: Auth
   readonly clock: Clock
   readonly random: Random
-  /** Called once the options have been validated. */
+  /** Creates the transport. It is called only after the options have been validated. */
   readonly transport: () => Transport
 }
 

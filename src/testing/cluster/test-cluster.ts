@@ -43,7 +43,6 @@ const CLIENTS = 'clients'
 /** One side of a network partition: a node id, or `'clients'` for all clients created by `cluster.client()`. */
 export type Party = NodeId | typeof CLIENTS
 
-/** The validated options of a cluster. */
 export interface TestClusterParts {
   readonly brokers: number
   /** Adds a dedicated controller node with the highest id. By default every broker is also a controller. */
@@ -308,7 +307,6 @@ export function checkGroups(
   throw new VltavaError('INVALID_ARGUMENT', `partition: ${both} is in both groups; the groups must differ.`)
 }
 
-/** The resources that are set up before the nodes are created. */
 interface Resources {
   readonly parts: TestClusterParts
   readonly clock: Clock

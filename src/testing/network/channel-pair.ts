@@ -11,7 +11,7 @@ export interface ChannelPairOptions {
   readonly number: number
   readonly dialer: Party
   readonly acceptor: Party
-  /** The address that the dialer used, as host:port. */
+  /** The host:port that the connecting side used. */
   readonly address: string
   readonly onDialerOpened: (channel: SimulatedChannel) => void
   readonly onAcceptedGone: (channel: SimulatedChannel) => void

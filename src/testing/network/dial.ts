@@ -118,7 +118,7 @@ export class Dial {
     }
   }
 
-  /** The request reached the listener after the caller gave up. The listener sees a channel that closes immediately. */
+  /** Handles a request that arrives after the connecting side gave up. The listener sees a channel that closes at once. */
   #arriveLate(listener: SimulatedListener): void {
     this.#options.context.counts.lateAccepts++
     const channel = this.#accept(listener)

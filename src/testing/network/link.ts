@@ -51,7 +51,7 @@ export class Link {
     this.#state = checked({ ...this.#state, ...change })
   }
 
-  /** Rounded to microseconds, to keep traces readable. */
+  /** Samples a one-way latency, rounded to microseconds to keep traces readable. */
   randomLatencyMs(random: Random): number {
     const { minMs, meanMs } = this.#state.latency
     const ms = minMs - (meanMs - minMs) * Math.log((random.u32() + 1) / 2 ** 32)

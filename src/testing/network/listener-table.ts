@@ -13,7 +13,7 @@ export interface Address {
 
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
-  /** The last party to listen at each address. Its machine refuses connections once the listener is closed. */
+  /** The last host to listen at each address. It refuses connections there once the listener is closed. */
   readonly #ownerNames = new Map<string, string>()
   #nextPort = FREE_PORTS_FROM
 
@@ -25,7 +25,7 @@ export class ListenerTable {
     return this.#listeners.get(hostPort(address)) ?? null
   }
 
-  /** An address that never had a listener belongs to the party named like its host. */
+  /** The name of the host that owns an address. If nothing ever listened there, it is the address's host name. */
   ownerName(address: Address): string {
     return this.#ownerNames.get(hostPort(address)) ?? address.host
   }

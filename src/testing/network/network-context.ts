@@ -5,11 +5,11 @@ export interface NetworkContext {
   readonly counts: NetworkCounts
   /** null if tracing is off. */
   readonly trace: NetworkTrace | null
-  /** Bytes that the sockets of both ends buffer before `bufferedBytes` grows. */
+  /** How many unacknowledged bytes the kernel's socket buffers absorb before `bufferedBytes` grows. */
   readonly socketBufferBytes: number
   readonly retransmitTimeoutMs: { readonly minMs: number; readonly maxMs: number }
   readonly hasKeepalive: boolean
-  /** Whether TCP retransmits with exponential backoff, so that an outage can last up to twice as long as the cut. */
+  /** Whether TCP retransmits with exponential backoff, so that a connection can stall for twice as long as its link is down. */
   readonly backsOff: boolean
 }
 

@@ -9,7 +9,7 @@ export interface Machine {
 /** A participant in the simulated network: one process, from its start until it terminates. */
 export interface Party {
   readonly name: string
-  /** The network calls into the process only from timers of this clock. */
+  /** All network callbacks into the process run from timers of this clock, so pausing the clock pauses the process. */
   readonly clock: Clock
   readonly machine: Machine
   isAlive: boolean

@@ -13,7 +13,7 @@ export type Arrival = Frame | { readonly kind: 'reset'; readonly isLocal: boolea
 /** A frame or reset in flight. */
 export interface Packet {
   readonly content: Arrival
-  /** On the clock of the target. */
+  /** When the packet arrives, on the receiver's clock. */
   arrivalMs: number
 }
 
@@ -28,7 +28,7 @@ export function isLocalReset(content: Arrival | undefined): boolean {
   return content?.kind === 'reset' && content.isLocal
 }
 
-/** The interface through which pipes call one end of a channel, always from a timer of that end's process. */
+/** One end of a simulated connection, as its `Pipe`s see it. They call it only from timers of that end's process. */
 export interface PipeEnd {
   readonly party: Party
   /** Whether the socket is closed. */

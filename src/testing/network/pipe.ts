@@ -19,7 +19,7 @@ export interface PipeOptions {
 const NEXT_ATTEMPT_MAX_MS = 200
 /** Both ends of a broken connection see the reset within this time. */
 const BREAK_SPREAD_MS = 100
-/** On a link with limited bandwidth, the target reads a part of a long message at this interval. */
+/** On a link with limited bandwidth, the receiver reads the next part of a long message at this interval. */
 const READ_INTERVAL_MS = 100
 const NEVER_MS = Number.NEGATIVE_INFINITY
 
@@ -39,7 +39,7 @@ export class Pipe {
   #reverse!: Pipe
   readonly #queue: Packet[] = []
   #timer: Timer | null = null
-  /** When the timer is due. A drifting clock may show slightly less when it fires. */
+  /** When `#timer` is due. Stored because a drifting clock may read slightly less than this when the timer fires. */
   #timerDueMs = 0
   /** When the link finishes transmitting the queued bytes. This and the times below are on the target's clock. */
   #sentUntilMs = NEVER_MS
@@ -86,7 +86,7 @@ export class Pipe {
     const head = this.#queue[0]
     if (head === undefined || this.#link.blocked || head.content.kind !== 'message') return 0
     const leftMs = Math.max(0, head.arrivalMs - this.#target.party.clock.monotonicMs())
-    // 0 * Infinity is NaN.
+    // Special-case 0, because bytesPerMs may be Infinity, and 0 * Infinity is NaN.
     const leftBytes = leftMs === 0 ? 0 : leftMs * this.#link.bytesPerMs
     return Math.max(0, Math.floor(head.content.bytes.length - leftBytes))
   }
@@ -115,7 +115,7 @@ export class Pipe {
     this.#arm()
   }
 
-  /** Drops all packets in flight, because the target has closed. */
+  /** Drops all packets in flight, because the receiving end has closed. */
   targetGone(): void {
     this.#dropFrom(0)
   }
@@ -137,7 +137,7 @@ export class Pipe {
     this.#dropFrom(this.#context.random.below(this.#queue.length + 1))
   }
 
-  /** TCP at the source has given up: all packets in flight are lost. */
+  /** Drops all packets in flight, because the sender's TCP has given up retransmitting. */
   sourceGaveUp(): void {
     this.#window.stop()
     this.#dropFrom(0)
@@ -234,7 +234,7 @@ export class Pipe {
     this.#rearm()
   }
 
-  /** Sends a reset back, as TCP does for an unknown connection. */
+  /** Sends a reset (RST) back to the sender, as TCP does for an unknown connection. */
   #resetSource(delayMs: number): void {
     const reverse = this.#reverse
     if (reverse.#hasReset) return

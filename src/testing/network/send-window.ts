@@ -46,17 +46,17 @@ export class SendWindow {
     this.#sentBytes += bytes
   }
 
-  /** Counts bytes that the target has read. */
+  /** Counts bytes that the receiver has read, and acknowledges them. */
   delivered(bytes: number): void {
     this.#deliveredBytes += bytes
     const { backLink, source } = this.#options
     if (backLink.blocked || source.isGone) return
-    // `bufferedBytes` does not show bytes within the socket buffers, so their acknowledgement needs no timer.
+    // Without backpressure the sender cannot observe an acknowledgement, so apply it at once and save a timer.
     if (this.bufferedBytes === 0) this.#acknowledgedBytes = this.#deliveredBytes
     else this.#startAck()
   }
 
-  /** Starts the retransmission timeout, unless it is already running or everything is acknowledged. */
+  /** Starts the timer after which TCP gives up on unacknowledged bytes, unless it is running or there are none. */
   stall(): void {
     const { context, source } = this.#options
     if (this.#retransmitTimer !== null || source.isGone || !this.hasUnacknowledged) return

@@ -23,9 +23,9 @@ export interface SimulatedNetworkOptions {
   readonly crc32c?: (bytes: Uint8Array) => number
   /** The initial state of links between machines. Default: data centre latency. */
   readonly link?: Partial<LinkState>
-  /** The bytes in flight that `bufferedBytes` does not show, for each direction of a channel. Default 262,144. */
+  /** The size of the simulated socket buffers per direction; `bufferedBytes` counts only bytes beyond it. Default 262,144. */
   readonly socketBufferBytes?: number
-  /** The range from which the TCP retransmission timeout is chosen. Default 5,000 to 60,000 ms. */
+  /** TCP gives up on a stalled connection after a random time in this range. Default 5,000 to 60,000 ms. */
   readonly retransmitTimeoutMs?: { readonly minMs: number; readonly maxMs: number }
   /** Whether channels send keepalive pings and close without a pong, as in Node. Default true. */
   readonly hasKeepalive?: boolean
@@ -112,19 +112,18 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Changes the link from one party to another. The parties need not exist yet. */
+  /** Changes the link from one named host to another. The hosts need not exist yet. */
   setLink(source: string, target: string, change: Partial<LinkState>): void {
     this.#links.get(source, target).set(change)
     this.#event(`link ${source}>${target} ${JSON.stringify(change)}`)
     this.#refresh()
   }
 
-  /** Blocks one direction. */
   cut(source: string, target: string): void {
     this.setLink(source, target, { blocked: true })
   }
 
-  /** Blocks all links between parties of different groups. Other links stay as they are. */
+  /** Blocks all links between hosts of different groups. Other links stay as they are. */
   partition(groups: readonly (readonly string[])[]): void {
     for (const group of groups) {
       for (const other of groups) {
@@ -144,7 +143,7 @@ export class SimulatedNetwork {
   }
 
   /**
-   * Resets the open channels between two parties. Some messages in flight still arrive, then each end sees close code 1006.
+   * Resets the open channels between two hosts. Some messages in flight still arrive, then each end sees close code 1006.
    * @returns the number of channels reset
    */
   breakChannels(nameA: string, nameB: string): number {
@@ -155,10 +154,7 @@ export class SimulatedNetwork {
     return between.length
   }
 
-  /**
-   * Breaks one random open channel.
-   * @returns the names of its two parties; null without an open channel
-   */
+  /** Resets one random open channel. @returns the host names of its two ends; null if no channel is open */
   breakOne(): readonly [string, string] | null {
     const intact = [...this.#pairs].filter(({ isIntact: isWhole }) => isWhole)
     if (intact.length === 0) return null

@@ -1,4 +1,3 @@
-// In-memory fakes of an operating system process and its machine.
 import { assert } from '../../base/assert.ts'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
 

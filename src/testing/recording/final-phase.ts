@@ -10,7 +10,7 @@ export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
   readonly clock: Clock
   /** The partitions to read. Default: all that appear in the history. */
   readonly keys?: readonly HistoryKey[]
-  /** Default 200,000. */
+  /** The total time allowed for reading. Default 200,000. */
   readonly timeoutMs?: number
   /** A consumer that has not finished after this time is restarted. Default 10,000. */
   readonly restartMs?: number

@@ -21,7 +21,6 @@ export interface RecordedConsumerOptions extends RecordedProcessOptions {
   readonly clock: Clock
   /** Options for the underlying consumers, one per topic. */
   readonly consumer?: Omit<ConsumerOptions, 'topic' | 'partitions' | 'from' | 'signal'>
-  /** Default: UTF-8. */
   readonly codec?: ValueCodec
   /** Resume from a bare offset without its leader epoch, like applications that store only offsets. Default false. */
   readonly forgetsEpochs?: boolean
@@ -39,7 +38,7 @@ export interface AssignOptions {
 export interface PollOptions {
   /** How long to wait for the first record. Default 1,000. */
   readonly timeoutMs?: number
-  /** Default 1,000. */
+  /** The most records that one poll returns. Default 1,000. */
   readonly recordsMax?: number
 }
 
@@ -55,7 +54,7 @@ export class RecordedConsumer {
   readonly #process: RecordedProcess
   readonly #codec: ValueCodec
   #keys: readonly HistoryKey[] = []
-  /** The process number under which the last assignment was recorded. */
+  /** The history process id under which the last assignment was recorded. */
   #assignedAs: number
   /** Where to start in partitions that have not been read yet. */
   #start: 'beginning' | 'end' = 'beginning'
@@ -72,7 +71,7 @@ export class RecordedConsumer {
     this.#assignedAs = this.#process.id
   }
 
-  /** The process number for the next operation. */
+  /** The history process id under which the next operation is recorded. */
   get process(): number {
     return this.#process.id
   }
@@ -103,7 +102,7 @@ export class RecordedConsumer {
    */
   async poll(options: PollOptions = {}): Promise<PollOutcome> {
     const { timeoutMs = 1_000, recordsMax = 1_000 } = options
-    // The process number has changed: record the assignment again, keeping the positions.
+    // An unknown outcome gives the client a new process id, so record the assignment again under that id.
     if (this.#assignedAs !== this.#process.id) await this.#assign(this.#keys, false)
     const records: Records = new Map()
     const outcome = await this.#process.run({ f: 'poll', steps: [['poll']] }, () =>
@@ -199,7 +198,7 @@ export class RecordedConsumer {
     return taken.length
   }
 
-  /** Opens a feed for each assigned topic that lacks one. @returns the first error, or null */
+  /** Opens a consumer for each assigned topic that has none. @returns the first error, or null */
   #openFeeds(): unknown {
     for (const [topic, partitions] of this.#partitionsByTopic()) {
       if (this.#feeds.has(topic)) continue
@@ -217,7 +216,7 @@ export class RecordedConsumer {
       client: this.#options.client,
       consumer: { ...this.#options.consumer, topic, from: starts },
       onReady: () => {
-        // Ignores a feed that was replaced.
+        // Wake the pending poll, unless this topic's consumer has been replaced.
         if (this.#feeds.get(topic) === feed) this.#wake?.resolve()
       },
     })
@@ -241,7 +240,7 @@ export class RecordedConsumer {
     return this.#options.forgetsEpochs === true ? offset : { offset, leaderEpoch: this.#epochs.get(key)! }
   }
 
-  /** Closes failed feeds; the next poll reopens them at their positions. @returns the first error, or null */
+  /** Closes the topic consumers that failed; the next poll reopens them. @returns the first error, or null */
   async #closeFailed(): Promise<unknown> {
     let failure: unknown = null
     for (const feed of [...this.#feeds.values()]) {

@@ -31,7 +31,7 @@ export class RecordedProcess {
     this.#id = options.recorder.newProcess()
   }
 
-  /** The process number for the next operation. It changes after each `info` outcome. */
+  /** The process id for the next operation. It changes after each unknown (`info`) outcome, as in Jepsen. */
   get id(): number {
     return this.#id
   }

@@ -15,9 +15,8 @@ import { textCodec, type ValueCodec } from './value-codec.ts'
 
 export interface RecordedProducerOptions extends RecordedProcessOptions {
   readonly client: Client
-  /** With `acks: 0` every send completes as `info`. */
+  /** Producer options. With `acks: 0` every send is recorded with an unknown outcome (`info`). */
   readonly producer?: ProducerOptions
-  /** Default: UTF-8. */
   readonly codec?: ValueCodec
   /** Returns the record key for a value. Default: records have no key. */
   readonly recordKeyOf?: (value: string) => string | null
@@ -39,7 +38,7 @@ export class RecordedProducer {
     this.#process = new RecordedProcess(options)
   }
 
-  /** The process number of the next send. */
+  /** The history process id under which the next send is recorded. */
   get process(): number {
     return this.#process.id
   }
@@ -69,7 +68,7 @@ export class RecordedProducer {
     return { ...outcome, offsets }
   }
 
-  /** Drops the producer, like a crashed client. The next send creates a new one under a new process number. */
+  /** Drops the producer, like a crashed client. The next send creates a new one under a new process id. */
   async crash(): Promise<void> {
     await this.#process.run({ f: 'crash' }, () => Promise.resolve({ type: 'info', error: null }))
     await this.close()

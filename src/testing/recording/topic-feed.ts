@@ -7,7 +7,7 @@ import { VltavaError } from '../../model/errors.ts'
 export interface TopicFeedOptions {
   readonly client: Client
   readonly consumer: ConsumerOptions
-  /** Called when records are available or the feed has failed. */
+  /** Called when records are available or the consumer has failed. */
   readonly onReady: () => void
 }
 
@@ -31,7 +31,7 @@ export class TopicFeed {
     return this.#consumer.topic
   }
 
-  /** The error that stopped the feed, or null. */
+  /** The error that stopped the consumer, or null. */
   get failure(): unknown {
     return this.#failure
   }

@@ -1,4 +1,4 @@
-// The client loops shared by the simulation and `vltava chaos run`. The order of their random calls is part of every recorded seed.
+// The client loops of the simulation and `vltava chaos run`. Reordering their random calls changes what each seed does.
 import type { Random } from '../../base/random.ts'
 import type { HistoryKey } from '../../history/history.ts'
 import { between, chance, oneOf, shuffled } from '../process/random-choices.ts'

@@ -4,7 +4,7 @@ import { checkGroups } from '../cluster/test-cluster.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 
-/** Identifies the clients of `sim.client()` in network partitions. */
+/** The host name of the `sim.client()` clients in network partitions. */
 export const SCENARIO = 'scenario'
 
 export interface ScenarioClusterOptions {

@@ -100,7 +100,7 @@ export class ScenarioProcess {
     this.#run = run
     world.log(`${name} starts run ${run.number}`)
     const process = this.#createContext(run)
-    // Start from a timer, because process code must only run in callbacks of its own clock.
+    // Run `main` from a timer of the process's clock, so that halting that clock stops all of its code.
     run.clock.setTimer(0, () => {
       const ended = (async () => main(process))()
       ended.then(

@@ -1,4 +1,3 @@
-// The options of `simulate` and `simulateMany`, and their validation.
 import type { CreateTopicOptions } from '../../client/admin/admin-options.ts'
 import {
   customOption,

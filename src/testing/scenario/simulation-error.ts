@@ -3,7 +3,6 @@ import type { SimulateOptions } from './simulate-options.ts'
 const LINE_MAX = 160
 
 export interface SimulationErrorParts {
-  /** Describes the failure. */
   readonly what: string
   readonly options: SimulateOptions
   readonly virtualMs: number

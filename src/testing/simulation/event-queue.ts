@@ -35,7 +35,7 @@ export class EventQueue {
     if (event.isDone) return
     event.isDone = true
     this.#cancelled++
-    // Each request sets and cancels a timeout. Without a rebuild they would fill the heap.
+    // Purge cancelled events in bulk: every request sets and cancels a timeout, and these would fill the heap.
     if (this.#cancelled > 1_024 && this.#cancelled > this.#heap.length / 2) this.#rebuild()
   }
 

@@ -34,7 +34,7 @@ export interface NemesisOptions extends FaultHooks {
   readonly onTrace: (line: string) => void
 }
 
-/** All but `onFault` are needed only for the internal faults, which are skipped without them. */
+/** Callbacks for fault injection. A fault whose optional hook is missing, such as a disk wipe, is skipped. */
 export interface FaultHooks {
   readonly onFault: (name: FaultName) => void
   /** Whether all committed records would survive the loss of this disk. */
@@ -54,7 +54,7 @@ export interface FaultHooks {
   readonly addForeignFiles?: (node: SimulatedNode) => boolean
 }
 
-/** A blackout cuts all links, for long enough that TCP's retransmission backoff grows large. */
+/** The duration of a blackout, which cuts all links for long enough that TCP's retransmission backoff grows large. */
 const BLACKOUT_MIN_MS = 3_000
 const BLACKOUT_MAX_MS = 12_000
 
@@ -64,7 +64,6 @@ const STOP_MS = 100
 export class Nemesis {
   readonly #options: NemesisOptions
   #isStopped = false
-  /** The node whose disk was wiped most recently. */
   #wiped: NodeId | null = null
 
   constructor(options: NemesisOptions) {
@@ -305,7 +304,7 @@ export class Nemesis {
 
   #startLater(node: SimulatedNode): void {
     this.#later(() => {
-      // A node that is still shutting down gets another attempt later.
+      // If the node is still shutting down, try the start again later.
       if (node.run === null) node.start()
       else if (node.run.isStopping) this.#startLater(node)
     })

@@ -10,7 +10,7 @@ export interface SimulatedClockOptions {
   readonly rate?: number
   /** The initial offset of the wall clock. Default 0. */
   readonly wallAheadMs?: number
-  /** Called before each callback, which is the only time that the process can change state. */
+  /** Called before each timer callback. The process can change state only inside such a callback. */
   readonly onCall?: () => void
 }
 

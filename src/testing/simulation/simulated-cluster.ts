@@ -1,5 +1,3 @@
-// The nodes and clients of a simulation.
-
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -26,7 +24,7 @@ export interface SimulatedClusterOptions extends SimulatedNodeOptions {
   readonly auth?: Auth | null
 }
 
-/** The view of a running node that invariant checks get. */
+/** A running node's state, as exposed to the simulation's invariant checks. */
 export interface ObservedNode {
   readonly id: NodeId
   /** Counts the starts of this node, from 1. */

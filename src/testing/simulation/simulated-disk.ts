@@ -20,7 +20,7 @@ export interface DiskFaults {
   readonly failedSyncs: number
   /** Whether writes, mkdir and link fail with ENOSPC. */
   readonly full: boolean
-  /** Whether only segment writes fail with ENOSPC. A real node rejects records long before its small files no longer fit. */
+  /** Whether only segment writes fail with ENOSPC, as on a real node, which rejects records while checkpoints still fit. */
   readonly fullForRecords: boolean
 }
 
@@ -48,7 +48,7 @@ export interface SimulatedDiskOptions {
 
 const NEEDS_SPACE: ReadonlySet<FileOperation['kind']> = new Set(['write', 'makeDirectory', 'link'])
 const SEGMENT_FILE = /\/topics\/.*\.log$/
-/** The share of operations other than fsync that complete instantly, as if served by the page cache. */
+/** The share of operations other than fsync that take no virtual time, as if served by the page cache. */
 const INSTANT_PERCENT = 40
 
 export class SimulatedDisk {

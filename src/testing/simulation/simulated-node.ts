@@ -16,7 +16,6 @@ const SECRET_BYTES = 32
 
 export const simulatedSecret = (): Uint8Array => new Uint8Array(SECRET_BYTES).fill(7)
 
-/** The options that all nodes of a simulated cluster share. */
 export interface SimulatedNodeOptions {
   readonly kernel: SimulationKernel
   readonly streams: RandomStreams
@@ -67,7 +66,7 @@ export class SimulatedNode {
     })
   }
 
-  /** The current run; null while the node is down. */
+  /** The node's current process lifetime; null while the node is down. */
   get run(): (NodeRun & RunState) | null {
     return this.#lifecycle.run
   }
@@ -130,14 +129,12 @@ export class SimulatedNode {
     this.#options.network.powerLost(this.name)
   }
 
-  /** Like SIGSTOP. */
   pause(): void {
     if (this.run === null) return
     this.#trace('is paused')
     this.run.clock.pause()
   }
 
-  /** Like SIGCONT. */
   resume(): void {
     if (this.run?.clock.isPaused !== true) return
     this.#trace('is resumed')

@@ -10,12 +10,12 @@ const PRIORITY_LIMIT = 2 ** 32
 const EVENTS_PER_INSTANT_MAX = 200_000
 
 export interface SimulationKernelOptions {
-  /** Orders simultaneous events. */
+  /** Decides the order of events that are due at the same time. */
   readonly random: Random
   readonly fence: Fence
-  /** Called before and after every turn in which simulated code runs (see `NodePoison`). */
+  /** Called before and after each real event loop turn that runs simulated code, to switch `NodePoison` on and off. */
   readonly onTurn?: { begin(): void; end(): void } | undefined
-  /** Called if an event is scheduled between turns, which means that real I/O or a real timer has called simulated code. */
+  /** Called if an event is scheduled while no simulated code should run: real I/O or a real timer has leaked in. */
   readonly onStray?: (() => void) | undefined
 }
 
@@ -155,7 +155,7 @@ class Run {
     this.#steps = [
       ...Array.from({ length: EVENTS_PER_TURN }, () => step),
       () => this.#checkLastEvent(),
-      // A separate step, so that microtasks caused by the last `afterEvent` still run within this turn.
+      // End the turn in a separate step, so that microtasks caused by the last `afterEvent` run before it.
       () => this.#endTurn(),
     ]
   }

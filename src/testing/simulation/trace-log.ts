@@ -45,7 +45,7 @@ export class TraceLog implements Log {
   }
 }
 
-/** Omits stack traces, whose line numbers would make the trace depend on the source layout. */
+/** Formats log fields without stack traces, whose line numbers would make the trace depend on the source layout. */
 export function showFields(fields: LogFields): string {
   return Object.entries(fields)
     .map(

@@ -35,7 +35,6 @@ export class Trace {
     return this.#prefixes
   }
 
-  /** The last lines, oldest first. */
   get recent(): readonly string[] {
     const start = this.#lines % LINES_SHOWN
     if (this.#lines <= LINES_SHOWN) return this.#recent
