@@ -1,4 +1,4 @@
-// CHK-17: committed transactions of a subscribed process consume every record once.
+// CHK-17: checks that the committed transactions of a group consumer consume no record twice.
 import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type KeyIndex } from './history-index.ts'

@@ -9,19 +9,19 @@ import { strongComponents } from './strong-components.ts'
 interface Family {
   readonly name: 'G0' | 'G1c'
   readonly kinds: number
-  /** Each cycle of the family has at least one edge of this kind. */
+  /** A cycle counts as this anomaly only if it has at least one edge of this kind. */
   readonly closing: number
   readonly exemption?: Exemption
 }
 
 const G0: Family = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
-/** Cycles that depend on write-write edges are allowed by default, so the search without those edges comes first. */
+/** The G1c searches. The one without write-write edges comes first, because cycles that need them are allowed by default. */
 const G1C: readonly Family[] = [
   { name: 'G1c', kinds: EDGE.wr, closing: EDGE.wr },
   { name: 'G1c', kinds: EDGE.ww | EDGE.wr, closing: EDGE.wr, exemption: 'write-order' },
 ]
 
-/** From the strongest evidence to the weakest. */
+/** Edge kinds added to the search in turn: none, then process order, then real-time order too. Fewer is stronger evidence. */
 const ORDERS = [0, EDGE.process, EDGE.process | EDGE.realtime] as const
 
 export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitReport): void {
@@ -30,7 +30,7 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitR
   const all = EDGE.ww | EDGE.wr | EDGE.process | EDGE.realtime
   if (strongComponents(graph, all).every((component) => component === -1)) return
   for (const families of [[G0], G1C]) {
-    // One cycle per component is reported, with the strongest evidence.
+    // Nodes of the cycles already reported, so that each strongly connected component is reported once.
     const known = new Set<number>()
     for (const family of families) {
       for (const order of ORDERS) {
@@ -89,7 +89,7 @@ function shortestPath(
   let level: { readonly node: number; readonly by: Step | null }[] = [{ node: from, by: null }]
   while (!cameBy.has(to)) {
     const next: typeof level = []
-    // `level` grows during the iteration.
+    // This loop also visits the nodes that it appends to `level` (those reached by zero-length edges).
     for (const { node, by } of level) {
       if (cameBy.has(node)) continue
       cameBy.set(node, by)

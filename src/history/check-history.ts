@@ -54,9 +54,9 @@ export interface HistoryStatistics {
 export interface CheckedHistory {
   /** True if no finding is an error. */
   readonly valid: boolean
-  /** Errors first. Per name, at most `findingsMax` errors and `findingsMax` allowed findings. */
+  /** The anomalies, errors first. Each kind has at most `findingsMax` errors and `findingsMax` tolerated ones. */
   readonly findings: readonly Finding[]
-  /** The number of findings of each name, including those that were not kept. */
+  /** The number of anomalies of each kind, including those omitted from `findings`. */
   readonly counts: ReadonlyMap<CheckName, NameCount>
   readonly statistics: HistoryStatistics
 }

@@ -33,7 +33,7 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
   const firstSeen = firstSeenTimes(history)
   const readers = new Map<number, Reader>()
   let worstMs = 0
-  // While the position does not change, the lag grows. So only the last poll at each position matters.
+  // Measures the lag at one position. Lag only grows while a consumer stays there, so only its last poll there matters.
   const settle = ({ log, position, sinceMs }: ReadPosition, poll: IndexedOperation | null): void => {
     if (poll === null) return
     const availableMs = Math.max(sinceMs, firstSeenMs(firstSeen.get(log), position + 1))
@@ -94,8 +94,8 @@ function firstSeenMs(firstSeen: FirstSeen | undefined, offset: number): number {
 }
 
 /**
- * Before its first read, a partition has a known position only after a seek to the beginning. Subscribed consumers are not
- * checked, because a rebalance may revoke their partitions without a trace in the history.
+ * Applies an assign, subscribe or crash. Before its first read, a consumer's position is known only after a seek to the
+ * beginning. Subscribed consumers are not checked, because the history may not show that a rebalance revoked a partition.
  */
 function assign(reader: Reader, { operation, completed }: IndexedOperation, { keys }: HistoryIndex): void {
   const given = operation.f === 'assign' ? operation.keys : []

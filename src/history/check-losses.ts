@@ -1,4 +1,3 @@
-// Checks for lost records.
 import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type KeyIndex } from './history-index.ts'
@@ -7,7 +6,7 @@ import type { LogStarts, Superseded } from './superseded.ts'
 /** Values that were reported as lost, so that they are not reported as unread too. */
 export type LostValues = ReadonlyMap<KeyIndex, ReadonlySet<HistoryValue>>
 
-/** Records that may be missing because retention or compaction removed them. */
+/** What is needed to tell whether retention or compaction may have removed a record. */
 export interface Removals {
   readonly logStarts: LogStarts
   readonly superseded: Superseded

@@ -39,7 +39,7 @@ interface LastRead {
   readonly event: number
 }
 
-/** The positions of one process's consumer, derived from its `ok` operations. */
+/** The last record that a consumer read from each partition, counting only successful operations. */
 interface Reader {
   lastReads: Map<KeyIndex, LastRead>
   isSubscribed: boolean
@@ -123,7 +123,7 @@ function isCompacted(
   return toRank > fromRank && superseded.hasAllBetween(log, fromRank, toRank)
 }
 
-/** The difference in rank (see `VersionOrder`) between two records; 1 if they are adjacent. */
+/** The distance between two records in the log, ignoring offsets with no known record; 1 if they are adjacent. */
 function rankDelta({ order }: KeyIndex, previous: SeenRecord, next: SeenRecord): number {
   return order.rankOf(next[0])! - order.rankOf(previous[0])!
 }

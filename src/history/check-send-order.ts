@@ -12,14 +12,14 @@ import {
 } from './history-index.ts'
 
 interface Sent {
-  /** null when the offset of the value is unknown. */
+  /** The offset and value of the sent record; null if the offset is unknown. */
   readonly record: SeenRecord | null
   /** Whether this may be a duplicate written by a retry, in which case later sends may legitimately precede it. */
   readonly mayBeCopy: boolean
   readonly event: number
 }
 
-/** CHK-10 compares an operation with the previous one of the process, CHK-11 the records of one operation. Failed sends are skipped. */
+/** Checks send order between a process's operations (CHK-10) and within one operation (CHK-11). Skips failed sends. */
 export function checkSendOrder({ operations }: HistoryIndex, removals: Removals, emit: EmitReport): void {
   const lastSends = new Map<number, Map<KeyIndex, Sent>>()
   for (const operation of operations) {

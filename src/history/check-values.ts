@@ -1,4 +1,4 @@
-// Checks of single values: each offset has one value, each value one offset, and each value that was read has a sender.
+// Checks that each offset has one value, each value has one offset, and each value that was read was also sent.
 import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { SeenRecord } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'

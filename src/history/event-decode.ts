@@ -20,7 +20,7 @@ type Fields = Readonly<Record<string, unknown>>
 const TYPES: readonly HistoryEventType[] = ['invoke', 'ok', 'fail', 'info']
 const EVENT_FIELDS = ['index', 'timeMs', 'process', 'type', 'operation', 'error'] as const
 
-/** The fields of each operation besides `f`. */
+/** The allowed fields of each operation type, besides the type tag `f`. */
 const OPERATION_FIELDS: Readonly<Record<HistoryOperation['f'], readonly string[]>> = {
   send: ['steps', 'rebalanced'],
   poll: ['steps', 'rebalanced'],

@@ -1,6 +1,6 @@
 import { type CheckName, type Exemption, type Finding, type Report, toFinding } from './finding.ts'
 
-/** Not errors by default, because interleaved transactions of different producers cause them legitimately (CHK-15). */
+/** Anomalies that are tolerated by default, because interleaved transactions cause them legitimately (CHK-15). */
 const ALWAYS_ALLOWED: readonly CheckName[] = ['int-send-skip', 'G0', 'G0-process', 'G0-realtime']
 
 const EXEMPT: Readonly<Record<Exemption, readonly CheckName[]>> = {
@@ -9,11 +9,11 @@ const EXEMPT: Readonly<Record<Exemption, readonly CheckName[]>> = {
 }
 
 export interface FindingRules {
-  /** Additional findings to treat as allowed. */
+  /** Further anomaly kinds to report without counting them as errors. */
   readonly allowed?: readonly CheckName[]
-  /** Findings that are always errors. */
+  /** Anomaly kinds that always count as errors. */
   readonly forbidden?: readonly CheckName[]
-  /** How many findings to keep per name; the rest are only counted. Default 100. */
+  /** How many anomalies to keep of each kind; the rest are only counted. Default 100. */
   readonly findingsMax?: number
 }
 
@@ -35,12 +35,11 @@ export class FindingList {
     this.#findingsMax = rules.findingsMax ?? 100
   }
 
-  /** Errors first, then in the order in which they were found. */
   get findings(): readonly Finding[] {
     return this.#findings.toSorted((a, b) => Number(a.isAllowed) - Number(b.isAllowed))
   }
 
-  /** Includes findings beyond `findingsMax`. */
+  /** The number of anomalies of each kind, including those beyond `findingsMax`. */
   get counts(): ReadonlyMap<CheckName, NameCount> {
     return this.#counts
   }

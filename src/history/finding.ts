@@ -1,4 +1,4 @@
-// The findings that the checks of a history report, and their evidence.
+// The anomalies ("findings") that the history checker reports, and their evidence.
 import type { HistoryKey, HistoryValue, SeenRecord } from './history.ts'
 
 /** Maps each finding name to the id of the check that reports it. */
@@ -37,7 +37,7 @@ export const CHECK_NAMES = Object.keys(CHECKS) as readonly CheckName[]
 export interface Pair {
   readonly from: SeenRecord
   readonly to: SeenRecord
-  /** The distance between the two, counting only offsets with a record. 1 is correct. */
+  /** The distance from `from` to `to`, counting only offsets with a record; 1 means adjacent, as expected. */
   readonly delta: number
 }
 
@@ -66,7 +66,7 @@ export interface CycleEdge {
 export interface EvidenceOf {
   'inconsistent-offsets': {
     readonly offset: number
-    /** At most the first `EVIDENCE_MAX`. */
+    /** The conflicting values, up to `EVIDENCE_MAX`. */
     readonly values: readonly { readonly value: HistoryValue; readonly event: number }[]
     readonly count: number
   }
@@ -80,7 +80,7 @@ export interface EvidenceOf {
   }
   duplicate: {
     readonly value: HistoryValue
-    /** At most the first `EVIDENCE_MAX`. */
+    /** The offsets of the copies, up to `EVIDENCE_MAX`. */
     readonly offsets: readonly number[]
     readonly count: number
   }
@@ -93,7 +93,7 @@ export interface EvidenceOf {
   'int-send-skip': Gap
   'precommitted-read': { readonly offset: number; readonly value: HistoryValue }
   unseen: {
-    /** At most the first `EVIDENCE_MAX`. */
+    /** The unread values, up to `EVIDENCE_MAX`. */
     readonly values: readonly { readonly value: HistoryValue; readonly event: number }[]
     readonly count: number
   }
@@ -129,7 +129,7 @@ export type Report = {
     /** The partition; null if several are involved. */
     readonly key: HistoryKey | null
     readonly process: number | null
-    /** The events that prove it, in order. */
+    /** The indexes of the history events that prove the anomaly, ascending. */
     readonly events: readonly number[]
     readonly evidence: EvidenceFor<Name>
     readonly message: string
@@ -148,7 +148,6 @@ export type Finding<Name extends CheckName = CheckName> = Extract<Report, { read
  */
 export type Exemption = 'rebalance' | 'write-order'
 
-/** The callback through which checks report anomalies. */
 export type EmitReport = (report: Report, exemption?: Exemption) => void
 
 export function toFinding(report: Report, isAllowed: boolean): Finding {

@@ -89,7 +89,7 @@ export class HistoryParser {
   }
 
   #line(line: string): void {
-    // Empty lines are ignored, but count, so that line numbers in errors are those of the file.
+    // Count blank lines too, so that line numbers in errors match the file.
     const number = ++this.#linesCount
     if (isBlank(line)) return
     let json: unknown

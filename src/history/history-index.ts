@@ -11,7 +11,7 @@ export interface KeyIndex {
   readonly key: HistoryKey
   /** The operation that sent each value, with any outcome. */
   readonly writers: Map<HistoryValue, IndexedOperation>
-  /** The values that `ok` operations read. */
+  /** The values that successful polls returned. */
   readonly okReads: Set<HistoryValue>
   readonly order: VersionOrder
 }
@@ -33,7 +33,7 @@ export interface IndexedOperation {
   readonly invoked: HistoryEvent
   /** null if the operation never completed. */
   readonly completed: HistoryEvent | null
-  /** Taken from the completion event, or from the invocation if there is none. */
+  /** The operation with its results from the completion event, or as invoked if it never completed. */
   readonly operation: HistoryOperation
   readonly type: 'ok' | 'info' | 'fail'
   readonly reads: readonly KeyReads[]
@@ -44,7 +44,7 @@ export interface IndexedOperation {
 
 export interface HistoryIndex {
   readonly events: readonly HistoryEvent[]
-  /** In the order of their invocations. */
+  /** All operations, in invocation order. */
   readonly operations: readonly IndexedOperation[]
   /** The completed operations, in completion order. */
   readonly completed: readonly IndexedOperation[]
@@ -125,7 +125,7 @@ class IndexBuilder {
     return indexed
   }
 
-  /** Determines which operations took effect, and builds the version order of each partition from them. */
+  /** Determines which operations took effect, and reconstructs each partition's log from them. */
   seal(operations: readonly IndexedOperation[]): void {
     for (const operation of operations) {
       if (operation.type === 'info') {

@@ -1,4 +1,4 @@
-// Keys of a history are named `topic/partition`. Topic names contain no '/'.
+// A history identifies a partition by the key `topic/partition`. Topic names contain no '/'.
 import { VltavaError } from '../model/errors.ts'
 import type { PartitionIndex, TopicName } from '../model/ids.ts'
 import type { HistoryKey } from './history.ts'

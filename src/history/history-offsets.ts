@@ -5,7 +5,7 @@ export class LargestOffsets {
   readonly #largest = new Map<HistoryKey, number>()
   #eventsTaken = 0
 
-  /** -1 for a partition that was used but has no known offset. */
+  /** The largest offset by partition; -1 for a partition that was used but has no known offset. */
   get byKey(): ReadonlyMap<HistoryKey, number> {
     return this.#largest
   }

@@ -12,7 +12,7 @@ export interface HistoryRecorderOptions {
 
 export interface NewInvocation {
   readonly process: number
-  /** At least the time of the previous event. */
+  /** Must not be earlier than the previous event. */
   readonly timeMs: number
   readonly operation: HistoryOperation
 }
@@ -20,15 +20,15 @@ export interface NewInvocation {
 export interface Completion {
   readonly type: Exclude<HistoryEventType, 'invoke'>
   readonly timeMs: number
-  /** The same steps with offsets and records. Default: the operation as it was invoked. */
+  /** The operation with the offsets and records that it returned. Default: the operation as invoked. */
   readonly operation?: HistoryOperation
-  /** The error code of `fail` and `info`. */
+  /** The error code, for a failed (`fail`) or unknown (`info`) outcome. */
   readonly error?: string
 }
 
 /**
- * Records client operations in order. A process runs one operation at a time. After an `info` outcome its number is retired,
- * because that operation may still take effect; continue with `newProcess`.
+ * Records client operations in order. A process (a logical client) runs one operation at a time. After an unknown (`info`)
+ * outcome its id is retired, because that operation may still take effect; continue with `newProcess`.
  */
 export class HistoryRecorder {
   readonly #events: HistoryEvent[] = []
@@ -51,7 +51,7 @@ export class HistoryRecorder {
     return this.#pairing.open
   }
 
-  /** A process number that was not used before, from 0. */
+  /** Allocates an unused process id. */
   newProcess(): number {
     return this.#nextProcess++
   }

@@ -42,14 +42,14 @@ export type HistoryOperation =
 export type HistoryEventType = 'invoke' | 'ok' | 'fail' | 'info'
 
 export interface HistoryEvent {
-  /** The number of the event, from 0. */
+  /** The event's 0-based position in the history. */
   readonly index: number
   /** Milliseconds on a monotonic clock that all processes share. */
   readonly timeMs: number
-  /** One producer or one consumer. It does one operation at a time. */
+  /** The id of the logical client (a producer or consumer), which runs one operation at a time. */
   readonly process: number
   readonly type: HistoryEventType
   readonly operation: HistoryOperation
-  /** The error code of `fail` and `info`. */
+  /** The error code, for a failed (`fail`) or unknown (`info`) outcome. */
   readonly error?: string
 }

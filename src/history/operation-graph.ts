@@ -5,14 +5,14 @@ import type { EdgeLists } from './strong-components.ts'
 
 export const EDGE = { ww: 1, wr: 2, process: 4, realtime: 8 } as const
 
-/** The value that proves an edge of kind ww or wr. */
+/** The record that proves a write-write or write-read dependency. */
 interface EdgeReason {
   readonly key: HistoryKey
   readonly value: HistoryValue
 }
 
 export interface OperationGraph extends EdgeLists {
-  /** The first nodes are these operations, in this order. The completion nodes follow (see `operationGraph`). */
+  /** Graph node i is `operations[i]`. Higher node numbers stand for completions (see `operationGraph`). */
   readonly operations: readonly IndexedOperation[]
   readonly reasons: readonly (EdgeReason | null)[]
 }
@@ -29,7 +29,7 @@ export function operationGraph(history: HistoryIndex, wwEdges: boolean): Operati
   )
   const nodes = new Map<IndexedOperation, number>()
   for (const [node, operation] of operations.entries()) nodes.set(operation, node)
-  // An `info` operation may take effect at any later time, so it has no outgoing real-time edge.
+  // An operation with an unknown outcome may take effect at any later time, so it has no outgoing real-time edge.
   const ended = history.completed.filter((operation) => operation.type === 'ok' && nodes.has(operation))
   const edges = new EdgeCollector()
   if (wwEdges) addWriteEdges(history, nodes, edges)

@@ -40,7 +40,7 @@ export class Superseded {
     return (this.#recordKeyOf?.(value) ?? null) !== null
   }
 
-  /** Whether compaction may have removed everything strictly between two ranks. */
+  /** Whether compaction may have removed every record strictly between two ranks (see `VersionOrder`). */
   hasAllBetween(log: KeyIndex, lowRank: number, highRank: number): boolean {
     if (this.#recordKeyOf === null) return false
     for (let rank = lowRank + 1; rank < highRank; rank++)

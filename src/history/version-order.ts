@@ -21,7 +21,6 @@ export class VersionOrder {
   #offsets: readonly number[] = []
   readonly #ranks = new Map<number, number>()
   readonly #firstRanks = new Map<HistoryValue, number>()
-  /** The ranks of duplicated values. */
   readonly #allRanks = new Map<HistoryValue, number[]>()
 
   observe(offset: number, observation: Observation): void {
@@ -68,7 +67,7 @@ export class VersionOrder {
     return this.#ranks.get(offset)
   }
 
-  /** All values at a rank, in the order in which they were observed. More than one is an error. */
+  /** All values observed at the rank-th known offset. More than one is an anomaly. */
   valuesAt(rank: number): readonly Observation[] {
     const { value, event, others } = this.#slots.get(this.#offsets[rank]!)!
     return [
@@ -93,12 +92,12 @@ export class VersionOrder {
     }
   }
 
-  /** The values in the order of their first copies. */
+  /** The distinct values, ordered by the lowest offset of each. */
   values(): Iterable<HistoryValue> {
     return this.#firstRanks.keys()
   }
 
-  /** The values that have several copies, with the ranks of those. */
+  /** The values that appear at several offsets, with the ranks of those offsets. */
   get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
     return this.#allRanks
   }
