@@ -4,7 +4,7 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
-/** A few thousand lines, enough to show how a problem began. */
+/** The buffer limit: a few thousand log lines, enough to show how a problem began. */
 const PENDING_MAX_BYTES = 1024 * 1024
 /** Retry delay for a slow reader, which drains a 64 KiB pipe quickly. */
 const SLOW_RETRY_MS = 50
@@ -80,7 +80,7 @@ export class LogSink {
         const line = this.#pending[0]!
         const written = this.#write(this.#options.fd, line)
         this.#pendingBytes -= written
-        // Keep the rest of a partly written line first, or it would merge with another line.
+        // Keep the rest of a partly written line at the head of the queue, so that lines do not interleave.
         if (written < line.length) this.#pending[0] = line.subarray(written)
         else this.#pending.shift()
       }
@@ -114,7 +114,7 @@ export function openStderr(): number {
     if (isatty(own)) return own
     closeSync(own)
   } catch {
-    // There is no /dev, or the terminal belongs to another user.
+    // Fall back to the blocking descriptor: there is no /dev, or the terminal belongs to another user.
   }
   return fd
 }

@@ -2,7 +2,7 @@ import { performance } from 'node:perf_hooks'
 import { type Clock, clampTimerDelayMs } from '../../base/clock.ts'
 import { clearImmediate, clearTimeout, setImmediate, setTimeout } from './real-timers.ts'
 
-/** Keeps running under fake timers; only `wallMs` follows a faked `Date`. */
+/** The system clock. It keeps running under a test runner's fake timers; only `wallMs` follows a faked `Date`. */
 export function createNodeClock(): Clock {
   return {
     monotonicMs: () => performance.now(),

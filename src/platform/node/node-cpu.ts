@@ -40,7 +40,7 @@ export function createNodeCpu(native?: Crc32c | null): Cpu {
   }
 }
 
-/** Also decompresses zstd natively, which a broker must not do (node-zstd.ts). */
+/** Like `createNodeCpu`, but decompresses zstd natively, which only clients may do (see node-zstd.ts). */
 export function createNodeClientCpu(): Cpu {
   return { ...createNodeCpu(), codec: codecsOnDemand(createNodeClientCodec) }
 }

@@ -4,7 +4,7 @@ import { HASH_BYTES, type Hashing } from '../../base/hashing.ts'
 
 const OPENSSL_NAMES = { 'SHA-256': 'sha256', 'SHA-512': 'sha512' } as const
 
-/** Only PBKDF2 is slow enough to run on the thread pool. */
+/** PBKDF2 runs on the thread pool; the other functions are fast enough to run synchronously. */
 export function createNodeHashing(): Hashing {
   return {
     digest: (hash, data) => Promise.resolve(createHash(OPENSSL_NAMES[hash]).update(data).digest()),
@@ -14,7 +14,7 @@ export function createNodeHashing(): Hashing {
   }
 }
 
-/** For the simulation: virtual time does not wait for the thread pool. */
+/** Runs PBKDF2 synchronously, for the simulation, whose virtual time cannot wait for the thread pool. */
 export function createSyncHashing(): Hashing {
   return {
     ...createNodeHashing(),

@@ -9,7 +9,7 @@ const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
 const HEADROOM_SHARE_OF_MEMORY = 16
 /** The V8 flag is a percentage of the heap size, so it is recomputed at this interval. */
 const UPDATE_INTERVAL_MS = 1_000
-/** Restores V8's own heuristic. */
+/** This value of --heap-growing-percent restores V8's own heuristic. */
 const UNSET = 0
 
 export interface Engine {

@@ -38,7 +38,7 @@ const CLASSES = [
   'BroadcastChannel',
 ] as const
 
-/** Marks a trap function; shared by all copies of this module. */
+/** Marks the wrapper functions that this module installs; shared by all copies of the module. */
 const MARK = Symbol.for('vltava.poison')
 
 const REMEDY = 'Take time, timers, randomness and I/O from the simulation.'
@@ -69,7 +69,7 @@ export class NodePoison {
     syncBuiltinESMExports()
   }
 
-  /** Whether an instance is installed. Two could not be uninstalled in arbitrary order. */
+  /** Whether the globals are already patched. A second instance could restore them in the wrong order. */
   static get isInstalled(): boolean {
     return Object.hasOwn(globalThis.setTimeout, MARK)
   }

@@ -5,18 +5,16 @@ import { inspect } from 'node:util'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
 
 interface NodeProcessOptions {
-  /** Defaults to `process.exit`. */
   readonly exit?: (code: number) => void
   /** Writes the fatal error message synchronously; to stderr by default. */
   readonly writeError?: (text: string) => void
-  /** Where the proc file system is mounted. Default /proc. */
   readonly procDirectory?: string
 }
 
 /** Placeholder for an identity field that the OS does not provide. */
 const UNKNOWN = ''
 
-/** Indexes in the fields after the command name. The first one, the state, is field 3 of proc_pid_stat(5). */
+/** Indexes into the fields of /proc/<pid>/stat after the command name. The state is field 3 in proc_pid_stat(5). */
 const STATE_FIELD = 0
 const START_TIME_FIELD = 22 - 3
 
@@ -61,7 +59,7 @@ export function readProcessIdentity(pid: number, procDirectory = '/proc'): Proce
   return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN }
 }
 
-/** Reads the soft limit, which Node raises to the hard one at startup, from /proc or else Node's diagnostic report. */
+/** Reads the soft limit on open files (Node raises it to the hard limit) from /proc, or else Node's diagnostic report. */
 function readDescriptorsMax(procDirectory: string): number {
   const [, soft] =
     /^Max open files +(\S+)/m.exec(readText(`${procDirectory}/self/limits`) ?? '') ?? reportedLimit()

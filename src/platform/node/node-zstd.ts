@@ -21,7 +21,7 @@ export function tryNativeZstd(bytes: Uint8Array, maxBytes: number): Uint8Array |
 /** Bounds libzstd's work on input of tiny blocks: 8 MiB in blocks of 16 KiB, the smallest that Kafka's clients write. */
 const BLOCKS_MAX = 512
 
-/** Walks the block headers (RFC 8878 section 3.1.1), because Node may silently ignore a truncation or a second frame. */
+/** Whether the input is exactly one whole frame (RFC 8878 section 3.1.1). Node may ignore a truncation or a second frame. */
 function isOneFrame(bytes: Uint8Array): boolean {
   if (bytes[0] !== 0x28) return false
   const flags = bytes[4] ?? 0

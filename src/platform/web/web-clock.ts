@@ -22,7 +22,7 @@ export function createWebClock(): Clock {
       return { cancel: () => clearTimeout(timeout) }
     },
     afterPendingIo(callback) {
-      // The first timer runs after the queued events, the second after those that arrived meanwhile.
+      // Two timers: the first runs after the events that are already queued, the second after those that arrived meanwhile.
       let timeout = setTimeout(() => {
         timeout = setTimeout(callback, 0)
       }, 0)

@@ -6,7 +6,7 @@ import { createPortableCodec } from '../../compression/portable-codecs.ts'
 
 declare const Bun: { readonly zstdCompressSync?: Compress } | undefined
 
-/** fflate has no output limit, so input is fed in chunks. At deflate's maximum ratio of 1,032, one overshoots by about 4 MiB. */
+/** fflate has no output limit, so input is fed in chunks this small: at 1,032:1, one chunk overshoots the limit by 4 MiB. */
 const GZIP_CHUNK_BYTES = 4096
 
 export function createWebCodec(name: CodecName): Codec {

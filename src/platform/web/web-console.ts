@@ -1,4 +1,3 @@
-// This global exists in both browsers and Node.
 declare const console: { warn(line: string): void }
 
 /** In Node this writes to stderr, and does not throw if stderr is closed. */
