@@ -11,7 +11,7 @@ export class Input {
   readonly bytes: Uint8Array
   readonly view: DataView
   position = 0
-  /** Exclusive. */
+  /** The position after the last readable byte. */
   end: number
 
   constructor(bytes: Uint8Array, view: DataView = viewOf(bytes)) {

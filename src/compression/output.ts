@@ -15,7 +15,7 @@ export class Output {
   bytes: Uint8Array = new Uint8Array(SLACK_BYTES)
   view: DataView = viewOf(this.bytes)
   length = 0
-  /** A match must not reach before this position. */
+  /** The earliest position that a back-reference (match) may copy from. */
   windowStart = 0
   #maxBytes = 0
   /** The smaller of the size limit and the buffer's capacity. */
@@ -59,7 +59,6 @@ export class Output {
     this.bytes.fill(value, at, at + count)
   }
 
-  /** Appends the next bytes of the input. */
   literals(input: Input, count: number): void {
     const from = input.skip(count)
     const to = this.reserve(count)
@@ -79,7 +78,7 @@ export class Output {
     const from = to - distance
     const { bytes, view } = this
     if (count >= LONG_BYTES) {
-      // Each round doubles the pattern.
+      // Each copy doubles the length of the repeated pattern.
       for (let done = 0; done < count; done += distance + done) {
         bytes.copyWithin(to + done, from, from + Math.min(distance + done, count - done))
       }

@@ -5,12 +5,12 @@ import { type Input, malformed } from './input.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
 import type { Output } from './output.ts'
 
-/** No raw block starts with these bytes: its first element would be a match. */
+/** Identifies the xerial framing. A raw Snappy block cannot start this way, as it would begin with a back-reference. */
 const XERIAL_MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0)
 /** The magic and two version numbers. */
 const XERIAL_HEADER_BYTES = 16
 
-/** The two low bits of a tag. The fourth kind is a match with a distance of 32 bits. */
+/** Element types, in the two low bits of a tag byte. Type 3 is a match with a 32-bit distance. */
 const LITERALS = 0
 const MATCH_11_BITS = 1
 const MATCH_16_BITS = 2

@@ -96,7 +96,7 @@ export function buildFseTable(counts: readonly number[], log: number): CodeTable
   return { log, entries }
 }
 
-/** Section 4.1.1. */
+/** Reads an FSE table description (RFC 8878 section 4.1.1). */
 export function readFseTable(input: Input, { logMax, symbolMax }: FseLimits): CodeTable {
   let bit = 8 * input.position
   const read = (count: number): number => {
@@ -125,7 +125,7 @@ export function readFseTable(input: Input, { logMax, symbolMax }: FseLimits): Co
   return buildFseTable(counts, log)
 }
 
-/** Section 4.2.1. A symbol of weight w takes 2^(w-1) entries, and the last symbol fills the table up. */
+/** Reads a Huffman table (RFC 8878 section 4.2.1). Weight w takes 2^(w-1) entries; the last symbol takes the rest. */
 export function readHuffmanTable(input: Input): CodeTable {
   const header = input.byte()
   const weights = header < 128 ? readCodedWeights(input.part(header)) : readPlainWeights(input, header - 127)
