@@ -1,6 +1,6 @@
 // Byte helpers that avoid Buffer, so that they also run in browsers.
 
-/** For inferred exported types: the compiler would emit a generic `Uint8Array`, which TypeScript before 5.7 rejects. */
+/** Use in inferred exported types. Otherwise tsc emits `Uint8Array<...>`, which TypeScript before 5.7 rejects. */
 export type Bytes = Uint8Array
 
 /** Joins the parts; returns a single part uncopied. */
@@ -31,7 +31,7 @@ const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345678
 
 /** base64url without padding (RFC 4648 section 5). */
 export function toBase64Url(bytes: Uint8Array): string {
-  // String concatenation would build a rope: 350 bytes of heap per id instead of 40.
+  // Join an array: concatenation would leave a V8 rope, which takes 350 bytes of heap per id instead of 40.
   const text: string[] = []
   for (let i = 0; i < bytes.length; i += 3) {
     const word = (bytes[i]! << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0)

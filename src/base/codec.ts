@@ -25,7 +25,7 @@ export class CodecError extends Error {
   }
 }
 
-/** Checks the name, because the CLI loads the codecs from a bundle with its own copy of the class (scripts/bundle.mjs). */
+/** Compares `name` rather than using `instanceof`: the CLI's codec bundle has its own copy of the class. */
 export function isCodecError(thrown: unknown): thrown is CodecError {
   return thrown instanceof Error && thrown.name === 'CodecError'
 }

@@ -6,7 +6,7 @@ import { assert } from './assert.ts'
 const WINDOW_MS = 1_000
 
 export class ThrottleBudget {
-  /** null if unlimited. */
+  /** The refill rate; null if unlimited. */
   #bytesPerSecond: number | null = null
   /** Bytes available at `#countedAtMs`; negative when overdrawn. */
   #budget = 0
@@ -49,7 +49,7 @@ export class ThrottleBudget {
     return this.#budget >= 1 ? 0 : Math.ceil(((1 - this.#budget) * 1_000) / this.#bytesPerSecond)
   }
 
-  /** A full bucket equals a new one, so the caller may discard it. */
+  /** Whether the bucket is full. It then behaves like a new one, so the caller may discard it. */
   isFull(nowMs: number): boolean {
     this.#refill(nowMs)
     return this.#budget >= this.#capacity

@@ -1,4 +1,4 @@
-// This directory has helpers for waiting and for ordering asynchronous work. The pure, synchronous layers must not import it.
+// Helpers for waiting and for ordering asynchronous work. Synchronous state machines must not import this directory.
 
 export interface Deferred<T> {
   readonly promise: Promise<T>

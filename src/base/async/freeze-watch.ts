@@ -16,7 +16,7 @@ export class FreezeWatch {
     this.#clock = clock
   }
 
-  /** Total frozen time while started. Correct right after a freeze, even before the timer has fired. */
+  /** The total time frozen since `start`. It includes a freeze that has just ended, even before the timer has fired. */
   get frozenMs(): number {
     if (this.#timer === null) return this.#frozenMs
     const nowMs = this.#clock.monotonicMs()
@@ -27,7 +27,6 @@ export class FreezeWatch {
     return this.#frozenMs
   }
 
-  /** No-op if already started. */
   start(): this {
     if (this.#timer !== null) return this
     this.#dueMs = this.#clock.monotonicMs() + TICK_MS
