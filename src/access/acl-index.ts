@@ -25,14 +25,14 @@ interface Prefix {
   readonly parent: Prefix | null
 }
 
-/** No ACL name contains a newline, so a prefix plus this stands for any name that no more specific ACL matches. */
+/** Appended to an ACL prefix to get a sample name that no more specific ACL matches, as no ACL name has a newline. */
 const UNMATCHED_SUFFIX = '\n'
 
 /** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */
 export class AclIndex {
   readonly #acls = new Map<string, Acl[]>()
   readonly #byResource = new Map<string, Partial<Record<AclResource, ResourceAcls>>>()
-  /** Built on the first request from a client with a certificate. */
+  /** Matches certificate subjects to ACL principals. Built on the first request that needs it. */
   #principals: PrincipalIndex | null = null
   /** Caches the ACL principals that match each certificate subject, to avoid parsing it on every request. */
   readonly #spellings = new Map<string, readonly string[]>()
@@ -107,7 +107,7 @@ export class AclIndex {
 class ResourceAcls {
   readonly #resource: AclResource
   readonly #literals = new Map<string, ByHost>()
-  /** Sorted lexicographically. */
+  /** The prefixed ACLs, sorted by prefix for binary search. */
   readonly #prefixes: Prefix[] = []
 
   constructor(resource: AclResource, acls: readonly Acl[]) {

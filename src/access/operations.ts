@@ -41,7 +41,7 @@ export function grantableByPattern(resource: AclResource, name: string): number 
   return resource === 'topic' && name === OFFSETS_TOPIC ? ~BITS.read : BITS.all
 }
 
-/** Scopes do not support wildcards, because an application may put user input into a token's scope. */
+/** The operations that a token's scopes allow, as a bit mask. `*` is no wildcard, since scopes may contain user input. */
 export function allowedByScopes(scopes: readonly Scope[], resource: AclResource, name: string): number {
   let bits = 0
   for (const scope of scopes) {

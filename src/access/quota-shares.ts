@@ -1,9 +1,9 @@
 import { QUOTA_DEFAULT, type Quota, type QuotaEntity, type QuotaName, quotaKey } from '../model/quotas.ts'
 
 export interface QuotaShare {
-  /** Equal for all clients that share a bucket. A default quota gives each user, client id or address its own bucket. */
+  /** The token bucket's key. A default quota gives each user, client id or address its own bucket. */
   readonly key: string
-  /** Equal for all clients that match the same configured quota. */
+  /** The key of the fallback bucket that all clients of this quota share when there are too many buckets. */
   readonly commonKey: string
   readonly value: number
 }
