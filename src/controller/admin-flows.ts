@@ -176,7 +176,7 @@ export class AdminFlows {
     return { body }
   }
 
-  /** Served from memory without waiting. An offset below the log start is clamped to it. */
+  /** Returns committed metadata entries from memory. An offset below the log start is clamped to it. */
   readMetadataLog({ body }: Call<typeof readMetadataLog>): { body: ResponseOf<typeof readMetadataLog> } {
     const { controller } = this.#options
     const { committedLog } = controller

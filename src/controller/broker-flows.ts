@@ -77,8 +77,8 @@ export class BrokerFlows {
     const appliedByOthers = sessions?.appliedByOthers(brokerId) ?? 0
     const decide: Decide<HeartbeatResponse> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
-      // A heartbeat may report conditions that require a leader change. If it produces records itself, that waits for the next
-      // one.
+      // A heartbeat may report a problem that requires moving leaders. If the heartbeat already produces records, the move is
+      // left to the next heartbeat.
       return sessions === null || decision.records.length > 0
         ? decision
         : { ...decision, records: sessions.handOvers.decide(context).records }
@@ -131,7 +131,7 @@ export class BrokerFlows {
     }
   }
 
-  /** Served from memory without waiting. */
+  /** Returns one chunk of the latest snapshot, from memory. */
   fetchSnapshot(call: Call<typeof fetchSnapshot>): {
     body: ResponseOf<typeof fetchSnapshot>
   } {

@@ -41,7 +41,7 @@ export class BrokerSessions {
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
   readonly #applied: ThresholdWaiters
-  /** Keyed by incarnation, because a dead incarnation's request may arrive after its successor's. */
+  /** Keyed by incarnation id, because a request from a dead broker process may arrive after one from its replacement. */
   readonly #contacts = new Map<IncarnationId, Contact>()
   /** All registered brokers, fenced ones included. */
   #registered: ClusterImage['brokers'] = new Map()
@@ -125,7 +125,7 @@ export class BrokerSessions {
     return clock.monotonicMs() - contact.lastRequestAtMs < settings.sessionTimeoutMs
   }
 
-  /** Like `isAlive`, but a silent incarnation is `unknown` until this controller has been active for one session timeout. */
+  /** Like `isAlive`, but returns `unknown` instead of `silent` until this controller has been active for a session timeout. */
   contactState(incarnationId: IncarnationId): ContactState {
     if (this.isAlive(incarnationId)) return 'heard'
     const { clock, settings } = this.#options
@@ -181,7 +181,7 @@ export class BrokerSessions {
     if (isClosed) this.#liveness.linkClosed(broker.brokerId, nowMs)
   }
 
-  /** Drops the contacts of replaced incarnations. One with an open connection is dropped when that closes. */
+  /** Forgets broker processes that a restart replaced. One whose connection is still open is forgotten when it closes. */
   #forgetOldIncarnations(image: ClusterImage): void {
     for (const { brokerId, incarnationId } of this.#registered.values()) {
       if (image.brokers.get(brokerId)?.incarnationId === incarnationId) continue
@@ -209,7 +209,7 @@ export class BrokerSessions {
     this.#schedule()
   }
 
-  /** If the broker was unfenced again in the same commit, no image showed it as fenced, and it needs a new session. */
+  /** Starts a new session for a broker that was fenced and unfenced in one commit, which `onImage` cannot detect. */
   #trackAgain({ brokerId }: ExpiredBroker): void {
     const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
@@ -217,7 +217,7 @@ export class BrokerSessions {
     this.#schedule()
   }
 
-  /** Retries a failed fencing after the disconnect grace period, but no sooner than RETRY_PAUSE_MIN_MS. */
+  /** Retries a failed attempt to fence a broker after the disconnect grace period, but no sooner than RETRY_PAUSE_MIN_MS. */
   #retryFencing({ brokerId, brokerEpoch }: ExpiredBroker): void {
     const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return

@@ -1,5 +1,5 @@
-// The committed metadata log in memory, and the metadata fetches parked on it. A few entries from before the latest snapshot are
-// retained; a broker that needs older ones fetches the snapshot.
+// The committed metadata log in memory, and the long-polling fetches that wait on it. A few entries from before the latest
+// snapshot are retained; a broker that needs older ones fetches the snapshot.
 import { assert } from '../base/assert.ts'
 import { Sleeper } from '../base/async/sleeper.ts'
 import type { Clock } from '../base/clock.ts'
@@ -15,7 +15,7 @@ const READ_MAX_ENTRIES = 10_000
 const ENTRY_OVERHEAD_BYTES = 5
 /** Estimated heap overhead per entry, here and in the Raft log. */
 const ENTRY_OBJECTS_BYTES = 256
-/** Two per node, because a fetch from the previous connection may still be parked after a reconnect. */
+/** Maximum waiting fetches: two per node, because one from the previous connection may remain after a reconnect. */
 const PARKED_MAX = 2 * NODES_MAX
 
 export interface ReadRange {

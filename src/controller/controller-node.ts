@@ -96,7 +96,6 @@ export class ControllerNode {
     return this.#voter?.driver.leader ?? null
   }
 
-  /** Whether this node is the active controller. */
   get isActive(): boolean {
     return this.#voter !== null && this.#voter.controller.activeTerm !== null
   }
@@ -118,7 +117,6 @@ export class ControllerNode {
     return { usedBytes, limitBytes: METADATA_LOG_FACTOR * this.#options.settings.bytesBetweenSnapshots }
   }
 
-  /** The locally committed metadata image. */
   get image(): ClusterImage {
     return this.#voter?.controller.image ?? EMPTY_IMAGE
   }

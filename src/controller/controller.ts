@@ -1,5 +1,5 @@
 // The metadata state machine. Every quorum member maintains the committed image. The quorum leader is the active controller: it
-// runs commands against the speculative image, proposes their records, and responds once they are committed.
+// runs commands against an image that includes uncommitted records, proposes their records, and responds after the commit.
 import { assert } from '../base/assert.ts'
 import type { ExpiredBroker } from '../metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
@@ -215,7 +215,7 @@ export class Controller implements StateMachine {
     return new VltavaError('NOT_CONTROLLER', `Node ${nodeId} is not the active controller; ${where}.`)
   }
 
-  /** Resolves when no write is in flight. */
+  /** Steps down, and resolves when no snapshot write is in flight. */
   async stop(): Promise<void> {
     if (this.#active !== null) this.#stepDown()
     this.#imageListeners.clear()
@@ -227,7 +227,6 @@ export class Controller implements StateMachine {
     return this.#active?.speculative.image ?? this.#image
   }
 
-  /** The other voters and learners of the quorum. */
   #otherMembers(): readonly QuorumMember[] {
     const { nodeId: own, peers } = this.#options
     const { voterSet, followers } = this.#driver()

@@ -16,7 +16,6 @@ import { type Formation, FormationFile, type Membership } from './formation-file
 const PROBE_TIMEOUT_MS = 1_000
 /** Maximum backoff between probe rounds, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
-/** Minimum interval between identical warnings. */
 const WARNING_INTERVAL_MS = 10_000
 const CLUSTER_ID_BYTES = 16
 

@@ -14,7 +14,7 @@ const DEBOUNCE_MAX_MS = 60_000
 
 export interface LeaderBalancerOptions {
   readonly clock: Clock
-  /** `balanceIntervalMs` may change at any time. */
+  /** The rebalance interval is a dynamic config. */
   readonly settings: Pick<ControllerSettings, 'balanceIntervalMs'>
   /** Runs one preferred leader election. Failures are retried at the next check. */
   readonly balance: () => void

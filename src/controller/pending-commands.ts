@@ -21,7 +21,6 @@ export interface CommitWait {
   readonly timeoutMs: number
 }
 
-/** The pending commands of one controller term. */
 export class PendingCommands {
   readonly #clock: Clock
   readonly #term: number

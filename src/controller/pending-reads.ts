@@ -31,7 +31,6 @@ export class PendingReads {
     })
   }
 
-  /** Resolves the confirmed reads, skipping those that timed out. */
   resolve(reads: readonly number[]): void {
     for (const read of reads) this.#take(read)?.resolve()
   }

@@ -19,7 +19,6 @@ import type { RaftDriver } from './raft-driver.ts'
 import { transferError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
 
-/** Polling interval while waiting for a leadership transfer. */
 const TRANSFER_POLL_MS = 5
 
 export interface QuorumFlowsOptions {

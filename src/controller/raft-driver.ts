@@ -27,7 +27,6 @@ import type { RaftPeers } from './raft-peers.ts'
 /** Backoff before retrying a write that failed for lack of disk space or file descriptors. */
 const WRITE_RETRY_MS = 500
 
-/** The Raft state to persist in one write. */
 export interface PersistedState {
   readonly hardState: HardState | null
   /** Replaces the whole log. */
@@ -78,15 +77,13 @@ export interface NamedVoterChange {
 export class RaftDriver {
   readonly #options: RaftDriverOptions
   readonly #node: RaftNode
-  /** Readys with state to persist, or with messages that must wait for earlier writes. */
+  /** Queued Ready batches with state to persist, or with messages that must wait for earlier writes. */
   #unwritten: Ready[] = []
   /** Set when a new snapshot allows compacting the stored log after the next write. */
   #mustCompact = false
   /** The write loop; null while it is idle. */
   #writing: Promise<void> | null = null
-  /** When the in-flight write started. */
   #writingSinceMs = 0
-  /** Whether the last write failed and is being retried. */
   #isWriteFailing = false
   readonly #sleeper: Sleeper
   readonly #reads: PendingReads
@@ -94,7 +91,6 @@ export class RaftDriver {
   #stopped = false
   /** The voter set last passed to RaftPeers. */
   #lastVoterSet: VoterSet | null = null
-  /** Fires when the Raft node's next tick is due. */
   readonly #wakeTimer: WakeTimer
   /** The tick scheduled to run after pending socket input; null if none. */
   #nextTick: Timer | null = null
@@ -114,7 +110,6 @@ export class RaftDriver {
     return this.#node.term
   }
 
-  /** The leader of the current term, or null if unknown. */
   get leader(): number | null {
     return this.#node.leader
   }
@@ -123,7 +118,6 @@ export class RaftDriver {
     return this.#node.role === 'leader'
   }
 
-  /** The last index known to be committed. */
   get commitIndex(): number {
     return this.#node.commitIndex
   }
@@ -146,12 +140,11 @@ export class RaftDriver {
     return this.#node.isVoter
   }
 
-  /** The target of the leadership transfer in progress, or null. */
   get transferringTo(): number | null {
     return this.#node.transferringTo
   }
 
-  /** Empty unless this node is the leader. */
+  /** Replication status of each follower; empty on a non-leader. */
   get followers(): readonly FollowerView[] {
     return this.#node.followers
   }
@@ -219,7 +212,7 @@ export class RaftDriver {
     return index
   }
 
-  /** Processes all pending Readys. A reentrant call returns immediately and leaves the work to the outer call. */
+  /** Processes all pending Ready batches. A reentrant call returns immediately and leaves the work to the outer call. */
   flush(): void {
     if (this.#flushing || this.#stopped) return
     this.#flushing = true
@@ -302,9 +295,9 @@ export class RaftDriver {
     this.#reads.resolve(ready.reads)
   }
 
-  /** The write loop. Readys that arrive during a write are batched into the next one. */
+  /** The write loop. Ready batches that arrive during a write are merged into the next one. */
   async #write(): Promise<void> {
-    // Lets the caller assign `#writing` first.
+    // Yield once, so that the caller assigns `#writing` before this loop can reset it.
     await Promise.resolve()
     while ((this.#unwritten.length > 0 || this.#mustCompact) && !this.#stopped) {
       const readys = this.#unwritten
@@ -373,7 +366,7 @@ export class RaftDriver {
     for (const { messagesAfterPersist } of readys) {
       for (const message of messagesAfterPersist) this.#options.peers.send(message)
     }
-    // The last token covers the earlier ones, since it refers to the end of the whole log.
+    // Reporting the last persist token is enough, since it refers to the end of the whole log.
     if (token !== null) this.#drive(() => this.#node.persisted(token, this.#nowMs()))
   }
 

@@ -51,7 +51,6 @@ export interface RaftLogStoreOptions {
   readonly directory: Pick<ControllerDirectory, 'openMetadataLog'>
   readonly hardState: HardStateFile
   readonly snapshots: SnapshotFiles
-  /** Default 64 MiB. */
   readonly segmentBytes?: number
 }
 

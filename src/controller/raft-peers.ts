@@ -26,7 +26,6 @@ interface Link {
   connection: Connection | null
   /** Failures since the last successful connect. A closed connection counts as one. */
   failedAttempts: number
-  /** The reconnect timer. */
   timer: Timer | null
   /** Messages waiting for the connection, oldest first. */
   readonly queued: Message[]
@@ -47,7 +46,6 @@ export interface RaftPeersOptions {
   /** Nodes to always stay connected to, because they may know the current voters. May include this node. */
   readonly contacts: readonly NodeId[]
   readonly connectPeer: ConnectPeer
-  /** Looks up a node's URL in the metadata image. */
   readonly urlInMetadata: (nodeId: NodeId) => string | null
   /** The metadata version that a peer must support to receive the log. */
   readonly metadataVersion: () => number
@@ -58,9 +56,8 @@ export interface RaftPeersOptions {
 export class RaftPeers {
   readonly #options: RaftPeersOptions
   readonly #links = new Map<NodeId, Link>()
-  /** The voters and contacts, which are reconnected whenever their connection closes. */
+  /** The voters and configured controllers, which are reconnected whenever their connection closes. */
   #permanent: ReadonlySet<NodeId> = new Set()
-  /** The URLs that peers advertised in their Raft messages. */
   readonly #advertisedUrls = new Map<NodeId, string>()
   #stopped = false
 

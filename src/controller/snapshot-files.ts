@@ -57,7 +57,7 @@ export class SnapshotFiles {
 
   /**
    * Loads the latest intact snapshot and removes temporary files left by a crash. Must run before the first `write`. A corrupt
-   * snapshot is renamed to <name>.damaged and never loaded, so that no data is deleted because it is missing there (JEP-19).
+   * snapshot is renamed to <name>.damaged and never loaded: brokers would delete the partitions missing from it (JEP-19).
    */
   async loadNewest(): Promise<LoadedSnapshot | null> {
     const { cpu, log, fileSystem, path } = this.#options

@@ -18,7 +18,6 @@ export interface SnapshotGeneratorOptions {
   readonly log: Log
   readonly process: Process
   readonly files: SnapshotFiles
-  /** A snapshot is due after this many bytes of entries. */
   readonly bytesBetweenSnapshots: number
   /** A snapshot is due at the first commit after this interval; 0 disables the time trigger. */
   readonly snapshotIntervalMs: number
@@ -63,7 +62,7 @@ export class SnapshotGenerator {
     this.#lastAtMs = this.#options.clock.monotonicMs()
   }
 
-  /** Resolves when no write is in flight. */
+  /** Resolves when no snapshot write is in flight. */
   async stop(): Promise<void> {
     this.#stopped = true
     await this.#making
