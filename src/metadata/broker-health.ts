@@ -13,7 +13,7 @@ export interface HealthReport {
 export class BrokerHealth {
   readonly #reports = new Map<NodeId, HealthReport>()
   readonly #impaired = new Set<NodeId>()
-  /** Kept for fenced brokers too, since they can still be assigned replicas. */
+  /** Each broker's replica limit. Kept for fenced brokers too, since they can still be assigned replicas. */
   readonly #replicasMax = new Map<NodeId, number>()
   #revision = 0
 
@@ -41,7 +41,7 @@ export class BrokerHealth {
     else this.#impaired.delete(brokerId)
   }
 
-  /** Call when a broker is fenced or re-registers. */
+  /** Drops a broker's health report when it is fenced or re-registers. */
   forget(brokerId: NodeId): void {
     if (this.#reports.delete(brokerId)) this.#revision++
     this.#impaired.delete(brokerId)

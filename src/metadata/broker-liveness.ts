@@ -1,13 +1,12 @@
 // The failure detector for brokers. A broker is fenced when its heartbeat session expires, or a short grace period after its
-// connection to the active controller closes. The grace period replaces a killed leader in well under a second; epochs make a
-// false positive safe.
+// connection to the active controller closes, which gives sub-second failover. Epochs make a false positive safe.
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../model/ids.ts'
 
 export interface LivenessSettings {
   /** broker.session.timeout.ms: a broker without a heartbeat for this long is fenced. */
   readonly sessionTimeoutMs: number
-  /** broker.disconnect.grace.ms: how long the same incarnation has to reconnect before it is fenced. */
+  /** broker.disconnect.grace.ms: how long a disconnected broker has to reconnect before it is fenced. */
   readonly disconnectGraceMs: number
 }
 
@@ -68,7 +67,7 @@ export class BrokerLiveness {
     if (session !== undefined) session.linkClosedAtMs ??= nowMs
   }
 
-  /** Cancels the grace period when the same incarnation reconnects. */
+  /** Cancels the grace period when the same broker process reconnects. */
   linkRestored(brokerId: NodeId): void {
     const session = this.#sessions.get(brokerId)
     if (session !== undefined) session.linkClosedAtMs = null

@@ -1,5 +1,5 @@
-// The immutable cluster metadata, like Kafka's MetadataImage. The controller decides on a speculative image; brokers act on
-// committed ones.
+// The immutable cluster metadata, like Kafka's MetadataImage. The active controller's image includes uncommitted records; brokers
+// see only committed ones.
 
 import type { Acl } from '../model/acls.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -38,10 +38,7 @@ export interface BrokerImage {
   readonly fenced: boolean
   /** In controlled shutdown: the broker cannot be elected or join an ISR until it registers again. */
   readonly shuttingDown: boolean
-  /**
-   * The last broker epoch in which the broker was unfenced, or -1. In later epochs it was in no live ISR, so no commit relied on
-   * it.
-   */
+  /** The last broker epoch in which the broker was unfenced, or -1. It acknowledged no records in later epochs. */
   readonly unfencedEpoch: BrokerEpoch
   /** The metadata offset of the last change to `fenced` or `shuttingDown`, and of the leader changes that it caused. */
   readonly stateOffset: MetadataOffset

@@ -37,14 +37,14 @@ export function sameTails(a: readonly DroppedTail[], b: readonly DroppedTail[]):
 }
 
 export interface ElrElection {
-  /** In order of preference. */
+  /** The partition's replicas, in order of preference. */
   readonly replicas: readonly NodeId[]
   readonly elr: readonly NodeId[]
   readonly tails: readonly DroppedTail[]
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
-/** The elected ELR member. `longest` is set if it won as the longest of only truncated logs. */
+/** The elected ELR member. `longest` is set if all ELR logs were truncated and the longest won. */
 export interface ElrLeader {
   readonly leader: NodeId
   readonly longest: DroppedTail | null

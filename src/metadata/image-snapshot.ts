@@ -13,7 +13,7 @@ import {
 } from './cluster-image.ts'
 import type { SnapshotRecord } from './snapshot-records.ts'
 
-/** The records of a snapshot, in order. The image must not be EMPTY_IMAGE. */
+/** Yields the records of a snapshot, in order. The image must not be EMPTY_IMAGE. */
 export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> {
   let recordsCount = 0
   for (const record of stateRecords(image)) {

@@ -22,7 +22,6 @@ import { topicConfigOf } from './settings/topic-configs.ts'
 
 export type PartitionChanged = MetadataRecordOf<'partition-changed'>
 
-/** A partition with its topic. */
 export interface PartitionTarget {
   readonly topic: TopicImage
   readonly partition: PartitionImage
@@ -40,7 +39,7 @@ export interface PartitionChange extends PartitionTarget {
   readonly brokers: BrokerView
   /** Brokers whose logs may lack committed records; they are removed from the ISR and ELR. */
   readonly distrusted?: readonly NodeId[]
-  /** Overrides the partition's dropped tails, to include newly reported ones. */
+  /** Replaces the partition's list of truncated replica logs, to include newly reported ones. */
   readonly droppedTails?: readonly DroppedTail[]
   /** Whether to honor the topic's `unclean.leader.election.enable`. Default true. */
   readonly mayBeUnclean?: boolean
@@ -114,7 +113,7 @@ function allowsUnclean({ topic, mayBeUnclean = true }: PartitionChange): boolean
   return mayBeUnclean && topicConfigOf(topic.configs).uncleanLeaderElection
 }
 
-/** Flags possible data loss: whether the truncated tails held acknowledged records is unknown. */
+/** Marks the election as possible data loss, since the truncated log tails may have held acknowledged records. */
 function longestLogCause(cause: Cause, longest: DroppedTail, elr: readonly NodeId[]): Cause {
   const { brokerId, leaderEpoch, endOffset } = longest
   const detail =

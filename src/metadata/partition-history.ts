@@ -10,9 +10,7 @@ export interface HistoryEvent {
   readonly observedAtMs: number | null
   /** The node that observed the cause; null if the record has no cause. */
   readonly observerId: NodeId | null
-  /** Null if the record has no cause. */
   readonly cause: Cause['kind'] | null
-  /** A human-readable description of the change. */
   readonly what: string
   /** The cause's detail text; empty if there is none. */
   readonly why: string
@@ -40,7 +38,7 @@ export class PartitionHistory {
   readonly #events: HistoryEvent[] = []
   #topicName: string
   #replicas: readonly NodeId[]
-  /** Null until the first record for this partition. */
+  /** The partition's last known state; null until its first record. */
   #state: PartitionState | null = null
 
   /** @param before null if the partition does not exist yet */

@@ -106,10 +106,9 @@ function withKnownCause(record: RecordWithCause, below: NodesBelow, { causes }: 
   return { ...record, cause: { ...record.cause, kind } }
 }
 
-/** A quorum member and the metadata version that it supports. */
 export interface QuorumMember {
   readonly nodeId: NodeId
-  /** From the last connection to the node; null if there has been none. */
+  /** The version negotiated on the last connection to the node; null if there has been none. */
   readonly metadataVersion: number | null
 }
 

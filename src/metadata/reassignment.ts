@@ -3,7 +3,6 @@
 import type { NodeId, PartitionIndex, TopicName } from '../model/ids.ts'
 import type { ClusterImage, PartitionImage, Reassignment } from './cluster-image.ts'
 
-/** A partition with a reassignment in progress. */
 export interface ReassigningPartition extends Reassignment {
   readonly topic: TopicName
   readonly partition: PartitionIndex

@@ -72,8 +72,8 @@ export function decideAlterTopicConfigs(
 }
 
 /**
- * Changing these on the offsets topic could delete committed offsets, reject the coordinator's batches, or remove tombstones
- * during a load.
+ * Rejects config changes to __consumer_offsets that could delete committed offsets, reject the coordinator's batches, or remove
+ * tombstones during a load.
  */
 function checkOffsetsTopicConfigs(
   before: ReadonlyMap<string, string>,

@@ -35,7 +35,7 @@ export interface IsrProposal extends TopicPartition {
 }
 
 export interface AlterPartition {
-  /** Taken from the authenticated connection. */
+  /** The sender's id, from the authenticated connection. */
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
   readonly partitions: readonly IsrProposal[]
@@ -190,8 +190,8 @@ function ineligibleMember(
 }
 
 /**
- * Validates a request to mark the partition as synced; null if it is valid or was not made. A correct leader never fails this
- * check, since it has applied the configs of this partition epoch.
+ * Validates a proposal's `synced` flag (all committed records are fsynced); returns null if valid or unset. A correct leader
+ * never fails this check, since it has applied the configs of this partition epoch.
  */
 function syncProblem(
   label: string,

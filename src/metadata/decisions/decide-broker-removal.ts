@@ -16,9 +16,7 @@ export interface CordonBroker {
   readonly cordoned: boolean
 }
 
-/**
- * Whether the controller is in contact with a broker incarnation. `unknown`: the controller became active too recently to tell.
- */
+/** Whether a broker process recently sent the controller a request. `unknown`: the controller has only just become active. */
 export type ContactState = 'heard' | 'silent' | 'unknown'
 
 export interface UnregisterBroker {
@@ -75,7 +73,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
   )
 }
 
-/** The broker must be stopped, because a running process exits when it learns that it was unregistered. */
+/** Returns an error if the broker may still be running: its process would exit on being unregistered. */
 function runningProblem({ fenced, url }: BrokerImage, contact: ContactState): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (contact === 'silent') return null
@@ -85,7 +83,7 @@ function runningProblem({ fenced, url }: BrokerImage, contact: ContactState): st
         'Ask again once broker.session.timeout.ms has passed.'
 }
 
-/** The broker must be empty, because a replica on an unregistered broker could never catch up. */
+/** Returns an error if the broker still hosts replicas, which could never catch up once it is unregistered. */
 function hostingProblem(image: ClusterImage, brokerId: NodeId): string | null {
   let replicas = 0
   let first: string | null = null

@@ -21,8 +21,8 @@ export interface CreateTopic {
   readonly name: string
   readonly partitions: number
   /**
-   * Excludes observers. Null means 3, capped by the number of uncordoned brokers left after the observers. Fenced brokers count,
-   * and in a new cluster so do those expected to register.
+   * Replicas per partition, excluding observers. Null means 3, capped by the uncordoned brokers left after the observers. Fenced
+   * brokers count, and in a new cluster so do those expected to register.
    */
   readonly replicationFactor: number | null
   readonly configs: readonly { readonly name: string; readonly value: string }[]

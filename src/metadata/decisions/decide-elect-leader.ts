@@ -44,7 +44,6 @@ interface ElectedLeader {
   readonly partition: PartitionIndex
   /** Null if the requested replica is now the leader. */
   readonly error: ElectionError | null
-  /** The leader after the election. */
   readonly leader: NodeId | null
   readonly leaderEpoch: LeaderEpoch
   /** Whether the election was unclean, so that acknowledged records may be lost. */
@@ -70,7 +69,7 @@ export function decideElectLeaders(
     )
   }
   const records: MetadataRecord[] = []
-  // Deduplicate: a second record for the same partition would have to build on the first.
+  // Deduplicate the partitions, or two records would claim the same partition epoch.
   const wanted = new Set(request.partitions ?? topic.partitions.map(({ partition }) => partition))
   const partitions = [...wanted].map((index) => {
     const partition = topic.partitions[index]
@@ -159,8 +158,8 @@ function elect(
 }
 
 /**
- * Allowed only for leaderless partitions. An active eligible replica would already be leader, so every candidate may lack
- * records. Prefers the longest of the logs that crash recovery truncated.
+ * Runs an unclean election for a leaderless partition. Every candidate may lack committed records, or it would already be leader.
+ * Prefers the longest of the logs that crash recovery truncated.
  */
 function electUncleanly(
   context: DecisionContext,

@@ -7,7 +7,7 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface FenceBroker {
   readonly brokerId: NodeId
-  /** Only this broker epoch is fenced; a later registration is not affected. */
+  /** The epoch to fence; a later registration is not affected. */
   readonly brokerEpoch: BrokerEpoch
   readonly evidence: 'heartbeat-missed' | 'link-closed'
   /** A human-readable reason, such as "no heartbeat of broker 2 for 3012 ms". */

@@ -8,7 +8,7 @@ import type { MetadataRecord } from '../metadata-records.ts'
 import { brokerView, changePartition, type PartitionTarget } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
-/** Keeps the metadata batch within its size limit; the next heartbeat continues with the rest. */
+/** Keeps the metadata batch within its size limit; remaining leaders move on the next heartbeat. */
 const HANDOVERS_PER_BATCH_MAX = 1_000
 
 /**

@@ -23,7 +23,7 @@ export interface ReportedTail extends TopicPartition {
 }
 
 export interface Heartbeat {
-  /** Taken from the authenticated connection. */
+  /** The sender's id, from the authenticated connection. */
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
   /** The metadata offset up to which the broker has applied the log. */
@@ -115,9 +115,7 @@ function versionChanged(
   })
 }
 
-/**
- * The address is recorded only once all nodes can read it. Every heartbeat repeats it, so no second restart is needed (ADR 32).
- */
+/** Records a changed Kafka listener address, once all nodes can read that record. Every heartbeat repeats it (ADR 32). */
 function addressChanges(
   context: DecisionContext,
   broker: BrokerImage,
@@ -200,9 +198,9 @@ function partitionChanges(
 }
 
 /**
- * Returns a lookup of the reported dropped tail for each partition where the broker is eligible. Tails are dropped only at
- * startup, so if the same broker epoch is unfenced a second time, only tails still recorded in the partition count: elsewhere the
- * replica has been in sync since.
+ * Returns a lookup of the log truncation that the broker reported, for partitions where it is in the ISR or ELR. Logs are
+ * truncated only at startup, so when the same broker epoch is unfenced again, only truncations that the partition still lists
+ * count: elsewhere the replica has caught up since.
  */
 function tailReports({
   broker,

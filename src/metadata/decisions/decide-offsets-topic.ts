@@ -1,13 +1,13 @@
-// Creates `__consumer_offsets`. The name has been reserved in every release.
+// Creates the `__consumer_offsets` topic.
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import { type CreateTopic, decideNamedTopic, type PlacementContext } from './decide-create-topic.ts'
 import type { Decision } from './decision.ts'
 
-/** Small, because a new coordinator must replay the uncompacted active segment. Kafka's 100 MiB would hold a million commits. */
+/** Small segments, because a new coordinator must replay the whole active segment, which is never compacted. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 
-/** Idempotent. @throws VltavaError the other errors of `decideCreateTopic` */
+/** Does nothing if the topic exists. @throws VltavaError like `decideCreateTopic` */
 export function decideOffsetsTopic(
   context: PlacementContext,
   { partitions, replicationFactor }: Pick<CreateTopic, 'partitions' | 'replicationFactor'>,

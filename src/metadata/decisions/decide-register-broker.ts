@@ -1,5 +1,5 @@
-// Registers a broker incarnation. Its broker epoch is the batch's metadata offset, so epochs are unique and a quick restart is
-// never mistaken for the previous process (KIP-380).
+// Registers a newly started broker process (incarnation). Its broker epoch is the batch's metadata offset, so epochs are unique
+// and a quick restart is never mistaken for the previous process (KIP-380).
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, IncarnationId, NodeId } from '../../model/ids.ts'
 import { checkRack } from '../../model/rack.ts'
@@ -10,7 +10,7 @@ import { checkMetadataVersion } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface RegisterBroker {
-  /** Taken from the authenticated connection. */
+  /** The sender's id, from the authenticated connection. */
   readonly brokerId: NodeId
   readonly incarnationId: IncarnationId
   readonly directoryId: DirectoryId
@@ -22,7 +22,7 @@ export interface RegisterBroker {
   readonly rack: string | null
   /** The highest metadata version that the broker supports. */
   readonly metadataVersion: number
-  /** Whether the controller is currently in contact with that incarnation. */
+  /** Whether the controller is in contact with the given broker process. */
   readonly isRunning: (incarnationId: IncarnationId) => boolean
 }
 
@@ -56,7 +56,7 @@ export function decideRegisterBroker(
         'stopped, it is fenced soon and a later attempt succeeds; if it runs, give this node another id.',
     )
   }
-  // A dead incarnation's delayed request may arrive after its successor has registered, and must not replace it.
+  // A delayed request from a dead broker process must not replace the registration of its running successor.
   if (registered !== undefined && request.isRunning(registered.incarnationId)) {
     throw new VltavaError(
       'DUPLICATE_BROKER_REGISTRATION',
@@ -99,7 +99,7 @@ function assessLogs(registered: BrokerImage | undefined, request: RegisterBroker
  */
 function hasAcknowledgedData(registered: BrokerImage, request: RegisterBroker): boolean {
   const { previousBrokerEpoch } = request
-  // An incarnation that died before storing its new epoch was never unfenced, so no commit relied on it.
+  // A process that died before storing its new broker epoch was never unfenced, so it acknowledged no records.
   const hasLastUnfencedEpoch =
     previousBrokerEpoch !== null &&
     previousBrokerEpoch <= registered.brokerEpoch &&

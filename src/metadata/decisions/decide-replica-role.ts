@@ -1,5 +1,5 @@
-// Promotes an observer to a voter, or demotes a voter. Observers replicate asynchronously, so a demotion requires enough other
-// in-sync replicas.
+// Promotes an observer (an asynchronous replica, never in the ISR) to a voter (a regular replica), or demotes a voter. A demotion
+// requires enough other in-sync replicas.
 
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'

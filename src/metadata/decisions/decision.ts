@@ -12,11 +12,11 @@ export interface DecisionContext {
   readonly nextOffset: MetadataOffset
   /** The active controller's node id. */
   readonly observerId: NodeId
-  /** Wall-clock time, used only to timestamp causes. */
+  /** Wall-clock time, used only for the `cause` field of records. */
   readonly wallMs: number
   /**
-   * Lists the nodes that do not support a metadata version. Needed only by decisions with their own fallback; readable-records.ts
-   * downgrades the records of all others.
+   * Lists the nodes that do not support a metadata version, for commands that handle old nodes themselves. readable-records.ts
+   * downgrades the records of all other commands.
    */
   readonly nodesBelow: NodesBelow
   /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
@@ -41,7 +41,7 @@ export interface VoterChange {
 
 const DETAIL_MAX_CHARACTERS = 300
 
-/** Builds a record's cause, with this controller as the observer. */
+/** Builds a record's `cause` field: why this controller made the change, and when. */
 export function causeOf(context: DecisionContext, kind: Cause['kind'], detail: string): Cause {
   return {
     kind,

@@ -8,7 +8,7 @@ export type Assignments = readonly (readonly NodeId[])[]
 
 interface Shape {
   readonly partitions: number
-  /** Includes the observers, which come last. */
+  /** Replicas per partition, including the observers, which come last. */
   readonly replicasCount: number
   readonly replicationFactor: number
 }

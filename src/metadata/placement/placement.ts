@@ -16,7 +16,7 @@ export interface Placement {
   readonly brokers: readonly PlacementBroker[]
   readonly partitions: number
   readonly replicationFactor: number
-  /** Random by default. */
+  /** Where the round-robin starts; random by default. */
   readonly start?: PlacementStart | null
 }
 
@@ -32,13 +32,12 @@ export interface BrokerRing {
   readonly brokers: readonly NodeId[]
   /** The rack of each broker, numbered from 0; 0 for all if any broker has none. */
   readonly racks: readonly number[]
-  /** The number of brokers in each rack. */
   readonly rackSizes: readonly number[]
 }
 
 /**
- * Recovers the start from partition 0's replicas, so that added partitions continue the pattern; null if those brokers are no
- * longer available.
+ * Derives the round-robin start from partition 0's replicas, so that added partitions continue the pattern; null if those brokers
+ * are no longer available.
  */
 export function recoverStart(
   replicas: readonly NodeId[],
@@ -64,7 +63,7 @@ export function placeReplicas(placement: Placement, random: Random): readonly (r
     distance: placement.start?.distance ?? random.below(size),
   }
   const plan = { ring, replicationFactor, loads: null }
-  // Normalize the distance to the one actually used, so that `recoverStart` can recover it from the replica list.
+  // Normalize the leader-to-follower distance to the one actually used, so that `recoverStart` can derive it later.
   const { first, distance } = startInRing(ring, brokerIdsAt(ring, replicaPositions(initial, plan)))!
   // With equal-sized racks, striping is already balanced. Otherwise track the load, or some brokers would get more replicas.
   const isEven = ring.rackSizes.every((brokers) => brokers === ring.rackSizes[0])

@@ -12,7 +12,6 @@ import type { Decision } from '../decisions/decision.ts'
 import { type AccessChanged, type AccessContext, accessDecision, checkLimit } from './access-decision.ts'
 import { checkNotLastAdministrator } from './lock-out.ts'
 
-/** The request of `alter-user`. */
 export interface UserChange {
   readonly name: string
   readonly mode: 'create' | 'replace' | 'merge'

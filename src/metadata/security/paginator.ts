@@ -1,4 +1,4 @@
-// Keyset pagination over a map of the image, so that changes between requests do not cause other entries to be skipped.
+// Paginates users, ACLs and quotas by key, so that changes between requests do not cause other entries to be skipped.
 import { ACCESS_PAGE_MAX } from '../../model/limits.ts'
 
 export interface Page<Value> {

@@ -1,6 +1,6 @@
 // Client connection limits; part of the table in node-settings.ts.
 
-/** Kafka's default. */
+/** Kafka's default for the connection limits, meaning unlimited. */
 const NO_LIMIT = 2 ** 31 - 1
 
 const LIMIT = {

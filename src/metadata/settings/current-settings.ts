@@ -13,7 +13,6 @@ import {
   type TextSettingName,
 } from './node-settings.ts'
 
-/** A node's static settings, as given at startup. */
 export interface StaticSettings {
   readonly integers: Readonly<Record<IntegerSettingName, number>>
   readonly texts: Readonly<Record<TextSettingName, string | null>>
@@ -23,7 +22,7 @@ export interface StaticSettings {
 
 export interface CurrentSetting {
   readonly value: number | string | null
-  /** Dynamic for this node, dynamic cluster-wide, static, or the default. */
+  /** Where the value comes from: per-node dynamic config, cluster-wide dynamic config, static setting, or default. */
   readonly source: 'broker' | 'all-brokers' | 'node' | 'default'
 }
 
@@ -102,7 +101,7 @@ export class CurrentSettings {
     const before = DYNAMIC_SETTING_NAMES.map((name) => this.value(name))
     const dynamic = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
     const ignored: IgnoredSetting[] = []
-    // In increasing order of precedence.
+    // Later config levels override earlier ones.
     const levels = [
       { nodeId: null, source: 'all-brokers' },
       { nodeId: this.#static.integers['node.id'], source: 'broker' },

@@ -20,7 +20,7 @@ export interface IntegerSetting extends SettingBase {
   readonly type: 'integer'
   readonly unit: 'ms' | 's' | 'minutes' | 'bytes' | 'percent' | 'count'
   readonly fallback: number
-  /** Both inclusive. */
+  /** `min` and `max` are inclusive. */
   readonly min: number
   readonly max: number
   /** The configured value that means "no limit". Components see null instead. */
@@ -475,12 +475,10 @@ export function allowedNumbers({ unit, min, max }: Bounds & { readonly unit: str
   return `a whole number ${unit === 'count' ? '' : `of ${unit} `}from ${min} to ${max}`
 }
 
-/** Describes the allowed values, for error messages and docs. */
 export function allowedNodeValues(setting: NodeSetting): string {
   return setting.type === 'integer' ? allowedNumbers(setting) : (setting.pattern?.meaning ?? 'text')
 }
 
-/** Parses an integer; null if it is malformed or out of bounds. */
 export function parseBoundedInteger({ min, max }: Bounds, text: string): number | null {
   const value = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   return value >= min && value <= max ? value : null

@@ -13,7 +13,7 @@ interface SettingBase {
 interface IntegerSetting extends SettingBase {
   readonly type: 'integer'
   readonly unit: 'replicas' | 'bytes' | 'ms' | 'records'
-  /** Both inclusive. */
+  /** `min` and `max` are inclusive. */
   readonly min: number
   readonly max: number
   readonly default: number
@@ -21,7 +21,6 @@ interface IntegerSetting extends SettingBase {
 
 interface RatioSetting extends SettingBase {
   readonly type: 'ratio'
-  /** From 0 to 1, both inclusive. */
   readonly default: number
 }
 
@@ -34,7 +33,6 @@ interface ChoiceSetting extends SettingBase {
 export type TopicSetting = IntegerSetting | RatioSetting | ChoiceSetting
 
 const DAY_MS = 86_400_000
-/** The config value that means "no limit". */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 
 export const TOPIC_SETTINGS = {
@@ -300,7 +298,6 @@ function parsedValue(setting: TopicSetting, given: string): string | null {
   }
 }
 
-/** Describes the allowed values, for error messages and docs. */
 export function allowedValues(setting: TopicSetting): string {
   switch (setting.type) {
     case 'integer':
