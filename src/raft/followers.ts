@@ -43,7 +43,7 @@ export function senderProgress(raft: RaftState, { from, directoryId }: Received)
 export function onJoin(raft: RaftState, message: Received): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {
-    // While the known directory still responds, this request is from a duplicate node id and must not replace it.
+    // If the follower still responds under its known directory id, another node is using the same node id. Ignore that one.
     if (raft.nowMs - live.lastContactMs < raft.config.electionTimeoutMs) return
   }
   const known = senderProgress(raft, message)
@@ -79,7 +79,7 @@ export function dropSilentLearners(raft: RaftState): void {
   }
 }
 
-/** Null unless the responding node has the voter's directory id. */
+/** The voter's replication progress; null if the node with that id has a different directory id. */
 export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | null {
   const progress = raft.leadership.followers.get(voter.id)
   return progress !== undefined && progress.directoryId === voter.directoryId ? progress : null

@@ -14,7 +14,6 @@ interface SnapshotTransfer {
   readonly snapshot: Snapshot
   /** Bytes acknowledged by the follower. */
   position: number
-  /** When the in-flight chunk was sent. */
   sentAtMs: number
 }
 
@@ -24,7 +23,6 @@ export class Progress {
   #matchIndex = 0
   // Invariant: matchIndex < nextIndex. In replicate, all entries before nextIndex have been sent.
   #nextIndex: number
-  /** Set in state snapshot only. */
   #transfer: SnapshotTransfer | null = null
   /** In probe and snapshot state: sending is paused until the follower responds to the last message or to a heartbeat. */
   #probeSent = false
@@ -33,7 +31,6 @@ export class Progress {
   /** The highest commit index conveyed by the messages sent so far. */
   #commitIndexSent = 0
   readonly #inflightMax: number
-  /** Time of the follower's last response. */
   lastContactMs: number
   /** The last heartbeat round that the follower acknowledged (see ReadQueue). */
   round = 0
@@ -59,7 +56,6 @@ export class Progress {
     return this.#matchIndex
   }
 
-  /** The first entry of the next append. */
   get nextIndex(): number {
     return this.#nextIndex
   }

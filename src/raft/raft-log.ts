@@ -29,7 +29,7 @@ export class RaftLog {
   /** Entry i is at position i - 1 - base.index. */
   readonly #entries: Entry[] = []
   readonly #voterHistory = new VoterHistory()
-  /** The latest snapshot, which includes `#base`; null if there is none. */
+  /** The latest snapshot, which covers at least the entries up to `#base`; null if there is none. */
   #snapshot: Snapshot | null
   /** A snapshot received from the leader, until a Ready hands it to storage (unwritten) and the state machine (unapplied). */
   #unwrittenSnapshot: Snapshot | null = null

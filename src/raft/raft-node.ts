@@ -34,7 +34,6 @@ export interface RaftNodeOptions {
   /** The recovered log after the snapshot, or from index 1 without a snapshot. */
   readonly entries: readonly Entry[]
   readonly config: RaftConfig
-  /** Randomizes election timeouts and retry delays. */
   readonly random: Random
   readonly nowMs: number
 }
@@ -119,13 +118,12 @@ export class RaftNode {
     return this.#raft.isVoter
   }
 
-  /** The target of the leadership transfer in progress, or null. */
   get transferringTo(): number | null {
     const { roleState } = this.#raft
     return roleState.role === 'leader' ? (roleState.transfer?.to ?? null) : null
   }
 
-  /** Empty unless this node is the leader. */
+  /** Replication status of each follower; empty on a non-leader. */
   get followers(): readonly types.FollowerView[] {
     return this.role === 'leader' ? followerViews(this.#raft) : []
   }
@@ -158,7 +156,7 @@ export class RaftNode {
     if (this.role === 'leader') {
       tickLeader(raft)
     } else if (raft.nowMs >= raft.electionDueMs && raft.hardStateIsDurable) {
-      // Vote requests wait for the fsync, so without the durability check a slow disk would time out every campaign.
+      // Vote requests are sent only after the hard state is fsynced, so campaigns must not time out before that.
       if (!raft.isVoter) sendJoinRequests(raft)
       if (raft.mayCampaign) {
         startPreVote(raft)
@@ -317,7 +315,7 @@ export class RaftNode {
     if (this.role === 'leader') act(this.#raft)
   }
 
-  /** The token covers the whole log, not only the new entries (see persisted()). */
+  /** Builds a token that identifies the end of the whole log, not only of the new entries (see `persisted`). */
   #persistToken(): PersistToken {
     const { term, votedFor, log } = this.#raft
     return { term, votedFor, lastIndex: log.last.index, lastTerm: log.last.term }

@@ -44,7 +44,6 @@ export type RoleState =
   | { readonly role: 'pre-candidate' | 'candidate'; readonly votes: Map<number, boolean> }
   | Leadership
 
-/** The chunks received so far of a snapshot from the leader. */
 export interface IncomingSnapshot {
   /** The sender's term. Another leader may serialize the same state differently. */
   readonly leaderTerm: number
@@ -84,13 +83,10 @@ export class RaftState {
   roleState: RoleState = { role: 'follower' }
   /** The known leader of this term; null if unknown or probably dead. */
   leader: number | null = null
-  /** Time of the last message from the leader. */
   leaderHeardAtMs = 0
-  /** When to campaign next. */
   electionDueMs: number
   /** Until this time a failed campaign is retried quickly, because a connection event suggests that there is no leader. */
   fastRetryUntilMs = Number.NEGATIVE_INFINITY
-  /** The partially received snapshot from the current leader. */
   incomingSnapshot: IncomingSnapshot | null = null
   durableHardState: HardState
   /** The hard state last handed to storage; possibly not durable yet. */
@@ -120,7 +116,6 @@ export class RaftState {
     return this.log.voterSet ?? this.#initialVoters
   }
 
-  /** The node ids of the voters. */
   get voters(): readonly number[] {
     return this.voterSet.ids
   }

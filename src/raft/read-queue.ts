@@ -2,7 +2,6 @@
 // a majority acknowledges a heartbeat round that started after the read arrived. Reads that arrive during a round share the next
 // one.
 
-/** Maximum number of pending reads. */
 export const READS_MAX = 10_000
 
 interface Round {
@@ -12,7 +11,6 @@ interface Round {
   readonly reads: readonly number[]
 }
 
-/** The pending reads of one leader term. */
 export class ReadQueue {
   #waiting: number[] = []
   #rounds: Round[] = []
@@ -30,7 +28,6 @@ export class ReadQueue {
     return this.#size >= READS_MAX
   }
 
-  /** Whether reads are waiting and no round is in flight. */
   get needsRound(): boolean {
     return this.#waiting.length > 0 && this.#rounds.length === 0
   }

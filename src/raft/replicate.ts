@@ -1,4 +1,4 @@
-// The leader's outgoing messages. Appends are built when a Ready is taken, which batches all entries proposed since the last.
+// The leader's outgoing messages. Appends are built in `RaftNode.ready`, so entries proposed between two calls are batched.
 import type { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
 

@@ -35,7 +35,7 @@ function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
 }
 
 function onHeartbeat(raft: RaftState, message: MessageOf<'heartbeat'>): void {
-  // commitIndex may refer to a previous disk of this node. The response gives the leader the current directory id (RAFT-27).
+  // Ignore a commitIndex meant for a previous disk of this node. The response reports the current directory id (RAFT-27).
   if (message.toDirectoryId === raft.directoryId) raft.log.commitTo(message.commitIndex)
   const { id: from, term } = raft
   raft.send({ type: 'heartbeat-response', from, to: message.from, term, round: message.round })

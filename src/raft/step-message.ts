@@ -23,7 +23,7 @@ function stepWithTerm(raft: RaftState, message: Exclude<Received, ReceivedOf<'pr
     becomeFollower(raft, { term: message.term, leader: isLeaderMessage(message) ? message.from : null })
   }
   if (message.type === 'join') {
-    // A joining learner may not know the current term.
+    // Accept a join request of any term, because a new learner may not know the current one.
     if (raft.roleState.role === 'leader') onJoin(raft, message)
   } else if (message.term < raft.term) {
     stepStaleTerm(raft, message)
@@ -72,7 +72,6 @@ function stepCurrentTerm(raft: RaftState, message: TermBoundMessage): void {
   }
 }
 
-/** Whether only leaders send this message type. */
 function isLeaderMessage({ type }: Received): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'snapshot' || type === 'timeout-now'
 }

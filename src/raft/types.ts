@@ -77,7 +77,6 @@ export interface VoterChange {
   readonly voter: VoterKey
 }
 
-/** The reason a voter change is rejected. */
 export type VoterChangeRejection =
   /** No entry of this leader's term is committed yet (RAFT-20). Temporary. */
   | 'term-not-committed'
@@ -103,7 +102,6 @@ export type VoterChangeResult =
 type TransferRejection =
   | 'unknown-voter'
   | 'is-leader'
-  /** Another transfer is in progress. */
   | 'transferring'
   /** The target has not responded recently, or lags too far behind. */
   | 'not-caught-up'

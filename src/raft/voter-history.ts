@@ -20,7 +20,7 @@ export function createVoterSet(index: number, voters: readonly VoterKey[]): Vote
 }
 
 export class VoterHistory {
-  /** Ascending by index. */
+  /** Voter sets, sorted by log index. */
   #sets: VoterSet[] = []
 
   /** Null if the initial voters never changed. */
