@@ -10,19 +10,19 @@ import type { PartitionInfo, TopicCatalog, TopicInfo } from './context.ts'
 export interface Subscriber {
   readonly memberId: string
   readonly rack: string | null
-  /** Without duplicates. */
+  /** Subscribed topics, without duplicates. */
   readonly topics: readonly TopicName[]
 }
 
 /** Maps each partition to a member id. */
 export type Target = ReadonlyMap<PartitionKey, string>
 
-/** A member's share of one pool. */
+/** A member that can receive partitions from an AssignmentPool. */
 interface Candidate {
   readonly member: Subscriber
-  /** How many more units the member gets from this pool. */
+  /** How many more assignment units the member gets from this pool. */
   quota: number
-  /** The member's total over all pools that are balanced together. */
+  /** The member's unit count over all pools that are balanced together. */
   readonly load: { units: number }
 }
 
@@ -34,7 +34,7 @@ interface Unit {
   readonly previous: Candidate | undefined
 }
 
-/** Units that have the same subscribers. */
+/** Assignment units whose topics have the same subscribers. */
 interface Pool {
   readonly candidates: readonly Candidate[]
   readonly units: readonly Unit[]
@@ -92,7 +92,7 @@ function buildPools(assignor: AssignorName, { members, catalog, previous }: Assi
   })
 }
 
-/** Ordered by partition index, so that consecutive units are spread over all topics. */
+/** Groups partitions into assignment units, ordered by partition index so that consecutive units span all topics. */
 function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): readonly PartitionInfo[][] {
   const bundles: PartitionInfo[][] = []
   for (let index = 0, left = topics; left.length > 0; index++) {
@@ -106,10 +106,10 @@ function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): 
 function setQuotas(pools: readonly Pool[]): void {
   for (const { units } of pools)
     for (const { previous } of units) if (previous !== undefined) add(previous, 1)
-  // Pools with the fewest candidates go first.
+  // Count out the unowned units, starting with the pools that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
     for (const { previous } of units) if (previous === undefined) add(leastLoaded(candidates), 1)
-  // Terminates because each move lowers the sum of the squared loads.
+  // Shift quota to less loaded members. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
     for (const { candidates } of pools) while (moveOne(candidates)) hasMoved = true
@@ -141,7 +141,7 @@ function fill({ candidates, units }: Pool, target: Map<PartitionKey, string>): v
   for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
   const all = candidates.toReversed()
   for (const candidate of all) inRack.get(candidate.member.rack)?.push(candidate)
-  // A member whose rack has no replica at all treats every unit as local.
+  // If the member's rack holds no replica at all, every partition counts as rack-local for it.
   const isRackLocal = ({ member: { rack } }: Candidate, racks: readonly string[]): boolean =>
     rack === null || !inRack.has(rack) || racks.includes(rack)
   const choices: readonly ((unit: Unit) => Candidate | undefined)[] = [
@@ -163,7 +163,7 @@ function fill({ candidates, units }: Pool, target: Map<PartitionKey, string>): v
   }
 }
 
-/** Pops candidates whose quota is used up. */
+/** Returns the top candidate that still has quota, popping those that have none. */
 function nextWithQuota(stack: Candidate[]): Candidate | undefined {
   while (stack.at(-1)?.quota === 0) stack.pop()
   return stack.at(-1)

@@ -40,7 +40,7 @@ interface Member {
   assignment: Uint8Array
   /** The pending JoinGroup or SyncGroup. The member cannot heartbeat while it waits. */
   requestId: RequestId | null
-  /** Not part of any generation yet, so it owns no partitions. */
+  /** Whether the member has not been in any generation yet, and so owns no partitions. */
   isNew: boolean
   isConnected: boolean
   sessionEndMs: number
@@ -83,7 +83,6 @@ export class ClassicGroup {
     return this.#members.size
   }
 
-  /** Estimated heap size of the members and their assignments. */
   get memoryBytes(): number {
     let bytes = 0
     for (const { protocols, assignment } of this.#members.values()) {
@@ -165,7 +164,7 @@ export class ClassicGroup {
     else if (!isTakeover) reply(member, this.#joined(member), ctx)
     else if (request.canSkipAssignment)
       reply(member, { ...this.#joined(member), skipAssignment: this.#isLeader(member) }, ctx)
-    // Returning the previous leader id stops an older client from computing an unused assignment.
+    // Clients before KIP-814 get the previous leader id, so that they do not compute an assignment that would be ignored.
     else reply(member, { ...this.#joined(member), leaderId, members: [] }, ctx)
   }
 
@@ -303,12 +302,12 @@ export class ClassicGroup {
         this.#phase === 'stable' &&
         this.#memberTopics(previous)?.join() === this.#memberTopics(member)?.join()
       )
-    // The leader of a stable group rejoins to force a rebalance for new partitions.
+    // A rejoin by the leader of a stable group always rebalances: that is how it reports new partitions.
     const isRepeated = this.#phase === 'syncing' || (this.#phase === 'stable' && !this.#isLeader(previous))
     return isRepeated && areSameProtocols(previous.protocols, member.protocols)
   }
 
-  /** Stores a static member's new id in every phase, or the next coordinator would fence the new process. */
+  /** Persists a restarted static member's new member id at once, or the next coordinator would fence it. */
   #storeTakeover(member: Member, skipsRebalance: boolean, ctx: CoordinatorContext): void {
     const stored = this.#stored
     const former = stored?.members.find(({ instanceId }) => instanceId === member.info.instanceId)
@@ -321,7 +320,7 @@ export class ClassicGroup {
     this.#store({ ...stored, leaderId, members }, ctx)
   }
 
-  /** Rebalances do not wait for pending ids, so a client that dies now delays nobody. */
+  /** Responds with MEMBER_ID_REQUIRED. Unlike in Kafka, rebalances do not wait for the client to rejoin with the id. */
   #addPendingId(member: Member, ctx: CoordinatorContext): void {
     for (const [memberId, endMs] of this.#pendingIds)
       if (endMs <= ctx.nowMs || this.#pendingIds.size >= MEMBERS_PER_GROUP_MAX)
@@ -462,7 +461,7 @@ export class ClassicGroup {
     return instanceId === null ? undefined : this.#all.find(({ info }) => info.instanceId === instanceId)
   }
 
-  /** Older request versions have no instance id. */
+  /** Looks up a member. The instance id is checked only if given, since older request versions lack it. */
   #find(name: MemberIdentity): Member | VltavaError {
     const member = this.#members.get(name.memberId)
     if (member !== undefined && (name.instanceId === null || name.instanceId === member.info.instanceId))

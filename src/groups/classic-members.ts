@@ -47,7 +47,7 @@ export function storedBytes(member: GenerationMember): number {
   return memberInfoBytes(member) + member.subscription.length + member.assignment.length
 }
 
-/** A generation is stored as one record, and an oversized one would block all groups of its partition. */
+/** Limits a group's size: it is stored as one record, and an oversized one would block all groups of its offsets partition. */
 export function checkGroupBytes(groupId: string, membersBytes: readonly number[]): void {
   const bytes = membersBytes.reduce((sum, each) => sum + each, 0)
   if (bytes <= CLASSIC_GROUP_MAX_BYTES) return
@@ -57,14 +57,13 @@ export function checkGroupBytes(groupId: string, membersBytes: readonly number[]
   )
 }
 
-/** @returns null if the metadata cannot be parsed */
 export function parseSubscription(
   protocolType: string,
   metadata: Uint8Array,
 ): { readonly topics: readonly TopicName[]; readonly rack: string | null } | null {
   const found =
     decoded(protocolType, () => decodeSubscription(metadata)) ??
-    // kafkajs writes its assignor's version in front of version 0 fields.
+    // kafkajs writes its assignor's version in the version field but uses the version 0 layout, so retry as version 0.
     decoded(protocolType, () => decodeSubscription(new Uint8Array(metadata).fill(0, 0, 2)))
   if (found === null) return null
   return {

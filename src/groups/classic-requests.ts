@@ -13,7 +13,7 @@ export interface Protocol {
 
 export interface JoinRequest {
   readonly info: ClassicMemberInfo
-  /** The request had no member id; the one in `info` was just generated. */
+  /** Whether the request had no member id, so that the one in `info` was just generated. */
   readonly isIdNew: boolean
   /** The client supports MEMBER_ID_REQUIRED, so a lost response leaves no ghost member (KIP-394). */
   readonly canConfirmId: boolean
@@ -41,7 +41,6 @@ export interface MemberGeneration extends MemberIdentity {
 }
 
 export interface SyncRequest extends MemberGeneration {
-  /** null if the request omits it. */
   readonly protocolType: string | null
   readonly protocol: string | null
   /** By member id. Ignored unless the leader sends it. */

@@ -16,7 +16,7 @@ import type { PartitionSet } from './partition-sets.ts'
 export class CommittedOffsets {
   readonly #groupId: string
   readonly #topics: StoredGroup['offsets']
-  /** For each topic with markers, the id of the recreated topic; null while there is none. */
+  /** For each topic with deletion markers (see above), the id of the recreated topic; null while there is none. */
   readonly #currentIds = new Map<TopicName, TopicId | null>()
   #size = 0
   #offsetsBytes = 0
@@ -85,12 +85,12 @@ export class CommittedOffsets {
       this.#putMarkers({ topic, successor, newest }, ctx)
       if (successor === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
     }
-    // Limits the markers of a group that subscribes to short-lived topics by regex.
+    // Cap the number of deleted topics remembered, since a regex subscription may match many short-lived ones.
     const oldest = deleted.toSorted((a, b) => b.committedAtMs - a.committedAtMs).slice(TOPICS_PER_GROUP_MAX)
     for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, ctx)
   }
 
-  /** Deletes all offsets of a topic or none: a single missing one would look like a new partition, and be reread. */
+  /** Deletes all offsets of each matching topic. A single missing offset would look like a new partition, which is reread. */
   dropTopics(test: (topic: TopicName, committedAtMs: number) => boolean, ctx: CoordinatorContext): void {
     for (const [topic, offsets] of this.#topics) {
       const newestMs = Math.max(...Array.from(offsets.values(), ({ committedAtMs }) => committedAtMs))

@@ -25,7 +25,7 @@ export interface GroupTimeouts {
   readonly sessionTimeoutMs: number
   readonly disconnectGraceMs: number
   readonly failoverGraceMs: number
-  /** This and the next two apply to classic groups only. */
+  /** This and the next two settings apply to classic groups only. */
   readonly initialRebalanceDelayMs: number
   readonly sessionTimeoutMinMs: number
   readonly sessionTimeoutMaxMs: number
@@ -37,9 +37,9 @@ export interface CoordinatorContext {
   readonly wallMs: number
   readonly catalog: TopicCatalog
   readonly timeouts: GroupTimeouts
-  /** The memory that a commit may add. Default: unlimited. */
+  /** Bytes of memory left for new committed offsets. Default: unlimited. */
   readonly freeOffsetBytes?: number
-  /** Must be committed before any response is sent. Every prefix replays to a valid group. */
+  /** Records to commit to __consumer_offsets before any response is sent. Every prefix replays to a valid group. */
   readonly records: GroupRecord[]
   /** Members that should send a heartbeat now. */
   readonly notified: string[]

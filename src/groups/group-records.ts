@@ -64,7 +64,7 @@ export interface Generation {
   readonly members: readonly GenerationMember[]
 }
 
-/** A null value is a tombstone. */
+/** A decoded __consumer_offsets record. A null value is a tombstone. */
 export type GroupRecord = { readonly groupId: string } & (
   | {
       readonly type: 'offset'

@@ -62,12 +62,12 @@ export class Group {
   #members: Membership
   #classic: ClassicGroup | null
 
-  /** @param stored is owned by the group afterwards */
+  /** @param stored the replayed state; the group takes ownership and mutates it */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.groupId = groupId
     this.#members = new Membership(groupId, stored, ctx)
     this.#classic = stored.classic && new ClassicGroup(groupId, stored.classic, ctx)
-    // A replica that missed compacted tombstones can have records of both protocols. The newer wins.
+    // Records of both protocols can coexist if a tombstone was compacted before this replica fetched it. The newer protocol wins.
     if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs) this.#dropClassic(ctx)
     else if (stored.classic !== null) this.#dropMembers(ctx)
     this.offsets = new CommittedOffsets(groupId, stored)
@@ -82,7 +82,7 @@ export class Group {
     return this.#classic
   }
 
-  /** The members of the protocol in use. */
+  /** The membership state of whichever protocol the group uses. */
   get active(): Membership | ClassicGroup {
     return this.#classic ?? this.#members
   }
@@ -206,7 +206,7 @@ export class Group {
     const { active: members, offsets } = this
     const { topics } = members
     if (topics === null) return
-    // The last membership change may have removed a topic's last subscriber.
+    // Keep offsets after a recent membership change, which may have removed a topic's last subscriber.
     if (members.changedAtMs <= beforeMs)
       offsets.dropTopics((topic, committedAtMs) => !topics.has(topic) && committedAtMs <= beforeMs, ctx)
     if (members.size === 0 && offsets.size === 0) this.delete(ctx)
@@ -306,7 +306,7 @@ function validateOffset(
     return { code: 'STALE_MEMBER_EPOCH', detail }
   }
   const end = ends.get(key)
-  // A leader with an older epoch than the committed record is stale, so its log end proves nothing.
+  // Accept the offset if the leader's epoch is older than the commit's: a stale leader's log end proves nothing.
   if (end === undefined || offset <= end.logEndOffset || end.leaderEpoch < leaderEpoch) return null
   const detail = `Partition ${partition} of ${topic.name} ends at offset ${end.logEndOffset}, so position ${offset} would skip records. Commit ${end.logEndOffset} or less.`
   return { code: 'OFFSET_OUT_OF_RANGE', detail }

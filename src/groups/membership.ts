@@ -50,7 +50,7 @@ interface Member {
   /** This member's part of the target assignment. */
   target: PartitionKey[]
   isConnected: boolean
-  /** Whether an immediate heartbeat was requested since its last one. */
+  /** Whether the member was already asked to heartbeat immediately since its last heartbeat. */
   isNotified: boolean
   sessionEndMs: number
   revokeDeadlineMs: number
@@ -61,8 +61,8 @@ export type MemberState = Readonly<Pick<Member, 'metadata' | 'current' | 'target
 
 const NEVER = Number.POSITIVE_INFINITY
 /**
- * Computing a target takes about 1 µs per partition and subscription. A group with more items than this waits ten times that long
- * before the next computation, or a thousand simultaneous joins would stall the broker for seconds.
+ * Computing a target assignment takes about 1 µs per partition or subscribed topic. Larger groups than this pause ten times that
+ * long between computations, or a thousand simultaneous joins would stall the broker for seconds.
  */
 const LARGE_GROUP_ITEMS = 500
 const PAUSE_PER_ITEM_MS = 0.01
@@ -85,7 +85,7 @@ export class Membership {
     this.#groupId = groupId
     this.#epoch = stored.epoch ?? 0
     this.#changedAtMs = stored.changedAtMs
-    // A replica that missed compacted tombstones still has removed members. The owner with the higher epoch wins.
+    // Removed members reappear if their tombstones were compacted before this replica fetched them. The higher epoch wins.
     for (const [memberId, current] of [...stored.assignments].toSorted(([, a], [, b]) => b.epoch - a.epoch)) {
       const metadata = stored.members.get(memberId)
       if (metadata === undefined || ownedKeys(current).some((key) => this.#owned.has(key))) continue
@@ -223,7 +223,6 @@ export class Membership {
     return this.#members.has(memberId) || this.#findSameInstance(memberId, instanceId) !== undefined
   }
 
-  /** Whether the member owns exactly its target assignment. */
   isReconciled(memberId: string): boolean {
     const member = this.#members.get(memberId)
     return member !== undefined && !this.#isTargetStale && isAtTarget(member)

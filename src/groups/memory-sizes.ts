@@ -1,20 +1,20 @@
 // Heap size estimates for the coordinator's memory budgets, measured on Node 20.
 import type { MemberMetadata } from './group-records.ts'
 
-/** Excludes members and offsets. */
+/** Per group, excluding members and offsets. */
 export const GROUP_BYTES = 1_536
 /** Per topic with committed offsets. */
 export const COMMITTED_TOPIC_BYTES = 256
-/** Includes the member's ids and connection link. */
+/** Per member, including its ids and connection state. */
 export const MEMBER_BYTES = 2_048
-/** Covers both the target and the current assignment. */
+/** Per partition, in both the target and the current assignment. */
 export const ASSIGNED_PARTITION_BYTES = 160
 /** Overhead of a Uint8Array. */
 export const BUFFER_BYTES = 256
 
 const OFFSET_BYTES = 192
 const STRING_BYTES = 48
-/** Offset metadata is charged in steps, so that slightly longer metadata needs no more budget. */
+/** Offset metadata length is rounded up to a multiple of this, so that small changes need no extra memory budget. */
 const METADATA_STEP_CHARACTERS = 64
 
 export function committedOffsetBytes(

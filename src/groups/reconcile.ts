@@ -4,7 +4,6 @@ import type { PartitionKey } from '../model/ids.ts'
 import type { CurrentAssignment, PartitionEpochs } from './group-records.ts'
 import { type PartitionSet, toKeys } from './partition-sets.ts'
 
-/** The state that a member reports in its heartbeat. */
 export interface ReportedState {
   readonly memberEpoch: number
   readonly owned: PartitionSet

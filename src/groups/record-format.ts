@@ -184,7 +184,7 @@ export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
 }
 
 function decodeValue<T>(value: Uint8Array, version: number, read: (body: Decoder) => T): T {
-  // The element limit protects against requests. A stored record must load whatever its size.
+  // Disable the decoder's element limit, which is meant for requests. A stored record must load whatever its size.
   const decoder = new Decoder(value, 0, '', version, true, Number.POSITIVE_INFINITY)
   const found = orInvalidRecord(value, () => decoder.read(INT16))
   if (found === version) return orInvalidRecord(value, () => read(decoder))
