@@ -6,7 +6,7 @@ import type { AuditLog } from './common/audit-log.ts'
 import type { MetadataCache } from './common/metadata-cache.ts'
 import type { QuotaManager } from './quotas/quota-manager.ts'
 
-/** One per node. Peers, which have proved the cluster secret, bypass it. */
+/** A node's security components. Other nodes, which authenticate with the cluster secret, bypass them. */
 export interface Guard {
   readonly metadata: MetadataCache
   readonly quotas: QuotaManager

@@ -56,7 +56,7 @@ export const ACTIONS = {
   alterCluster: onCluster('alter'),
   describeQuotas: onCluster('describe-configs'),
   alterQuotas: onCluster('alter-configs', 'priority'),
-  /** The metadata log names every topic, ACL and config. */
+  /** Needs both permissions, because the metadata log reveals every topic, ACL and config. */
   readMetadataLog: custom(
     (permissions) =>
       permissions.check('describe', 'cluster') ?? permissions.check('describe-configs', 'cluster'),

@@ -50,7 +50,7 @@ export interface AuthorizedPartition {
   readonly authorize?: () => WireError | null
 }
 
-/** A lag survey's totals cannot be filtered afterwards, so the handler measures only what the caller may describe. */
+/** Lag totals cannot be filtered afterwards, so the lag survey handler measures only what the caller may describe. */
 export interface AuthorizedSurvey {
   readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
 }
@@ -75,7 +75,7 @@ const RECORDS: readonly Policy[] = [
   policy(fetch, ACTIONS.fetch, ({ body, permissions, serve }) => {
     const partitions = body.partitions.map((entry): typeof entry & AuthorizedPartition => ({
       ...entry,
-      // Not `check`: that closure would keep the whole request alive in the fetch session.
+      // Avoid the `check` closure here: it would keep the whole request in memory for the life of the fetch session.
       authorize: () => ACTIONS.fetch.check(permissions, entry),
     }))
     return serve({ ...body, partitions })
@@ -201,7 +201,7 @@ const SURVEYS: readonly Policy[] = [
       mayDescribe: (resource, name) => permissions.may('describe', resource, name),
     }
     const { body } = await serve(survey)
-    // An ACL may have been removed during the measurement.
+    // Filter again: an ACL may have been removed while the lags were measured.
     const groups = body.groups
       .filter(({ groupId }) => permissions.may('describe', 'group', groupId))
       .map((group) => ({

@@ -58,7 +58,7 @@ interface Split<Entry> {
   readonly merge: <Result>(served: readonly Result[], denied: (error: WireError) => Result) => Result[]
 }
 
-/** Checks (and audits) each topic only once. */
+/** Splits entries into allowed and denied, checking (and auditing) each topic once. */
 export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
   check: Check,
   entries: readonly Entry[],

@@ -31,7 +31,7 @@ interface Request {
 
 /**
  * Authorizes one request of either protocol. Each call reads the current ACLs and login, so a request that waited can check again
- * (SEC-28). `may*` methods are silent, for filtering; `check*` methods return null or an audited error.
+ * (SEC-28). `may*` methods return a boolean without auditing; `check*` methods return null or an audited error.
  */
 export class Permissions {
   readonly #source: AclSource
@@ -87,7 +87,7 @@ export class Permissions {
     return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.mayOnAny('describe', 'group'))
   }
 
-  /** The result does not reveal whether the resource exists (SEC-37). */
+  /** Returns null if allowed, else an error that does not reveal whether the resource exists (SEC-37). */
   check(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): WireError | null {
     if (this.may(operation, resource, name)) return null
     const quoted = JSON.stringify(name.slice(0, TOPIC_NAME_MAX_CHARACTERS))
@@ -99,7 +99,7 @@ export class Permissions {
     )
   }
 
-  /** Rejects an unknown id too, because the topic could appear before the request is served. */
+  /** Authorizes by topic id. An unknown id is rejected, because the topic could appear before the request is served. */
   checkById(operation: Operation, topicId: TopicId): WireError | null {
     const name = this.#source.image.topics.get(topicId)?.name
     if (name === undefined)
@@ -109,7 +109,7 @@ export class Permissions {
     return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
   }
 
-  /** `write` on any topic is enough (KIP-679). */
+  /** InitProducerId is allowed with `write` permission on any topic (KIP-679). */
   checkInitProducerId(): WireError | null {
     if (this.mayOnAny('write', 'topic') || this.may('idempotent-write', 'cluster')) return null
     return this.#deny('write', 'topic', '', 'any topic')
@@ -120,7 +120,7 @@ export class Permissions {
     return wireError(ERROR_BY_RESOURCE.cluster, `No rule can allow ${this.#request.api}.`)
   }
 
-  /** Scopes and ACLs may match different names here, so never use this to authorize a named resource. */
+  /** Whether the operation is allowed on some resource of this type. Never use this to authorize a named resource. */
   mayOnAny(operation: Operation, resource: AclResource): boolean {
     const { principal, scopes } = this.#request.caller.login
     if (scopes?.every(({ name }) => !this.#isInScope(operation, resource, name))) return false

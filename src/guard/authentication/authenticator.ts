@@ -110,7 +110,7 @@ export class Authenticator {
     return this.#passwords.challenge(mechanism as ScramMechanism, first, toBase64Url(nonce))
   }
 
-  /** Audits retriable failures too: they may be password guesses. */
+  /** Writes a failed login to the audit log, even a retriable one, which may be a password guess. */
   auditFailure({ protocol, remoteAddress, user, mechanism }: LoginAttempt, error: unknown): void {
     if (error instanceof VltavaError)
       this.#options.audit.loginFailed({ protocol, remoteAddress, user, mechanism, reason: error.message })

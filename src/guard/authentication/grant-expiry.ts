@@ -7,7 +7,7 @@ import { type Grant, isRevoked, usersChangedError } from './grant.ts'
 const EXPIRY_CHECK_MS = 60_000
 
 export interface Lifetime {
-  /** At least 1, measured when the watch began; null: never expires. */
+  /** Time until the login expires, at least 1; null if it never does. */
   readonly remainingMs: number | null
   cancel(): void
 }

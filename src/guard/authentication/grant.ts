@@ -9,7 +9,7 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 /** A successful authentication and the conditions that end it (SEC-28). */
 export interface Grant {
   readonly login: Login
-  /** Unix time; null: never. */
+  /** Expiry in Unix milliseconds; null for never. */
   readonly expiresAtMs: number | null
   /** The credential of the client, or of its token's creator. Changing it revokes the grant. */
   readonly password: { readonly user: string; readonly credential: ScramCredential } | null
@@ -24,7 +24,7 @@ export type SaslStep = { readonly reply: string } & (
 /** @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error if the node cannot decide now */
 export type SaslExchange = (message: string) => Promise<SaslStep>
 
-/** null without a certificate subject, or if the certificate expired after the handshake. */
+/** Authenticates by client certificate; null if it has no subject or expired after the handshake. */
 export function certificateGrant(tls: TlsInfo | null, nowMs: number): Grant | null {
   if (!tls?.subject || nowMs >= (tls.expiresAtMs ?? Number.POSITIVE_INFINITY)) return null
   return {

@@ -69,7 +69,7 @@ export class LoginSession {
     const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
     if (this.#isBusy || attempt.mechanism !== mechanism)
       throw this.reject(mechanism, 'Another login is under way on this connection.')
-    // Not reset after a failure, so each connection gets one guess.
+    // This flag stays set after a failure, so each connection gets only one password guess.
     this.#isBusy = true
     try {
       const step = await (inProgress === null
@@ -87,7 +87,7 @@ export class LoginSession {
     }
   }
 
-  /** If `change` revokes this login, the connection loses its permissions at once but stays open for the response. */
+  /** Awaits a change of users. If it revokes this login, permissions end at once but the response is still sent. */
   async whileChangingUsers<T>(change: T | Promise<T>): Promise<T> {
     this.#userChanges++
     try {
@@ -127,7 +127,7 @@ export class LoginSession {
         `This connection belongs to ${connection.login.principal}. Open another one for another user.`,
       )
     }
-    // A Kafka producer with acks=0 may have closed already; its request is still served.
+    // Skip the expiry timer if the connection has closed, as an acks=0 producer's may before its request is served.
     const lifetime = connection.isOpen
       ? this.#authenticator.expiry.watch(grant, (reason) => this.#revoke(grant, reason))
       : null

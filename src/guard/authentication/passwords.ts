@@ -25,7 +25,7 @@ import { type Grant, requireImage, type SaslStep, usersChangedError } from './gr
 export interface PasswordsOptions {
   readonly environment: { readonly cpu: Cpu; readonly mac: Mac; readonly hashing: Hashing }
   readonly metadata: MetadataCache
-  /** The cluster secret, so that all nodes derive the same decoy. */
+  /** The cluster secret, from which all nodes derive the same decoy credential for an unknown user. */
   readonly secret: Uint8Array
   readonly catchUp: () => Promise<void>
 }

@@ -57,7 +57,7 @@ export class TokenSigner {
     return JSON.parse(cpu.decodeUtf8(fromBase64Url(body))) as Claims
   }
 
-  /** An HMAC, so that the token cannot be used to test password guesses offline. */
+  /** Fingerprints a credential with an HMAC, so that a token cannot be used for offline password guessing. */
   passwordStamp(storedKey: Uint8Array): string {
     return this.#hmac(`stamp ${toBase64Url(storedKey)}`)
   }

@@ -32,7 +32,7 @@ export class Tokens {
     this.#signer = new TokenSigner(options.environment, options.secret)
   }
 
-  /** The token never outlives its creator's login. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
+  /** Issues a token that expires no later than its creator's login. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
   create(
     creator: Grant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,

@@ -3,15 +3,15 @@ import type { Log, LogFields } from '../../base/log.ts'
 
 /** Anyone can cause denials, so each event type is limited to this many log lines per interval (SEC-53). */
 const LINES_MAX = 20
-/** Keeps a flood from one address from hiding the others. */
+/** Per-address limit, so that a flood from one IP cannot hide other events. */
 const LINES_PER_ADDRESS_MAX = 5
 const INTERVAL_MS = 10_000
-/** Longer than any topic name. */
+/** Logged strings are truncated to this, which fits any topic name. */
 const STRING_MAX_LENGTH = 300
 
 interface AuditEvent {
   readonly protocol: 'native' | 'kafka' | 'http'
-  /** Without the port, which changes with each connection. */
+  /** The client's IP address, without the port. */
   readonly remoteAddress: string
 }
 

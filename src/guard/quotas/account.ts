@@ -26,7 +26,7 @@ export interface FetchBounds {
 const PERCENT_MICROSECONDS = 10_000
 /** A flat charge for unmeasured work: socket I/O, decoding, and everything after a handler's first `await`. */
 const REQUEST_MICROSECONDS = 50
-/** As in Kafka, request time debt is capped, because GC pauses are charged to whichever request they interrupt. */
+/** As in Kafka, throttling for request time is capped, because a GC pause is charged to whichever request it interrupts. */
 const TIME_DEBT_MS = 1_000
 
 export interface AccountOptions {
@@ -98,7 +98,7 @@ export class QuotaAccount {
     const maxBytes = Math.min(request.maxBytes, this.bytesPerSecond('fetch'))
     if (maxBytes === request.maxBytes && waitedMs === 0) return request
     const maxWaitMs = Math.max(0, Math.ceil(request.maxWaitMs - waitedMs))
-    // Whole batches rarely add up to exactly maxBytes.
+    // Cap minBytes at half of maxBytes, since whole batches rarely fill maxBytes exactly.
     return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
   }
 

@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { QuotaAccount, Usage } from './account.ts'
 
-/** Polling also picks up quota changes and closed connections. */
+/** How often delayed requests are rechecked for available quota and closed connections. */
 const POLL_MS = 10
 /** With many queues the poll interval grows, to bound its share of the event loop. */
 const QUEUES_PER_MS = 20
@@ -32,16 +32,16 @@ interface Waits {
 }
 
 export class DelayedRequests {
-  /** Completed delays since startup. */
+  /** Count and total time of completed delays since startup. */
   readonly waits: Readonly<Record<Usage, Waits>> = {
     produce: { count: 0, totalMs: 0 },
     fetch: { count: 0, totalMs: 0 },
     request: { count: 0, totalMs: 0 },
   }
   readonly #clock: Clock
-  /** Least recently served first. */
+  /** The non-empty queues, least recently served first. */
   readonly #queues = new Set<DelayQueue>()
-  /** Budgets that a delayed request is waiting for. New requests must queue behind it, or they would starve it. */
+  /** Quota buckets that a delayed request is waiting for. New requests must queue behind it, or they would starve it. */
   readonly #contendedBudgets = new Set<string>()
   #bytes = 0
   #timer: Timer | null = null
@@ -81,7 +81,7 @@ export class DelayedRequests {
     const { request, sinceMs } = queue.requests.shift()!
     queue.bytes -= request.bytes
     this.#bytes -= request.bytes
-    // A queue whose request expired unserved keeps its place.
+    // Move the queue to the back of the round-robin, unless its request expired without being served.
     if (!expired || queue.requests.length === 0) this.#queues.delete(queue)
     if (queue.requests.length > 0) this.#queues.add(queue)
     const waitedMs = this.#clock.monotonicMs() - sinceMs
@@ -90,7 +90,7 @@ export class DelayedRequests {
     request.onRelease(expired, waitedMs)
   }
 
-  /** Delayed requests are dropped with their connections. */
+  /** Stops polling. Delayed requests are dropped when their connections close. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()

@@ -33,7 +33,7 @@ export class NativeQuotas implements QuotaEnforcer {
     else serve(call.body)
   }
 
-  /** Counts the connection before the hello or login response, so that a rejection can replace that response. */
+  /** Returns the throttle time. Connection limits are checked here too, so that a rejection can replace the login response. */
   recordResponse(call: MeteredCall, response: Outgoing<unknown>): number {
     const claimsToBePeer = call.api === hello && (response.body as ResponseOf<typeof hello>).proof !== null
     if (claimsToBePeer) return 0

@@ -16,10 +16,10 @@ import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
 /** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
 const REQUEST_BYTES = 1_024
 const DECODED_BODY_FACTOR = 8
-/** Capped so that a throttled client soon notices a raised quota. */
+/** Cap on the reported throttle time, so that a client soon notices a raised quota. */
 const REPORTED_THROTTLE_MAX_MS = 10_000
 const PRODUCE_DELAY_MAX_MS = 15_000
-/** Consumers share a queue, so none may block it for long. A point read allows the broker 2 s beyond its own wait. */
+/** Fetch delays are short: consumers on a connection share one queue, and a point read times out 2 s after its wait. */
 const FETCH_DELAY_MAX_MS = 1_000
 const REQUEST_DELAY_MAX_MS = 5_000
 
@@ -96,7 +96,7 @@ export class NativeThrottler {
     })
   }
 
-  /** Rejecting acks=0 records would lose them. If pausing the socket does not bound memory, serve the oldest over quota. */
+  /** Delays an acks=0 produce, which cannot be rejected. If pausing the socket does not bound memory, the oldest is served. */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
     const { delayed, heldMaxBytes } = this.#quotas
     this.#delay(queue, throttled)
@@ -125,7 +125,7 @@ export class NativeThrottler {
   #expire(throttled: ThrottledCall): void {
     const { connection, frame, quota } = throttled
     if (quota === 'priority') this.#serve(throttled, 0)
-    // Serve an empty fetch instead of rejecting it, because fetch sessions count their requests.
+    // Respond to a fetch with no records instead of an error, which would break its session's epoch sequence.
     else if (quota === 'fetch')
       throttled.serve({ ...(throttled.body as FetchBounds), maxBytes: 0, minBytes: 0, maxWaitMs: 0 })
     else if (frame.kind === FRAME_KIND.request) {
@@ -151,7 +151,7 @@ function classify({ api, body }: MeteredCall): QuotaClass {
   return quota === 'read' && (body as RequestOf<typeof read>).limit <= 0 ? 'request' : quota
 }
 
-/** A request must not be served after its client timed out: a non-idempotent producer has resent the records by then. */
+/** The longest delay, chosen to end before the client times out and a non-idempotent producer resends its records. */
 function delayLimitMs({ quota, body }: ThrottledCall): number {
   if (quotaUsage(quota) === 'fetch') return FETCH_DELAY_MAX_MS
   const { timeoutMs = Number.POSITIVE_INFINITY } = body as { readonly timeoutMs?: number }

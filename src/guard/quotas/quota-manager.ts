@@ -8,7 +8,7 @@ import { type FetchBounds, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
 import { type DelayedRequest, DelayedRequests, type DelayQueue } from './delayed-requests.ts'
 
-/** Slows down a tight loop of priority requests without expiring any session. */
+/** Maximum delay of heartbeats and other priority requests: slows a tight loop without expiring a session. */
 const PRIORITY_DELAY_MS = 100
 /** Keeps a throttled consumer with maxWaitMs = 0 from spinning. */
 const FETCH_DELAY_MIN_MS = 50
@@ -33,7 +33,7 @@ export class QuotaManager {
     this.delayed = new DelayedRequests(options.clock)
   }
 
-  /** Stays on after the last quota is removed until no request is delayed, to keep requests in order. */
+  /** Whether quotas apply. Stays true after the last quota is removed until no request is delayed, to preserve order. */
   get isOn(): boolean {
     return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.delayed.isEmpty
   }
@@ -42,7 +42,7 @@ export class QuotaManager {
     return new QuotaAccount(this.#options, principal, clientId)
   }
 
-  /** Logs the client, since metrics cannot name it without unbounded label cardinality. */
+  /** Delays a request and logs the client's name, which metrics omit to bound label cardinality. */
   delay(queue: DelayQueue, request: DelayedRequest): void {
     const { account, usage } = request
     const fields = { principal: account.principal, clientId: account.clientId.slice(0, 100), usage }
