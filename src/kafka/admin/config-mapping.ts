@@ -14,7 +14,7 @@ export interface KafkaConfig {
   readonly readOnly: boolean
   readonly configSource: number
   readonly isSensitive: boolean
-  /** The effective value, then the default. */
+  /** The values in order of precedence: the effective one, then the default. */
   readonly synonyms: readonly {
     readonly name: string
     readonly value: string | null
@@ -158,7 +158,7 @@ export function nativeChanges<Change extends ConfigChange>(
   })
 }
 
-/** Such int64 values are treated as "no limit". */
+/** Detects int64 values above 2^53, which are treated as "no limit". */
 function exceedsSafeInteger(value = ''): boolean {
   return /^\d{16,19}$/.test(value) && !Number.isSafeInteger(Number(value))
 }

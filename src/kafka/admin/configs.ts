@@ -58,7 +58,7 @@ export async function handleDescribeConfigs(
   return { results }
 }
 
-/** Replaces all configs. Every config is sent to the controller, so stale local metadata does not matter. */
+/** AlterConfigs replaces all configs, so each one missing from the request is explicitly reset at the controller. */
 export async function handleAlterConfigs(
   broker: BrokerFlows,
   { resources, validateOnly }: RequestOf<typeof alterConfigsApi>,
@@ -97,7 +97,7 @@ export async function handleIncrementalAlterConfigs(
   return { responses }
 }
 
-/** Append and subtract use this broker's metadata, so the later of two concurrent changes wins. */
+/** Resolves append and subtract against this broker's metadata, so concurrent changes can overwrite each other. */
 function toConfigChange(
   broker: BrokerFlows,
   resource: NamedResource,

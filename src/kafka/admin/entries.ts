@@ -107,7 +107,7 @@ export function requirePartition(
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartition(topic, partitionIndex))
 }
 
-/** null selects all partitions. */
+/** Returns a predicate for the listed partitions; null selects all. */
 export function partitionFilter(
   topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[] | null,
 ): (topic: string, partitionIndex: number) => boolean {

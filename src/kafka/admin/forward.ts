@@ -6,7 +6,7 @@ import { SchemaError } from '../../schema/schema.ts'
 
 /** Below the 30 s request timeout of Java and kafkajs, so that they receive the error. */
 const TIMEOUT_DEFAULT_MS = 25_000
-/** The maximum of the native APIs. */
+/** The largest timeout that the native APIs accept. */
 const TIMEOUT_MAX_MS = 300_000
 
 export type Forward = <A extends AnyApi>(
@@ -14,7 +14,7 @@ export type Forward = <A extends AnyApi>(
   request: Omit<RequestOf<A>, 'timeoutMs'>,
 ) => Promise<ResponseOf<A>>
 
-/** A timeout of 0 or less means "do not wait" in Kafka; such clients get the result anyway. */
+/** In Kafka a timeout of 0 or less means "do not wait"; here it selects the default. */
 export function effectiveTimeout(requestedMs: number): number {
   return requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MAX_MS) : TIMEOUT_DEFAULT_MS
 }

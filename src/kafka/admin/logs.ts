@@ -50,14 +50,14 @@ export async function handleAlterLogDirs(
   const outcomes = await processPartitions(moves, (entry): { errorCode: number } => {
     if (entry.path !== directory.path) return { errorCode: KAFKA_ERRORS.LOG_DIR_NOT_FOUND }
     const { topicId, partition } = requirePartition(image, entry)
-    // The tool retries until the reassignment has created the replica here.
+    // kafka-reassign-partitions retries until the reassignment has created the replica here.
     const isHosted = registry.find(partitionKey(topicId, partition)) !== null
     return { errorCode: isHosted ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.REPLICA_NOT_AVAILABLE }
   })
   return { results: byTopic(outcomes).map(({ name, partitions }) => ({ topicName: name, partitions })) }
 }
 
-/** As in Kafka, followers respond too. */
+/** As in Kafka, any replica serves DescribeProducers, not only the leader. */
 export async function handleDescribeProducers(
   { image, registry, environment: { clock } }: BrokerFlows,
   { topics }: RequestOf<typeof describeProducersApi>,

@@ -17,7 +17,7 @@ import { nativeChanges, toKafkaConfigs, withValue } from './config-mapping.ts'
 import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
 
-/** The default for a partition count or replication factor; the high watermark for an offset. */
+/** Kafka's -1: the default partition count or replication factor, or in DeleteRecords the high watermark. */
 const UNSET = -1
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]

@@ -97,7 +97,7 @@ function planRead(
     currentLeaderEpoch: Math.max(-1, requested.currentLeaderEpoch),
     fetchOffset: requested.fetchOffset,
     lastFetchedEpoch: Math.max(-1, requested.lastFetchedEpoch),
-    // On a redirect the leader still validates the offset, because a client with an out-of-range offset returns to it.
+    // A redirect to a follower reads no records, but the leader still checks that the offset is in range.
     maxBytes: preferredReplica === null ? clamp(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
     fromReplica: isSameRack,
     awaitsCommit: true,

@@ -42,7 +42,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerFlows): vo
   })
 }
 
-/** null if the topic is requested by id, for which Java sends an empty name. */
+/** The requested topic name; null if the topic is requested by id, for which Java sends an empty name. */
 export function requestedName({
   name,
   topicId,

@@ -20,7 +20,7 @@ export class PendingSequences {
     return false
   }
 
-  /** After a successful append, the log validates the producer's sequences itself. */
+  /** Stops tracking after a successful append; from then on the log validates the producer's sequences. */
   confirm(partition: string): void {
     this.#earliest.delete(partition)
   }

@@ -86,7 +86,8 @@ async function produce(context: ProduceContext): Promise<Response | null> {
         sequences.confirm(plan.sequenceKey)
         return { index, baseOffset, logStartOffset }
       }
-      // Avoid sequence and producer id errors: Kafka clients would renumber and resend the batch, or fail permanently.
+      // The producer's state was evicted. On a sequence or producer id error, Kafka clients would resend the batch or fail for
+      // good.
       if (producerEvicted) return { index, ...failed(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
       const failure = failed(toKafkaError(error, 'produce'), acks)
       return { index, ...failure, ...hints.forError(failure.errorCode, plan) }
@@ -116,7 +117,7 @@ function planAppend(
   try {
     const invalid = checkBatch(records, call.version)
     if (invalid !== null) return invalid
-    // Keyed by name and tracked before the lookup, because the topic may appear between two batches.
+    // Track the sequence by topic name before the lookup, because the topic may be created between two batches.
     const sequenceKey = `${name}/${index}`
     const sequence = sequenceOf(records, 0)
     const pipelined = sequence !== null && sequences.track(sequenceKey, sequence)
@@ -130,7 +131,7 @@ function planAppend(
       currentLeaderEpoch: -1,
       batches: records,
       pipelined,
-      // Java's batches are limited to 16 KiB by default, and it pipelines five requests.
+      // Expect more requests: Java's producer pipelines up to five, with small batches.
       expectsMore: true,
     }
   } catch (thrown) {

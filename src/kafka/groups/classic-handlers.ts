@@ -1,4 +1,4 @@
-// JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Members' bytes are copied, because a subarray would pin its whole frame.
+// JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Member metadata is copied, since a subarray would keep its frame in memory.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerFlows } from '../../broker/broker-flows.ts'

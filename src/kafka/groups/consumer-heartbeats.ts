@@ -15,7 +15,7 @@ import { TopicPatterns } from './topic-patterns.ts'
 
 type Api = typeof consumerGroupHeartbeatApi
 
-/** Kafka members cannot be notified, so they heartbeat at this interval until they are reconciled. */
+/** The broker cannot push assignments to Kafka clients, so they heartbeat at this interval until reconciled. */
 const WAITING_INTERVAL_MS = 250
 
 export class ConsumerHeartbeats {
@@ -105,7 +105,7 @@ export class ConsumerHeartbeats {
   }
 }
 
-/** After a lost response a client resends all fields, including the rebalance timeout. */
+/** Whether this is a delta heartbeat. After a lost response a client resends all fields, including the rebalance timeout. */
 function isIncremental(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }

@@ -17,7 +17,7 @@ export async function findCoordinator(
 ): Promise<ResponseOf<Api>> {
   const find = async (groupId: string): Promise<ResponseOf<Api>> => {
     try {
-      // With any other code, librdkafka retries until it times out and shows no reason.
+      // Transactions are unsupported. On any other error code, librdkafka retries until it times out.
       if (request.keyType === TRANSACTION_KEY_TYPE)
         throw new VltavaError(
           'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',

@@ -131,7 +131,7 @@ function classicDescription({ phase, assignor, storedMembers: roster }: ClassicG
   }
 }
 
-/** Kafka reports such groups as Dead, but then kafkajs and most lag exporters, which use only DescribeGroups, miss them. */
+/** Describes a KIP-848 group as a classic one. Kafka reports it as Dead, which hides it from kafkajs and most lag exporters. */
 function asClassic(
   { members }: Group,
   catalog: TopicCatalog,
@@ -153,7 +153,7 @@ function asClassic(
 }
 
 function consumerDescription({ groupId, members }: Group, catalog: TopicCatalog): ConsumerDescription {
-  // This code makes clients fall back to DescribeGroups.
+  // GROUP_ID_NOT_FOUND makes clients fall back to DescribeGroups.
   if (members.epoch === 0) throw new VltavaError('GROUP_ID_NOT_FOUND', `Group ${groupId} is a classic group.`)
   const named = (assigned: AssignedTopic): AssignedTopic & { readonly topicName: string } => ({
     ...assigned,

@@ -17,7 +17,7 @@ import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from './group-admin.ts'
 import { commitOffsets, deleteOffsets, fetchOffsets } from './offsets.ts'
 
-/** Wait for a loading group: that takes milliseconds, but librdkafka backs off for up to 2 s after an error. */
+/** How long a request waits for its group to load. That takes milliseconds, but librdkafka backs off up to 2 s on an error. */
 const LOAD_WAIT_MS = 1_000
 const LOAD_POLL_MS = 20
 

@@ -20,7 +20,7 @@ export class TopicPatterns {
   readonly #cache = new Map<string, Pattern>()
   #engine: typeof RE2JS | null = null
 
-  /** Loaded lazily, because most brokers never see a pattern. */
+  /** Loads the RE2 engine lazily, because most brokers never see a regex subscription. */
   async load(): Promise<void> {
     this.#engine ??= (await import('re2js')).RE2JS
   }

@@ -17,7 +17,7 @@ const REMEDIES = {
   'a native client': "This port speaks Kafka's protocol. Give the client the ws:// address (listener.port).",
 } as const
 
-/** @param bytes start with the invalid frame size */
+/** Explains an invalid frame size, often caused by another protocol. @param bytes start with that size */
 export function badSizeReason(
   bytes: Uint8Array,
   isBeforeLogin = false,
@@ -42,7 +42,7 @@ export function truncatedReason(sizeBytes: number): CloseReason {
   }
 }
 
-/** Rethrows an AssertionError, which must end the process. */
+/** Converts an error to a close reason. An AssertionError is rethrown to crash the process. */
 export function errorReason(error: unknown): CloseReason {
   if (error instanceof AssertionError) throw error
   if (!(error instanceof VltavaError))

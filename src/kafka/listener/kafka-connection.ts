@@ -32,7 +32,7 @@ export interface KafkaConnectionOptions {
 interface InFlight {
   readonly frame: Uint8Array
   readonly response: PendingResponse
-  /** null while the handler is running. */
+  /** The response, or why to close the connection; null while the handler runs. */
   outcome: readonly Uint8Array[] | CloseReason | null
 }
 
@@ -52,7 +52,7 @@ export class KafkaConnection implements KafkaCaller {
   #countedBytes = 0
   /** If set, the connection closes after the pending responses are sent. */
   #closeReason: CloseReason | null = null
-  /** No request starts after a failed one. */
+  /** Set after a failed request; no further request starts. */
   #hasFailed = false
   #isUnauthenticated = false
   #isMuted = false
@@ -195,7 +195,7 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   #onError(thrown: unknown): CloseReason {
-    // A waiting request fails when its client disconnects; that must not cancel queued produces.
+    // Ignore failures after a disconnect, so that queued acks=0 produces are still served.
     this.#hasFailed ||= this.#isOpen
     return errorReason(thrown)
   }

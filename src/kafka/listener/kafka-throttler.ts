@@ -12,7 +12,7 @@ import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts
 import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
 import type { KafkaCall, KafkaCaller, KafkaHandler } from '../serving/call.ts'
 
-/** Kept short: some clients heartbeat over their fetch connection, and apply a fetch's throttle time to both. */
+/** Fetch throttle times are short, because some clients also delay heartbeats that share the connection. */
 const FETCH_THROTTLE_MAX_MS = 2_000
 
 type Response = ReturnType<KafkaHandler<KafkaApi>>
@@ -77,7 +77,7 @@ export class KafkaThrottler {
     })
   }
 
-  /** acks=0 produces are never retried, so they may use twice the memory, and are then served over quota. */
+  /** Whether there is memory to delay a request. acks=0 produces cannot be rejected, so they get twice the limit. */
   #hasMemory(bytes: number, isOneWay: boolean): boolean {
     const { delayed, heldMaxBytes } = this.#quotas
     if (isOneWay) return delayed.bytes < 2 * heldMaxBytes
@@ -115,8 +115,8 @@ async function serveAndCharge(
 
 function serveOverQuota(throttled: ThrottledCall, account: QuotaAccount): Response {
   if (kafkaQuotaClass(throttled.api) !== 'fetch') return serveAndCharge(throttled, account, 0)
-  // Java accepts a response without the requested partitions only if it has a throttle time. Report half the debt, so that the
-  // client is queued again in time; otherwise others that share its quota would starve it.
+  // Java accepts an empty fetch response only with a throttle time. Report half the real one, so that the client is queued again
+  // before others that share its quota use it up.
   return {
     responses: [],
     throttleTimeMs: Math.min(1 + Math.floor(account.throttleMs('fetch') / 2), FETCH_THROTTLE_MAX_MS),

@@ -114,7 +114,7 @@ export class SaslAuthenticator {
         sessionLifetimeMs: lifetimeMs ?? 0,
       }
     } catch (error) {
-      // Clients treat any error code here as fatal, but retry if the connection just closes.
+      // Rethrow a retriable error to close the connection: clients retry then, but treat any SASL error code as fatal.
       if (!(error instanceof VltavaError) || error.retriable) throw error
       return {
         errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED,

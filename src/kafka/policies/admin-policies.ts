@@ -75,7 +75,7 @@ const CONFIGS: readonly Policy[] = [
 ]
 
 const CLUSTER: readonly Policy[] = [
-  // Every client needs the broker list.
+  // DescribeCluster needs no permission, since every client needs the broker list.
   policy(describeClusterApi, ACTIONS.anyone, async ({ permissions, serve }) => {
     const served = await serve()
     return {

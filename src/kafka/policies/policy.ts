@@ -35,7 +35,7 @@ export function policy<A extends KafkaApi, Target>(
   return { api, action, authorize } as unknown as Policy
 }
 
-/** Authorization errors already have Kafka's error codes. */
+/** Converts an authorization error, which already has Kafka's error code. */
 export function toErrorFields({ code, detail }: WireError): KafkaError {
   return { errorCode: code, errorMessage: detail }
 }

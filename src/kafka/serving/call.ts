@@ -29,7 +29,7 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly version: number
   readonly clientId: string
   readonly connection: KafkaCaller
-  /** For resources that the handler discovers itself; those in the request are already checked. Absent if unrestricted. */
+  /** Authorizes resources that the request does not name, such as regex matches. Absent if the client is unrestricted. */
   readonly permissions?: Permissions
 }
 

@@ -11,7 +11,6 @@ const NATIVE_CODES = Object.fromEntries(
   Object.entries(ERRORS).map(([name, { code }]) => [name, code < OWN_CODES_FROM ? code : -1]),
 ) as Readonly<Record<ErrorName, number>>
 
-/** Kafka error codes by name. */
 export const KAFKA_ERRORS = {
   ...NATIVE_CODES,
   NONE: 0,
@@ -32,7 +31,7 @@ export const KAFKA_ERRORS = {
 interface Translation {
   /** The retriable errors that clients expect for this kind of request. */
   readonly known: readonly ErrorName[]
-  /** Replaces every other retriable error. */
+  /** The error to send in place of any other retriable error. */
   readonly retry: ErrorName
   readonly except?: Readonly<Partial<Record<ErrorName, ErrorName>>>
 }
