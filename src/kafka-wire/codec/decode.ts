@@ -157,7 +157,7 @@ export class Decoder {
     return this.#bytes.subarray(this.#advance(length), this.#position)
   }
 
-  /** @returns the previous position */
+  /** Skips `length` bytes and returns the position before them. */
   #advance(length: number): number {
     const start = this.#position
     if (length > this.#end - start)

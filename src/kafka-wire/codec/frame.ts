@@ -37,7 +37,7 @@ export function decodeRequestHeader(frame: Uint8Array): RequestHeader {
   return { apiKey, apiVersion, correlationId, clientId: clientId ?? '', bodyStart: decoder.position }
 }
 
-/** The caller must have checked that the API supports the version. */
+/** Decodes a request body. The caller must have checked that the API supports the version. */
 export function decodeRequest<Api extends KafkaApi>(
   api: Api,
   { apiVersion, bodyStart }: RequestHeader,

@@ -20,7 +20,7 @@ export type Kind =
 export interface Field<Out = unknown, In = Out> {
   readonly [values]?: { readonly decoded: Out; readonly encodable: In }
   readonly kind: Kind
-  /** Empty outside of a struct. */
+  /** The field's name in its struct; empty for a top-level field or array item. */
   readonly name: string
   /** The first and the last version that have the field. */
   readonly since: number
@@ -52,12 +52,12 @@ export type Struct<F extends Fields> = Field<
   { readonly [Name in keyof F]?: Encodable<F[Name]> | undefined }
 >
 
-/** Greater than any version (an int16). */
+/** A version number that is never reached: greater than any int16. */
 export const NEVER = 0x8000
 /** The all-zero UUID, which means "no id" in Kafka. */
 export const NO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 export const UUID_BYTES = 16
-/** Kafka's limit, which also applies to compact strings. */
+/** Kafka's maximum string length, also for compact strings. */
 export const STRING_MAX_BYTES = 0x7fff
 
 const NO_BYTES = new Uint8Array(0)
@@ -83,7 +83,7 @@ function field<Out, In = Out>(
   }
 }
 
-/** Calls `field`, so that all fields share one V8 hidden class in the codec's loops. */
+/** Copies a field through `field()`, so that all fields share one V8 hidden class. */
 function derive<Out, In>(base: Field, changes: Partial<Field>): Field<Out, In> {
   const { tag, ...rest } = { ...base, ...changes }
   return field(base.kind, null, tag === null ? rest : { ...rest, tag })
@@ -121,7 +121,6 @@ export function struct<F extends Fields>(fields: F, options?: FieldOptions): Str
   })
 }
 
-/** An array of structs. */
 export function list<F extends Fields>(
   fields: F,
   options?: FieldOptions<null>,
@@ -129,7 +128,7 @@ export function list<F extends Fields>(
   return array(struct(fields), options)
 }
 
-/** The default becomes null, except for arrays: the Java tools fail on several null arrays that the protocol allows. */
+/** Makes a field nullable. It defaults to null, except an array: Java's tools fail on some null arrays. */
 export function nullable<Out, In>(base: Field<Out, In>, nullableSince = 0): Field<Out | null, In | null> {
   return derive(base, { nullableSince, default: base.kind === 'array' ? base.default : null })
 }
