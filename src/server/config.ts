@@ -67,7 +67,7 @@ function checkText(row: TextSetting, { value, source }: SourcedValue): string {
 function checkFileNames(file: ConfigSources['file']): void {
   if (file === null) return
   for (const [name, value] of Object.entries(file.values)) {
-    // For example "ssl:" with all keys under it commented out.
+    // Allow an empty section, such as "ssl:" with all its keys commented out.
     const isEmptySection = value === '' && NODE_SETTING_NAMES.some((known) => known.startsWith(`${name}.`))
     if (isNodeSetting(name) || isEmptySection) continue
     const known = Object.keys(NODE_SETTINGS).join(', ')

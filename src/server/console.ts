@@ -19,7 +19,7 @@ const CONTENT_SECURITY_POLICY = [
   "script-src 'self'",
   "style-src 'self'",
   "img-src 'self'",
-  // Listing brokers here would leak their addresses before authentication, miss new brokers, and not work for IPv6.
+  // Allow any WebSocket host: a broker list would leak addresses, miss new brokers, and not work for IPv6.
   'connect-src ws: wss:',
   "base-uri 'none'",
   "form-action 'none'",

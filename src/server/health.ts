@@ -75,9 +75,7 @@ export interface Readiness {
   readonly ready: boolean
   /** Why the node is not ready; null if it is. */
   readonly reason: string | null
-  /** null if the node is not a broker. */
   readonly broker: BrokerReadiness | null
-  /** null if the node is not a controller. */
   readonly controller: { readonly leaderKnown: boolean } | null
 }
 

@@ -7,7 +7,6 @@ import { readableLine } from './readable-log.ts'
 
 const STDERR = 2
 
-/** Fields that pino itself writes into each line. */
 const PINO_FIELDS: ReadonlySet<string> = new Set(['level', 'time', 'event'])
 
 /**

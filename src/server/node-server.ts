@@ -108,11 +108,11 @@ export class NodeServer {
     const secret = resolveSecret(options)
     const network = await secureNetwork(environment, config)
     const secured = { ...options, config, environment: network?.environment ?? environment, network }
-    // Only the broker applies dynamic config changes to these, since the disk limits concern only its partitions.
+    // These settings follow the broker's metadata, since the disk limits apply only to its partitions.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
       ...environment,
-      // Absolute, because processes with other working directories read this path from the lock.
+      // Use an absolute path, because processes in other working directories read it from the lock file.
       path: resolve(path),
       nodeId: config.integers['node.id'],
       settings: storageSettings(current, {
@@ -260,7 +260,7 @@ async function assemble(
   const listener = await listen({ options, roles, directory, onChannel })
   const listeners = [listener, await loopback.listen({ host: 'self', port: 1, onChannel })]
   const { url, isGuess: isUrlGuess } = resolveAdvertisedUrl(config, listener)
-  // A node without a secret has no peers, and each client is given the address that it connected to.
+  // Skip the warning on a single node (no secret), where each client is given the address that it connected to.
   if (isUrlGuess && options.secret !== null)
     log.warn('advertised-url-guessed', { url, reason: GUESSED_URL_WARNING })
   const voters = config.peers ?? [{ nodeId: identity.nodeId, url }]
@@ -342,7 +342,7 @@ function makeRoles(parts: {
   const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> =>
     parts.peers.connect(id, url)
   const { nodeId } = identity
-  // The controller has its own copy, because each role applies the metadata log independently.
+  // The controller has its own settings object, because each role applies the metadata log independently.
   const controllerSettings = new CurrentSettings(config)
   const controller = config.roles.controller
     ? new ControllerNode({
@@ -357,7 +357,7 @@ function makeRoles(parts: {
         authorizer: config.rules,
       })
     : null
-  // Registered first, so that settings are updated before the controller reacts to the image.
+  // Register this listener first, so that settings are updated before the controller reacts to new metadata.
   controller?.onImage((image) => void controllerSettings.onImage(image))
   if (!config.roles.broker) controller?.onImage((image) => guard.metadata.update(image))
   // Try the local controller first: it needs no network round trip.

@@ -32,11 +32,10 @@ export class PeerConnections {
   readonly #open = new Map<NodeId, Connection>()
   readonly #dialling = new Map<NodeId, Promise<Connection>>()
   readonly #failures: PeerFailureLog
-  /** Also aborts pending connection attempts, whose timers would keep a stopped process alive. */
+  /** Aborted on close to cancel pending connection attempts, whose timers would keep the process alive. */
   readonly #closing = new AbortController()
   readonly #stuck: StuckWatch
   readonly #relays: Relays
-  /** The URL that each connection was opened to. */
   readonly #urls = new WeakMap<Connection, string>()
 
   constructor(options: PeerConnectionsOptions) {
@@ -142,7 +141,7 @@ export class PeerConnections {
         'CONNECTION_FAILED',
         `Node ${this.#options.nodeId} has no link to node ${nodeId}.`,
       )
-    // An older controller would accept a stale ISR change that a newer one overtook on the direct connection.
+    // Do not relay to an older controller: it cannot detect ISR changes that arrive out of order over two connections.
     if (!open.supports(openRelay))
       throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
     const { signal } = this.#closing

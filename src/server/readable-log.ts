@@ -3,7 +3,6 @@ import { printable, printableLine } from '../base/printable.ts'
 
 const LEVEL_WIDTH = 5
 
-/** A word that needs no quotes. */
 const PLAIN = /^[\w./:@+-]+$/
 
 function formatValue(value: unknown): string {
@@ -12,7 +11,7 @@ function formatValue(value: unknown): string {
     : printableLine(JSON.stringify(value) ?? 'undefined')
 }
 
-/** Names of error fields. The value alone does not decide, because a client can send a string that looks like a stack trace. */
+/** Field names that may hold a stack trace. Other fields could contain client input that only looks like one. */
 const ERROR_FIELD = /^(?:error|cause)$|(?:Error|Cause)$/
 /** Line breaks between stack frames. Others are part of an error message, which may quote client input. */
 const STACK_BREAK = /\n(?= {4}at | *[Cc]aused by)/

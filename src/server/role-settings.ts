@@ -7,7 +7,7 @@ import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../st
 /** How long a broker waits for a controller response before it tries another controller. */
 const CONTROLLER_REQUEST_TIMEOUT_MS = 2_000
 
-/** This many consecutive heartbeats can time out within one session timeout. */
+/** The heartbeat timeout is the session timeout divided by this. */
 const HEARTBEATS_PER_SESSION = 4
 
 export function brokerSettings(current: CurrentSettings): BrokerSettings {

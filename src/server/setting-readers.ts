@@ -6,7 +6,6 @@ import type { NodeId } from '../model/ids.ts'
 import { parseServerAddress, withoutBrackets } from '../net/server-address.ts'
 import { parseOrigin } from '../net/web-origin.ts'
 
-/** The normalized value, or a validation error. */
 type ParseResult = { readonly text: string } | { readonly problem: string }
 
 type SettingReader = (text: string) => ParseResult

@@ -7,7 +7,7 @@ import type { TopicId } from '../../model/ids.ts'
 import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
 
 export interface GroupSurvey {
-  /** As `group describe` reports them, so that all views of a lag agree. */
+  /** The groups in the form that `vltava group describe` reports. */
   readonly groups: readonly GroupDescription[]
   readonly isTruncated: boolean
 }

@@ -18,7 +18,6 @@ export interface Sample {
   readonly labels?: Labels
 }
 
-/** The definition of one metric, and how to collect it on a scrape. */
 export interface MetricRow {
   readonly name: string
   readonly help: string

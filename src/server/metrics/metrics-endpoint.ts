@@ -35,13 +35,12 @@ export class MetricsEndpoint {
   #survey: Promise<GroupSurvey> | null = null
   #scrape: Promise<string> | null = null
 
-  /** @param node re-read on each scrape, because its roles are set later. */
+  /** @param node read on each scrape, because its broker and controller are created later. */
   constructor(node: MetricsSource, load = loadPrometheus) {
     this.#node = node
     this.#load = load
   }
 
-  /** The current values in the Prometheus text format. */
   async scrape(): Promise<HttpResponse> {
     this.#registry ??= this.#makeRegistry()
     const registry = this.#registry

@@ -11,7 +11,6 @@ export async function readBoundedFile(path: string | URL, maxBytes: number): Pro
   return withinLimit(Buffer.concat(chunks), maxBytes)
 }
 
-/** @throws Error as `readBoundedFile` does. */
 export function readBoundedFileSync(path: string | URL, maxBytes: number): Buffer {
   const descriptor = openSync(path, 'r')
   try {

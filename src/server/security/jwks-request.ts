@@ -8,7 +8,7 @@ import { loadCaFile } from './tls-files.ts'
 
 export interface JwksRequest {
   readonly url: URL
-  /** The setting ssl.ca.location. */
+  /** Path of the CA file (ssl.ca.location). */
   readonly caFile: string | null
   readonly headers: Headers
   readonly signal: AbortSignal
@@ -23,7 +23,7 @@ export async function requestJwks(request: JwksRequest): Promise<unknown> {
   try {
     return JSON.parse(decodeText(bytes))
   } catch {
-    // A SyntaxError quotes the text, which may be a private key.
+    // Drop the SyntaxError: it quotes the text, which may be a private key.
     throw new Error('The key set is not JSON.')
   }
 }

@@ -60,7 +60,7 @@ function checkedKeysUrl(text: string): URL {
     )
       return url
   } catch (error) {
-    // A SyntaxError quotes the file, which may be a private key.
+    // Do not report a SyntaxError: it quotes the file, which may be a private key.
     if (!(error instanceof SyntaxError))
       throw invalid(KEYS, `cannot read ${text}: ${toVltavaError(error).message}`)
   }

@@ -50,7 +50,7 @@ export class NodeTls {
     return new NodeTls(options, await readTlsFiles(tlsFiles(options)))
   }
 
-  /** These are public through /readyz, so they contain no file paths. */
+  /** TLS warnings for the public /readyz endpoint; they contain no file paths. */
   get warnings(): readonly string[] {
     const stale = 'The node cannot use its changed TLS files; see tls-reload-failed in its log.'
     return [this.#reloadProblem === null ? null : stale, this.#expiryWarning()].filter(

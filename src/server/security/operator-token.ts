@@ -3,7 +3,7 @@ import { OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeMac } from '../../platform/node/node-crypto.ts'
 
-/** Long enough to tolerate some clock skew. */
+/** Token lifetime, long enough to tolerate some clock skew. */
 const LIFETIME_S = 300
 
 /** Signs a super user token with the cluster secret. Nodes always accept it, even before they have metadata. */

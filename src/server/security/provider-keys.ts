@@ -22,13 +22,13 @@ interface Dependencies {
   readonly log: Log
 }
 
-/** Shorter than the login timeout. */
+/** Timeout of a JWKS request; shorter than the login timeout. */
 const REQUEST_TIMEOUT_MS = 3_000
 /** Logins with an unknown `kid`, or during an outage, trigger at most one JWKS request per cooldown. */
 const COOLDOWN_MS = 1_000
 /** A revoked key works for at most this long while the provider is reachable. */
 export const KEYS_MAX_AGE_MS = 300_000
-/** For this long after a failure, a login with a known key waits only OUTAGE_WAIT_MS for the next request, which may hang too. */
+/** For this long after a failed refresh, a login waits only OUTAGE_WAIT_MS for the next one before using cached keys. */
 const OUTAGE_MS = 60_000
 export const OUTAGE_WAIT_MS = 500
 
@@ -44,7 +44,7 @@ export class ProviderKeys {
   readonly #remote: ReturnType<Jose['createRemoteJWKSet']>
   #lastGood: JWTVerifyGetKey | null = null
   #request: { readonly done: Promise<void>; readonly briefly: Promise<void> } | null = null
-  /** null if the last request succeeded. */
+  /** When the last JWKS request failed; null if it succeeded. */
   #failedAtMs: number | null = null
 
   constructor(jose: Jose, { keysUrl: url, caFile }: KeysSource, deps: Dependencies) {

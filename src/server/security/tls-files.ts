@@ -40,7 +40,7 @@ async function read(files: TlsFiles, part: PemPart): Promise<string | undefined>
   let problem = `is no file of at most ${PEM_FILE_MAX_BYTES} bytes; name a PEM file`
   try {
     const found = await stat(path)
-    // UTF-8 is enough: the PEM parser also finds blocks in UTF-16, and in files that mix both encodings.
+    // Reading as UTF-8 also works for UTF-16 files, whose blocks the PEM parser still finds.
     if (found.isFile() && found.size <= PEM_FILE_MAX_BYTES) return await readFile(path, 'utf8')
   } catch (error) {
     problem = `cannot be read (${(error as NodeJS.ErrnoException).code}); check the path and the rights of this user`
