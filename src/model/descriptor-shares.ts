@@ -7,13 +7,12 @@ const RESERVE = 64
 const FILES_MAX = 8_192
 /** Minimum descriptors for files and for connections, even if that exceeds the process limit. */
 const SHARE_MIN = 8
-/** One in eight connections is reserved for other nodes, which need one each, and briefly two. */
+/** One in eight connections is reserved for other nodes, which need one each (two while reconnecting). */
 const PEERS_PART = 8
 
 export interface DescriptorShares {
   /** Maximum open files in the data directory, regardless of the partition count. */
   readonly files: number
-  /** Maximum connections across all listeners. */
   readonly connections: number
   /** How many of `connections` are reserved for other nodes. */
   readonly peerConnections: number

@@ -69,8 +69,8 @@ const CHARACTER_BYTES: Readonly<Record<number, number>> = { 18: 1, 19: 1, 20: 1,
 const UTF8_STRING_TAG = 0x0c
 
 /**
- * @param uid OpenSSL prints uniqueIdentifier as `uid` and the user id as `UID`. All other tools mean the user id by both.
- * @returns null if the text is no distinguished name
+ * Parses a certificate subject; returns null if it is malformed.
+ * @param uid how to read `uid`: OpenSSL means uniqueIdentifier by it, all other tools the user id
  */
 export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): DistinguishedName | null {
   const source = text.startsWith('/') ? fromSlashForm(text) : text
@@ -108,7 +108,7 @@ function hexEscape(control: string): string {
   return `\\${control.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`
 }
 
-/** `/O=Shop/CN=billing`, the form of `openssl req -subj`, has the opposite order, and commas are plain text in it. */
+/** Converts OpenSSL's `/O=Shop/CN=billing` form, which has the reverse order and unescaped commas, to RFC 4514. */
 function fromSlashForm(text: string): string {
   const rdns = text.slice(1).split(new RegExp(String.raw`(?<!\\)/(?=${TYPE}=)`, 'i'))
   const escapeSeparator = (found: string): string => (found.length === 1 ? `\\${found}` : found)
@@ -144,7 +144,7 @@ function unescaped(text: string): string | null {
   }
 }
 
-/** Java, and so Kafka, prints the values of most types as the hex digits of their DER encoding. */
+/** Decodes a hex-encoded DER string, which is how Java (and so Kafka) prints most attribute types. */
 function derString(hex: string): string | null {
   const [tag, size = 0, ...rest] = hex.match(/../g)!.map((pair) => Number.parseInt(pair, 16))
   const sizeBytes = size < 0x80 ? 0 : size - 0x80

@@ -2,7 +2,7 @@
 import type { GroupKind } from './group-names.ts'
 import type { Offset, PartitionIndex, TopicId, TopicName } from './ids.ts'
 
-/** Ordered from best to worst. */
+/** Health states of a consumer group, from best to worst. */
 export const GROUP_VERDICTS = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
 export interface GroupOffset {
@@ -91,7 +91,7 @@ export function isFormerTopicOf(group: {
   return (topic) => !read.has(topic)
 }
 
-/** null if any lag is unknown, because a partial sum would look like progress. */
+/** Total lag; null if any lag is unknown, because a partial sum would look like progress. */
 export function sumOfLags(lags: readonly (number | null)[]): number | null {
   return lags.reduce<number | null>((sum, lag) => (sum === null || lag === null ? null : sum + lag), 0)
 }

@@ -13,7 +13,6 @@ export type PartitionEpoch = Flavoured<number, 'PartitionEpoch'>
 export type BrokerEpoch = Flavoured<number, 'BrokerEpoch'>
 /** A node: broker, controller or both. 0 to 2^31-1. */
 export type NodeId = Flavoured<number, 'NodeId'>
-/** 0 to 2^31-1. */
 export type PartitionIndex = Flavoured<number, 'PartitionIndex'>
 /** The index of an entry in the metadata log, from 1. */
 export type MetadataOffset = Flavoured<number, 'MetadataOffset'>
@@ -39,7 +38,6 @@ export function partitionKey(topicId: TopicId, partition: PartitionIndex): Parti
   return `${topicId}/${partition}`
 }
 
-/** The reverse of `partitionKey`. */
 export function partitionOfKey(key: PartitionKey): TopicPartition {
   const [topicId, partition] = key.split('/') as [string, string]
   return { topicId, partition: Number(partition) }

@@ -3,13 +3,13 @@
 import type { Offset } from './ids.ts'
 
 export const LAG_SAMPLE_INTERVAL_MS = 5_000
-/** Six intervals: the trend looks back 30 s. */
+/** Samples kept per partition, covering 30 s. */
 const SAMPLES_MAX = 7
-/** Two intervals. An older produce burst no longer counts as growth. */
+/** Samples for the recent produce rate (10 s), so that an older burst does not count as lag growth. */
 const RECENT_SAMPLES = 3
 /** A longer gap between samples, as after a broker stall or a clock jump, resets the history. */
 const SAMPLE_GAP_MAX_MS = 3 * LAG_SAMPLE_INTERVAL_MS
-/** The time of an older commit is ignored: it says nothing about the current consume rate. */
+/** Older commit timestamps are ignored: they say nothing about the current consume rate. */
 const COMMIT_AGE_MAX_MS = 30_000
 /** Rates that differ by less than this fraction count as equal. */
 const RATE_TOLERANCE = 0.02

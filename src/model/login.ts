@@ -2,7 +2,6 @@
 import { GROUP_NAME_MAX_CHARACTERS, TOKEN_SCOPES_MAX } from './limits.ts'
 import { nameProblem } from './plain-name.ts'
 
-/** Kafka's principal for an unauthenticated client. */
 export const ANONYMOUS_PRINCIPAL = 'User:ANONYMOUS'
 
 /**
@@ -28,7 +27,6 @@ export interface Login {
 
 export const ANONYMOUS: Login = { principal: ANONYMOUS_PRINCIPAL, scopes: null }
 
-/** Returns a validation error, or null. */
 export function scopesProblem(scopes: readonly Scope[]): string | null {
   if (scopes.length === 0 || scopes.length > TOKEN_SCOPES_MAX)
     return `A token has 1 to ${TOKEN_SCOPES_MAX} scopes, got ${scopes.length}.`

@@ -18,7 +18,6 @@ export const ITEM_BYTES = {
   append: 2 * KIB,
   /** A fetch session with its delayed fetch, excluding its partitions. */
   session: 6 * KIB,
-  /** One partition in a fetch session. */
   sessionPartition: 768,
   /** A delayed fetch without a session, excluding its partitions. */
   waitingFetch: 4 * KIB,
@@ -68,7 +67,7 @@ export interface MemoryUse {
   readonly limitBytes: number
 }
 
-/** Memory for the runtime and the traffic of a busy broker in a small container. */
+/** Memory set aside for the Node runtime and in-flight traffic. */
 const RESERVED_BYTES = 192 * MIB
 
 /** @param memoryMaxBytes the memory limit of the process; may be Infinity */

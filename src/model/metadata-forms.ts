@@ -27,5 +27,4 @@ export const METADATA_FORMS = [
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
 export const METADATA_VERSION = METADATA_FORMS.length
 
-/** Has the same upper bound as API versions. */
 export const metadataVersionSchema = integer(0, 1_000)

@@ -68,8 +68,8 @@ export class PrincipalIndex {
 }
 
 /**
- * null unless the name is exactly in the canonical form of certificate principals, so that a SCRAM or JWT user named `cn=admin`
- * does not gain the permissions of the certificate `CN=admin`.
+ * Returns the subject key only if the client name is exactly in canonical certificate form, so that a SCRAM or JWT user named
+ * `cn=admin` does not gain the permissions of the certificate `CN=admin`.
  */
 function certificateKey(client: string): string | null {
   const name = userNameOf(client)

@@ -92,7 +92,6 @@ export function quotaMatcher(filter: QuotaEntity): (quota: Quota) => boolean {
     (isUser === null || (entity.user !== null && isUser(entity.user)))
 }
 
-/** Returns a validation error, or null. */
 export function quotaChangeProblem({ entity, values, removed }: QuotaChange): string | null {
   const problem = entityProblem(entity)
   if (problem !== null) return problem

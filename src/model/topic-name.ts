@@ -14,7 +14,6 @@ export function checkTopicName(name: string): TopicName {
   return name
 }
 
-/** Returns a validation error, or null. */
 export function topicNameProblem(name: string): string | null {
   const shown = JSON.stringify(name.length > 60 ? `${name.slice(0, 60)}...` : name)
   if (name.length === 0) return 'The topic name is empty.'

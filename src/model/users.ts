@@ -63,7 +63,6 @@ export const credentialsSchema: Schema<readonly ScramCredential[]> = list(
   SCRAM_MECHANISMS.length,
 )
 
-/** Returns a validation error, or null. */
 export function userNameProblem(name: string): string | null {
   if (name === '*' || `User:${name}` === ANONYMOUS_PRINCIPAL) {
     return `The user name ${name} has a meaning of its own in rules. Choose another.`
@@ -72,7 +71,6 @@ export function userNameProblem(name: string): string | null {
   return nameProblem('A user name', name, USER_NAME_MAX_CHARACTERS)
 }
 
-/** Returns a validation error, or null. */
 export function credentialProblem(credential: ScramCredential): string | null {
   const { mechanism, iterations, salt, storedKey, serverKey } = credential
   if (iterations < SCRAM_ITERATIONS_MIN || iterations > SCRAM_ITERATIONS_MAX) {
