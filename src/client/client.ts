@@ -61,7 +61,7 @@ export class Client {
   constructor(parts: ClientParts) {
     const { settings } = parts
     const givenUrls = parseBootstrap(parts.bootstrap)
-    // Programs written for 0.1.0 may bootstrap through a TLS proxy and continue in plaintext. Never allow that with credentials.
+    // Programs written for 0.1.0 may bootstrap through a TLS proxy and then use plaintext. Forbid that if credentials are set.
     const requiresTls =
       parts.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
     const environment = requiresTls

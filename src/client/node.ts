@@ -14,7 +14,7 @@ import { createDefaultLog } from './common/default-log.ts'
 
 export { ERRORS } from '../model/error-codes.ts'
 export { VltavaError } from '../model/errors.ts'
-// Both entries export the same types.
+// The Node and browser entry points export the same types.
 export type * from './browser.ts'
 
 /**

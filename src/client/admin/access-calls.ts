@@ -1,4 +1,3 @@
-// Helpers shared by the user, ACL and quota admins.
 import { VltavaError } from '../../model/errors.ts'
 import { customOption, type Option } from '../common/options.ts'
 

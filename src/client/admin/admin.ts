@@ -77,7 +77,7 @@ export interface ClusterDescription extends MaybeStale {
   /** null while there is no active controller. */
   readonly controllerId: NodeId | null
   readonly brokers: readonly BrokerView[]
-  /** Present only with `isStale`, when `fenced` is unreliable: the unfenced brokers that responded to this client. */
+  /** Only with `isStale`, when `fenced` is unreliable: the ids of the unfenced brokers that responded to this client. */
   readonly reachableBrokers?: readonly NodeId[]
 }
 
@@ -296,7 +296,8 @@ export class Admin {
   }
 
   /**
-   * Promotes an observer replica to a voter, which joins the ISR once it has caught up. Does nothing if it is already a voter.
+   * Promotes an observer (an asynchronous replica) to a voter (a regular replica), which joins the ISR once it has caught up.
+   * Does nothing if it is already a voter.
    * @throws VltavaError INVALID_REQUEST if the broker has no replica, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async promoteReplica(options: ReplicaRoleOptions): Promise<void> {

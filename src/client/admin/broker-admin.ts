@@ -19,7 +19,7 @@ import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { type ReassignmentStarted, toReassignmentResults } from './reassign-calls.ts'
 
 const MOVES_DEFAULT = 100
-/** The maximum that fits into one request. */
+/** The most reassignments that fit into one request. */
 const MOVES_MAX = 10_000
 
 export interface DrainOptions extends TimeoutOptions {
@@ -37,7 +37,7 @@ export interface BrokerOptions extends TimeoutOptions {
 }
 
 export interface Drained extends DrainPlan {
-  /** The results of the reassignments that this call started: the first ones in `moves`. */
+  /** The results of the reassignments that this call started, which are the first entries of `moves`. */
   readonly results: readonly ReassignmentStarted[]
 }
 

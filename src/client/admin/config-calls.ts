@@ -1,4 +1,3 @@
-// Options and requests for topic and broker configs.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -95,7 +94,7 @@ function resolveChange(
   return { changes, validateOnly, timeoutMs }
 }
 
-/** Queries any broker. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
+/** Fetches configs from any broker. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
 export async function fetchConfigs(
   calls: ClusterCalls,
   body: RequestOf<typeof describeConfigs>,

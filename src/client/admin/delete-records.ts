@@ -1,4 +1,4 @@
-// Deletes records of one partition. The leader responds once all in-sync replicas have deleted them.
+// The leader responds to a delete-records request once all in-sync replicas have deleted the records.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'

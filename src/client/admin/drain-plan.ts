@@ -25,7 +25,7 @@ export interface DrainInput {
 export interface StuckPartition {
   readonly topic: string
   readonly partition: PartitionIndex
-  /** The cause and the remedy. */
+  /** Why the replica cannot be moved, and how to fix that. */
   readonly reason: string
 }
 
@@ -77,7 +77,7 @@ function partitionName(topic: string, partition: PartitionIndex): string {
   return `${topic}/${partition}`
 }
 
-/** The replica count of each candidate broker. */
+/** The replica count of each broker that may receive replicas. */
 function countReplicas({ broker, brokers, topics }: DrainInput): Map<NodeId, number> {
   const open = brokers.filter(({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== broker)
   const load = new Map(open.map(({ brokerId }) => [brokerId, 0]))
@@ -88,7 +88,7 @@ function countReplicas({ broker, brokers, topics }: DrainInput): Map<NodeId, num
   return load
 }
 
-/** The rack of each broker; empty if a candidate has no rack. */
+/** The rack of each broker; empty if a broker that may receive replicas has no rack. */
 function racksByBroker({ broker, brokers }: DrainInput): ReadonlyMap<NodeId, string | null> {
   const isKnown = brokers.every(
     ({ brokerId, fenced, cordoned, rack }) => fenced || cordoned || brokerId === broker || rack !== null,

@@ -162,7 +162,7 @@ export class GroupAdmin {
     return { ...staleFlag(metadata), places: groupOffsets(response, (topicId) => counts.get(topicId) ?? 0) }
   }
 
-  /** The offsets are absolute, so retries are idempotent. */
+  /** The offsets are absolute, so the commit is safe to retry. */
   async #commitOffsets(groupId: string, plan: readonly PlannedReset[], deadlineMs: number): Promise<void> {
     const positions = plan.map(({ topicId, partition, position }) => ({
       topicId,

@@ -1,4 +1,4 @@
-// Builds a group description, with a health verdict for each partition, from the coordinator's responses; no I/O.
+// Builds a group description, with each partition's health status, from the coordinator's responses; no I/O.
 import {
   countsForLag,
   GROUP_VERDICTS,
@@ -74,8 +74,8 @@ export interface GroupDescription extends MaybeStale {
   readonly kind: GroupKind
   readonly state: GroupState
   /**
-   * The worst verdict among the subscribed topics, or `stopped` without a connected member. The trend of the total lag decides
-   * between `catching up` and `falling behind`.
+   * The worst health status among the subscribed topics, or `stopped` without a connected member. The trend of the total lag
+   * decides between `catching up` and `falling behind`.
    */
   readonly verdict: GroupVerdict
   /** The broker that coordinates the group. */
@@ -83,11 +83,11 @@ export interface GroupDescription extends MaybeStale {
   readonly groupEpoch: number
   /** `uniform` or `range`; in a classic group, the protocol that its members chose. */
   readonly assignor: string
-  /** The total lag, excluding former topics; null if the lag of a partition is unknown. */
+  /** The total lag of the topics still subscribed to; null if a partition's lag is unknown. */
   readonly lag: number | null
-  /** The maximum `lagSeconds` of the same partitions. */
+  /** The highest `lagSeconds` among the partitions in `lag`. */
   readonly lagSeconds: number | null
-  /** The sum over the partitions whose trend is known; null if there is none. */
+  /** The total lag growth of the partitions whose trend is known; null if there is none. */
   readonly lagGrowthPerSecond: number | null
   /** Sorted by id. */
   readonly members: readonly GroupMember[]
@@ -112,7 +112,7 @@ export function buildDescription(parts: DescriptionParts): GroupDescription {
   const partitions = describePartitions(parts)
   const read = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
   const counted = read.filter((one) => countsForLag(kind, one))
-  // If no partition has a countable lag, the total is unknown too.
+  // If no partition counts (a classic group without commits), the total lag is unknown.
   const summed = counted.length > 0 ? counted : read
   const growths = summed.flatMap(({ lagGrowthPerSecond }) => lagGrowthPerSecond ?? [])
   const growth = growths.length === 0 ? null : Number(growths.reduce((sum, one) => sum + one).toPrecision(3))
@@ -178,8 +178,7 @@ function describePartitions({ response, places, lags }: DescriptionParts): reado
     const position = committedAtMs === null ? null : offset
     // A partition has no owner for a moment while it moves to another member.
     const isRead = owner?.isConnected ?? (hasReaders && subscribed.has(topic))
-    // Reassignment does not reset this timer; otherwise a consumer that keeps crashing on one record would never count as
-    // stalled.
+    // A rebalance does not reset the time since the last commit, or a consumer that crash-loops would never count as stalled.
     const sinceCommitMs = nowMs - (committedAtMs ?? owner?.assignedAtMs ?? nowMs)
     const isFormerTopic = isFormer(topic)
     const lagGrowthPerSecond = lag ? (trends.get(partitionKey(topicId, partition)) ?? null) : null

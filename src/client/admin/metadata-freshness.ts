@@ -7,7 +7,7 @@ import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 
-/** Connections to a dead host hang instead of failing, which must not delay the result. */
+/** Bounds the probe, because connecting to a dead host hangs instead of failing. */
 const PROBE_TIMEOUT_MS = 2_000
 
 export interface MaybeStale {
@@ -62,7 +62,7 @@ async function probeBrokers(context: ClientContext, deadlineMs: number): Promise
     const { body } = await connection.request(clusterMetadata, { topics: [] }, { timeoutMs })
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
-    // Makes the client reject older metadata from now on.
+    // Make the client reject older metadata from now on.
     calls.view.observeOffset(body.metadataOffset)
     controllerId = body.controllerId
   }

@@ -16,7 +16,7 @@ export interface PermissionsOptions extends TimeoutOptions {
   readonly groups?: readonly string[]
 }
 
-/** This client's allowed operations, with `all` expanded. */
+/** The operations that this client may perform. `all` is expanded into single operations. */
 export interface Permissions {
   /** `User:ANONYMOUS` for an unauthenticated client. */
   readonly principal: string
@@ -29,7 +29,7 @@ export interface Permissions {
   readonly mayCreateTopics: boolean
   readonly topics: ReadonlyMap<string, readonly AclOperation[]>
   readonly groups: ReadonlyMap<string, readonly AclOperation[]>
-  /** Topics that may be deleted only through `delete` on the cluster, which does not allow `deleteRecords`. Absent if none. */
+  /** Topics that the client may delete only thanks to a cluster-level ACL, which excludes `deleteRecords`. Absent if none. */
   readonly deletableThroughCluster?: readonly string[]
 }
 

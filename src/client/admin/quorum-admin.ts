@@ -6,7 +6,7 @@ import { requireNatural, requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
-/** `addVoter` and `removeVoter` have the same fields. */
+/** `addVoter` and `removeVoter` have the same schema. */
 type VoterApi = typeof addVoter
 
 /** A controller: a voter or a learner of the quorum. */
@@ -18,7 +18,7 @@ export interface QuorumMember {
   readonly isVoter: boolean
   /** The last metadata offset that the member is known to have stored. */
   readonly endOffset: MetadataOffset
-  /** Time since the member's last response; 0 for the leader, null for a voter that never responded with this directory. */
+  /** Time since the member's last response; 0 for the leader, null if a voter never responded under this directory id. */
   readonly silentMs: number | null
   /** Whether the member is caught up, which is required to become a voter. */
   readonly isCaughtUp: boolean
@@ -44,7 +44,7 @@ export interface QuorumDescription {
 
 export interface VoterOptions extends TimeoutOptions {
   readonly nodeId: NodeId
-  /** The node's data directory. Default: its current one for `addVoter`, its voting one for `removeVoter`. */
+  /** The id of the node's data directory. Default: its current one for `addVoter`, the one it votes with for `removeVoter`. */
   readonly directoryId?: DirectoryId
 }
 
@@ -115,7 +115,7 @@ export class QuorumAdmin {
     try {
       await sendToController(calls, { api: transferController, request: { nodeId }, deadlineMs }, onFailure)
     } catch (thrown) {
-      // An earlier attempt that got no response or timed out has already made the voter the leader.
+      // On a retry, ELECTION_NOT_NEEDED means that an earlier attempt transferred the leadership.
       const isDone = failures > 1 && toVltavaError(thrown).code === 'ELECTION_NOT_NEEDED'
       if (!isDone) throw thrown
     }
@@ -125,7 +125,7 @@ export class QuorumAdmin {
     change: {
       readonly api: VoterApi
       readonly call: string
-      /** The error of a retry after a successful attempt. */
+      /** The error that a retry gets if an earlier attempt succeeded. */
       readonly alreadyDoneError: 'DUPLICATE_VOTER' | 'VOTER_NOT_FOUND'
     },
     options: VoterOptions,

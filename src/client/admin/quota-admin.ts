@@ -66,7 +66,7 @@ export class QuotaAdmin {
     })
   }
 
-  /** Lists the stored quotas of entities with these components. Defaults that apply to them are separate entities. */
+  /** Lists the quotas stored for entities that match `target`. Default quotas are listed as separate entities. */
   async describe(target: QuotaTarget = {}, options: TimeoutOptions = {}): Promise<readonly Quota[]> {
     const { calls } = this.#context
     const filter = resolveOptions(ENTITY_FIELDS, target, 'quotas.describe')

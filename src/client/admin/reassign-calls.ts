@@ -1,4 +1,3 @@
-// Types and validation for partition reassignments.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
@@ -13,7 +12,7 @@ export interface WantedReplicas {
   readonly replicas: readonly NodeId[] | null
 }
 
-/** The result for one partition. */
+/** The result of starting or cancelling one partition's reassignment. */
 export interface ReassignmentStarted {
   readonly topic: string
   readonly partition: PartitionIndex

@@ -58,7 +58,7 @@ export async function replicaStates(
         for (const [i, { error, replicas }] of body.partitions.entries())
           if (error === null && partitions[i] !== undefined) states.set(partitions[i], replicas)
       } catch {
-        // The states of these partitions are left out.
+        // Omit this leader's partitions from the result.
       }
     }),
   )

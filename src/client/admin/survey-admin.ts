@@ -27,7 +27,7 @@ export interface LagsSurvey extends Omit<WireLags, 'groups'> {
   })[]
 }
 
-/** One broker's response, or the error in its place. */
+/** One broker's response to a summary request, or its error. */
 export interface Surveyed<Response> extends BrokerView {
   readonly answer: Response | null
   readonly error: VltavaError | null

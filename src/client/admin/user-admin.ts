@@ -98,7 +98,7 @@ export class UserAdmin {
   }
 
   async #store(mode: 'create' | 'replace', options: UserOptions, call: string): Promise<void> {
-    // Checked here because the generic error would print the value, including the password.
+    // Check the type here, because the generic error message would print the password.
     throwIfProblem(
       typeof options !== 'object' || Array.isArray(options)
         ? 'needs one object with name and password.'

@@ -28,8 +28,8 @@ export interface AnyBrokerRequest<T> {
   /** The overall deadline, on the monotonic clock. */
   readonly deadlineMs: number
   /**
-   * Brokers that may have stale metadata, such as a deposed leader; tried after all other reachable ones. If any are given, open
-   * connections lose their priority, because they may lead to more such brokers.
+   * Brokers to try last because their metadata may be stale, such as a deposed leader. If any are given, already connected
+   * brokers are not preferred, since they may be stale too.
    */
   readonly tryLast?: ReadonlySet<NodeId>
 }
@@ -85,7 +85,7 @@ export class AnyBroker {
     throw new VltavaError(isBootstrap ? 'BOOTSTRAP_UNREACHABLE' : 'CONNECTION_FAILED', message)
   }
 
-  /** The brokers to try, in order. Each rank is shuffled to spread clients over the brokers. */
+  /** The brokers to try, in order. Brokers of equal priority are shuffled to spread the load. */
   #candidates(tryLast: ReadonlySet<NodeId>): readonly BrokerAddress[] {
     const { connections, view, bootstrapUrls } = this.#options
     const known: readonly BrokerAddress[] = view.brokers().filter(({ fenced }) => !fenced)
@@ -130,7 +130,7 @@ export function metadataRequest(
     const { body } = await connection.request(clusterMetadata, { topics }, { timeoutMs })
     // Even a stale first response completes the bootstrap and lists other brokers to try.
     if (view.clusterId === null) view.applyCluster(body)
-    // Metadata offsets of different clusters are not comparable; `applyResponse` rejects such a response.
+    // Metadata offsets of different clusters are not comparable; ClusterView later rejects another cluster's response.
     if (body.clusterId === view.clusterId) view.requireCurrent(body)
     return body
   }

@@ -3,7 +3,6 @@ import { VltavaError } from '../../model/errors.ts'
 import { parseServerAddress } from '../../net/server-address.ts'
 import { showValue } from '../common/options.ts'
 
-/** A generous limit: a handful of addresses is enough to discover the cluster. */
 const BOOTSTRAP_ADDRESSES_MAX = 100
 
 /**

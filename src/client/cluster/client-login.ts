@@ -18,7 +18,7 @@ import type { ClientEnvironment } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { ScramClient } from '../common/scram-client.ts'
 
-/** Re-authenticate after this fraction of the remaining lifetime, which leaves time for retries. */
+/** Re-authenticate after this fraction of the token's remaining lifetime, to leave time for retries. */
 const RENEWAL_FRACTION = 0.7
 const RENEWAL_PAUSE_MIN_MS = 250
 

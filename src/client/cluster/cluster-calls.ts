@@ -27,7 +27,7 @@ import type { Connections } from './connections.ts'
 import { retryAction, retryDelayMs } from './retry.ts'
 import { type LogBounds, noSuchPartition, type OffsetSpec } from './start-position.ts'
 
-/** Caps the backoff for an unknown topic, which may just have been created. */
+/** The backoff for an unknown topic stops growing at this attempt, since the topic may just have been created. */
 const UNKNOWN_TOPIC_ATTEMPT_MAX = 3
 
 /** Timeout per broker before the next one is tried. */
@@ -263,7 +263,7 @@ export class ClusterCalls {
     }
   }
 
-  /** FENCED_LEADER_EPOCH if a newer leader epoch is known, otherwise null. A deposed leader may report stale offsets. */
+  /** Returns FENCED_LEADER_EPOCH if `epoch` is outdated, otherwise null. A deposed leader may report stale offsets. */
   #staleLeaderError(
     topic: TopicView,
     partition: PartitionIndex,

@@ -45,7 +45,7 @@ export interface PartitionView {
   readonly elr: readonly NodeId[]
   /** Replicas that left the ISR or ELR while the ISR was below its minimum size. They may lack records. */
   readonly lastKnownElr: readonly NodeId[]
-  /** ELR members whose log tail was truncated after an unclean shutdown. They are elected only if that applies to all members. */
+  /** ELR members whose log was truncated after an unclean shutdown. One is elected only if every ELR member was truncated. */
   readonly cutOff: readonly NodeId[]
   /** The replicas that are observers: they replicate asynchronously and never join the ISR. */
   readonly observers: readonly NodeId[]

@@ -39,7 +39,7 @@ interface Link {
   /** The node that last responded at this address. */
   nodeId: NodeId | null
   dialing: Promise<Connection> | null
-  /** Consecutive failed connection attempts and short-lived, unused connections. */
+  /** Consecutive failures: failed connection attempts, and connections that closed soon and unused. */
   failures: number
   notBeforeMs: number
 }

@@ -14,7 +14,7 @@ import { retryAction, retryDelayMs } from './retry.ts'
 /** Timeout per attempt before the coordinator is rediscovered. */
 export const COORDINATOR_ATTEMPT_MS = 5_000
 
-/** Caps the backoff (200 ms by default), because a disconnected member has only a short grace period. */
+/** The backoff stops growing at this attempt (200 ms by default), because the group soon removes a disconnected member. */
 const BACKOFF_ATTEMPT_MAX = 3
 
 export type CoordinatorRequest<T> = (connection: Connection, timeoutMs: number) => Promise<T>

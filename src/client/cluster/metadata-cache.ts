@@ -20,7 +20,7 @@ import { isAuthenticationError, retryDelayMs } from './retry.ts'
 /** Timeout per broker before the next one is tried. A healthy broker responds from memory within a millisecond. */
 const ATTEMPT_TIMEOUT_MS = 5_000
 
-/** Caps the backoff for a missing topic (200 ms by default). */
+/** The backoff for a missing topic stops growing at this attempt (200 ms by default). */
 const MISSING_TOPIC_ATTEMPT_MAX = 3
 
 export interface MetadataCacheOptions {
@@ -48,7 +48,7 @@ export class MetadataCache {
   /** Consecutive responses that changed nothing; increases the backoff. */
   #unchangedResponses = 0
   #lastFailure: VltavaError | null = null
-  /** The last failure, if it was an authentication error. Cleared by `retain`, so that a new caller gets a fresh attempt. */
+  /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
   /** Measures process pauses while a request is in flight or scheduled. */
   readonly #freezes: FreezeWatch
@@ -146,7 +146,7 @@ export class MetadataCache {
     if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewer()
   }
 
-  /** Invalidates a topic that this client's admin changed. Records wait for metadata that includes the change. */
+  /** Invalidates a topic that this client changed with an admin call, so that producers wait for newer metadata. */
   topicChanged(name: string): void {
     this.view.invalidate(name)
     if (this.#isClosed || !this.#refCounts.has(name)) return
@@ -173,7 +173,7 @@ export class MetadataCache {
     this.#listeners.clear()
   }
 
-  /** Old failures, as from an earlier serverless invocation, must not fail a new caller without a fresh attempt. */
+  /** Forgets old failures (say, of an earlier serverless invocation), so that a new caller gets a fresh attempt. */
   #clearStaleFailures(): void {
     const { clock, settings } = this.#options
     if (this.#failures === 0 || this.#isRunning || this.#timer !== null) return

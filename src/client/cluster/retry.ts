@@ -26,7 +26,7 @@ export function retryAction(error: VltavaError): RetryAction {
   return SAME_BROKER.has(error.code) ? 'retry' : 'refresh'
 }
 
-/** Trying another broker is pointless: all have the same credentials, and a lagging one returns LOGIN_UNAVAILABLE instead. */
+/** Trying another broker is pointless after this error: all store the same credentials (a lagging one says LOGIN_UNAVAILABLE). */
 export function isAuthenticationError(error: VltavaError | null): boolean {
   return error?.code === 'SASL_AUTHENTICATION_FAILED'
 }
@@ -53,7 +53,7 @@ export class LeaderRetry {
   /** Failures in `triedEpoch`. Only these increase the backoff, so it restarts with a new leader. */
   #failuresInEpoch = 0
 
-  /** Counts a failure. @returns the backoff; at least 1 ms, because a work loop only wakes for future times */
+  /** Counts a failure. @returns the backoff; at least 1 ms, because WorkLoop needs a wake-up time in the future */
   nextBackoffMs(settings: BackoffSettings, random: Random): number {
     this.failures++
     return Math.max(1, retryDelayMs(++this.#failuresInEpoch, settings, random))

@@ -64,7 +64,7 @@ function isEpochPosition(value: {
   return isNatural(offset) && (leaderEpoch === -1 || isNatural(leaderEpoch))
 }
 
-/** The offset and epoch of a position; null if it must be resolved by the leader. */
+/** Converts a start position to offset and leader epoch; null if it needs a list-offsets request. */
 export function toEpochPosition(position: StartPosition): EpochPosition | null {
   if (typeof position === 'number') return { offset: position, leaderEpoch: -1 }
   if (typeof position === 'string' || !('offset' in position)) return null

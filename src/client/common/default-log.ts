@@ -9,7 +9,7 @@ import { isError } from '../../base/type-checks.ts'
 const WINDOW_MS = 60_000
 const LINES_PER_WINDOW = 5
 
-/** Not printed: the client either recovers from these by itself or fails a call with the same error. */
+/** Events that are not printed, because the client either recovers or throws the same error. */
 const ROUTINE_EVENTS: ReadonlySet<string> = new Set(['metadata-refresh-failed', 'producer-sequence-broken'])
 
 interface EventWindow {
@@ -17,7 +17,7 @@ interface EventWindow {
   count: number
 }
 
-/** Each event name has its own rate limit, so that a failing handler cannot hide a stall. Event names are a fixed set. */
+/** Rate-limits each event name separately, so that one frequent warning cannot hide another. */
 export function createDefaultLog(clock: Clock, print: (line: string) => void): Log {
   const windows = new Map<string, EventWindow>()
   return createLog((level, event, fields) => {

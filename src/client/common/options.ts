@@ -65,7 +65,7 @@ export function customOption<T>(option: {
   return { ...option, fallback: { value: option.fallback } }
 }
 
-/** The call's name for error messages, optionally with the required options that are not in its option table. */
+/** An API method's name for error messages, optionally with its required options. */
 export type CallName = string | { readonly call: string; readonly required: readonly string[] }
 
 function normalizeCallName(name: CallName): { readonly call: string; readonly required: readonly string[] } {

@@ -41,7 +41,7 @@ export function tokenTopic(
   return { topicId, name, nameTag: encodedCrc(name), clusterTag: hashClusterId(clusterId) }
 }
 
-/** Preserves the order of the marks. The result may exceed TOKEN_MAX_CHARACTERS. */
+/** Encodes log positions as a token, in order. The result may exceed TOKEN_MAX_CHARACTERS. */
 export function formatToken(marks: readonly Mark[]): string {
   const topics = new Map<string, number>()
   const entries = marks.map(({ topic, partition, leaderEpoch, offset }) => {
@@ -122,7 +122,7 @@ export function tokenOption(): Option<string | null> {
   })
 }
 
-/** @throws VltavaError INVALID_TOKEN if a mark belongs to another cluster */
+/** @throws VltavaError INVALID_TOKEN if a token entry is from another cluster */
 export function requireCluster(marks: readonly Mark[], clusterId: ClusterId): void {
   const own = hashClusterId(clusterId)
   if (marks.every(({ topic }) => topic.clusterTag === own)) return

@@ -1,12 +1,11 @@
-// Divides a consumer's buffer among its topics, so that a busy or slowly consumed topic cannot starve the others. Pure.
+// Divides a consumer's buffer among its topics, so that a busy or slowly consumed topic cannot starve the others.
 //
-// Each topic has an equal share. A fetch has only one byte limit for all of its topics, so a busy topic can receive bytes that
-// were meant for a quiet one. Such borrowing stops when the topics above their share hold half of the buffer, and the other
-// topics divide the rest equally.
+// Each topic has an equal share. A fetch has one byte limit for all its topics, so a busy topic can exceed its share. That stops
+// once the topics above their share hold half of the buffer; the other topics divide the rest equally.
 
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 
-/** A snapshot of the buffer. Its methods identify a topic by the bytes that the topic has buffered. */
+/** A snapshot of buffer usage. `ownBytes` is what the topic in question has buffered. */
 export class BufferShares {
   readonly usedBytes: number
   readonly #equalBytes: number
@@ -24,7 +23,7 @@ export class BufferShares {
     this.#lendableBytes = Math.floor(maxBytes / 2) - sum(above)
   }
 
-  /** Whether an empty topic would get less than half of an equal share. */
+  /** Whether other topics hold so much that an empty topic would get less than half of its share. */
   get isOverdrawn(): boolean {
     return this.limitBytes(0) < this.#equalBytes / 2
   }

@@ -1,5 +1,5 @@
-// Causal ordering: blocks a record until the records named in its `dependsOn` header have been delivered. Pure. A blocked record
-// stalls only its own partition.
+// Causal ordering: holds a record back until the records named in its `dependsOn` header are delivered. Only its own partition
+// waits.
 import type { Cpu } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -11,7 +11,7 @@ import type { DependencyWait, PartitionState } from './partition-state.ts'
 export interface CausalOrderOptions {
   readonly cpu: Cpu
   readonly causalWaitMs: number
-  /** Finds a mark's partition. `'expected'`: not in the metadata yet, but will be consumed. null: not consumed. */
+  /** Finds a dependency's partition. `'expected'`: it will be consumed once it is in the metadata. null: not consumed. */
   readonly find: (mark: Mark) => PartitionState | 'expected' | null
   readonly onUnmet: (problem: ConsumerProblem) => void
 }
@@ -31,9 +31,9 @@ export class CausalOrder {
   readonly #blocked = new Set<PartitionState>()
   /** Per partition: the record that may be delivered despite unmet dependencies, and those dependencies. */
   readonly #waived = new WeakMap<PartitionState, { readonly offset: Offset; readonly marks: Set<string> }>()
-  /** Per partition: an offset whose wait timed out. While it stays unreachable, later records do not wait for it again. */
+  /** Per partition: a dependency offset whose wait timed out. Later records skip the wait while it stays unreachable. */
   readonly #overdue = new WeakMap<PartitionState, Offset>()
-  /** Per topic: the lowest partition that did not appear in time. Later records do not wait for it again. */
+  /** Per topic: the lowest partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missing = new Map<TopicId, PartitionIndex>()
   #unmetCount = 0
 
@@ -96,7 +96,7 @@ export class CausalOrder {
 
   #keepsWaiting(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
-    // A seek clears the wait. A paused partition checks its record again when it resumes.
+    // A seek has cleared `blockedOn`, or the partition is paused and rechecks its record on resume.
     if (blockedOn === null || state.isPaused) return this.#release(state)
     const status = this.#dependencyStatus(blockedOn.mark, state, blockedOn)
     if (status === 'met') return this.#release(state)
@@ -188,7 +188,7 @@ export class CausalOrder {
   }
 }
 
-/** Whether the awaited partition is advancing toward the mark. A backlog or a slow handler must not cause a timeout. */
+/** Whether the awaited partition is advancing toward the dependency. A backlog or slow handler must not cause a timeout. */
 function isMakingProgress(target: PartitionState, { mark, seenOffset }: DependencyWait): boolean {
   if (target.isThrottled) return true
   if (target.isPaused || mark.offset > (target.fetch.highWatermark ?? 0)) return false

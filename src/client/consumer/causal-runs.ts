@@ -1,5 +1,5 @@
-// Splits fetched batches into runs of consecutive records whose causal dependencies are met, and keeps buffer space free for the
-// records that blocked partitions wait for.
+// Splits fetched batches into runs of records whose causal dependencies are met, and keeps buffer space free for the awaited
+// records.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -31,7 +31,7 @@ export class CausalRuns {
   readonly #order: CausalOrder
   readonly #maxBufferedBytes: number
   readonly #timer: WakeTimer
-  /** Without bookmarks, two interdependent partitions would decompress and rescan a batch for every record. */
+  /** Without saved cursors, two interdependent partitions would decompress and rescan a batch for every record. */
   readonly #bookmarks = new Map<PartitionState, Bookmark>()
   #decompressedBytes = 0
 
@@ -42,7 +42,7 @@ export class CausalRuns {
   ) {
     const onUnmet = (problem: ConsumerProblem): void => {
       environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
-      // In a microtask, so that an error in the callback is uncaught. It still runs before the record is delivered.
+      // Defer the user's callback, so that it cannot throw into the reader. It still runs before the record is delivered.
       if (onProblem !== null) queueMicrotask(() => onProblem(problem))
     }
     this.#environment = environment
@@ -95,8 +95,7 @@ export class CausalRuns {
   }
 
   /**
-   * Call when no batch can be taken. Fetches need half of the buffer, so blocked partitions drop their batches until the other
-   * half suffices, and refetch them later.
+   * Call when no batch is deliverable. Drops batches of blocked partitions (to be refetched) until half of the buffer is free.
    * @param maxBufferedBytes this topic's share of the buffer.
    */
   evictBlocked(subscription: SubscriptionState, maxBufferedBytes: number): void {

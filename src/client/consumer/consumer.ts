@@ -241,7 +241,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     return Promise.resolve()
   }
 
-  /** Waits until every start offset is known. A partition added while the promise resolves is not included. */
+  /** Waits until every partition's start offset is known, and returns the partitions as of that moment. */
   async #whenLocated(): Promise<readonly PartitionState[]> {
     const { requestTimeoutMs } = this.#options
     let states: readonly PartitionState[] = []

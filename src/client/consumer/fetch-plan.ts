@@ -1,5 +1,4 @@
-// Decides which partitions to fetch from which broker, and how many bytes to request. Pure: it reads no clock and sends nothing,
-// but it updates partition state when the metadata has changed.
+// Decides which partitions to fetch from which broker, and how many bytes to request. No I/O, but it updates partition state.
 import type { LeaderEpoch, NodeId } from '../../model/ids.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { readableReplicas } from '../reads/replica-choice.ts'
@@ -18,7 +17,7 @@ export interface BrokerPlan {
 export interface FetchPlan {
   readonly byBroker: ReadonlyMap<NodeId, BrokerPlan>
   readonly leaderless: readonly PartitionState[]
-  /** Due partitions whose known leader epoch is older than the epoch of their last fetched record. */
+  /** Partitions whose leader epoch in the metadata is older than that of their last fetched record. */
   readonly outdated: readonly PartitionState[]
   /** When the earliest retry backoff ends; Infinity if no partition is backing off. */
   readonly dueMs: number
@@ -67,7 +66,7 @@ export function planFetches(
       plan[step].push(state)
       if (phase === 'fetching' && source.lacksReplica(context)) {
         lacksReplica = true
-        // The fallback period also limits how often this triggers a metadata refresh.
+        // Falling back also rate-limits the metadata refresh that `lacksReplica` triggers.
         source.fallBackToLeader(nowMs, random)
       }
     }
@@ -105,11 +104,11 @@ export function fetchBytes(buffer: {
   const { maxBufferedBytes, takenBytes, brokersCount, maxBytes, maxPartitionBytes } = buffer
   const shareBytes = Math.max(1, Math.floor(maxBufferedBytes / Math.max(1, brokersCount)))
   const freeBytes = Math.min(shareBytes, maxBufferedBytes - takenBytes)
-  // Less than one partition's limit is not worth a round trip: wait until the application has consumed more.
+  // A fetch smaller than `maxPartitionBytes` is not worth a round trip: wait for more buffer space.
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
-/** A causal consumer needs all partitions at once, so each gets a part of the buffer half that blocked records cannot take. */
+/** A causal consumer must buffer all partitions at once, so this divides the half of the buffer kept for fetches among them. */
 export function causalLimits(
   options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },
@@ -126,7 +125,7 @@ export function causalLimits(
 const IDLE_WAIT_MS = 30_000
 const IDLE_BYTES_FRACTION = 1 / 64
 
-/** An idle fetch polls longer and reserves almost no buffer: 10,000 idle members would cause 20,000 responses a second. */
+/** An idle fetch polls longer and reserves little buffer; otherwise 10,000 idle members cause 20,000 responses a second. */
 export function fetchLimits(
   { maxWaitMs, minBytes, readFrom }: FetchOptions,
   { limitBytes, isIdle }: { readonly limitBytes: number; readonly isIdle: boolean },
@@ -143,14 +142,13 @@ export interface FetchLimits {
   readonly maxPartitionBytes: number
 }
 
-/** A partition's limit may grow to this multiple of the largest partition in the last response. */
+/** The per-partition byte limit may grow to this multiple of the most that a partition got in the last response. */
 const PARTITION_GROWTH = 4
 
 /**
- * Scales the fetch limits down to a link's window. The per-partition limit shrinks in proportion, because a broker reserves all
- * of it for each partition that it reads from disk: with the full limit, a small window would return one partition per round
- * trip.
- * @param largestPartitionBytes from the last response. Lets a partition with a backlog grow into the whole window.
+ * Scales the fetch limits down to the link's transfer window. The per-partition limit shrinks in proportion: a broker reserves
+ * all of it for each partition that it reads from disk, so a small window would otherwise return one partition per round trip.
+ * @param largestPartitionBytes from the last response; lets a partition with a backlog use the whole window.
  */
 export function fitFetchLimits(
   limits: FetchLimits,

@@ -1,5 +1,5 @@
-// A consumer's fetch session (KIP-227) with one broker on one connection, for all of its topics. The broker watches a partition
-// until it returns records or an error for it, so an idle partition is requested only once.
+// A consumer's fetch session (KIP-227) with one broker. The broker keeps a partition's fetch offset until it returns records or
+// an error for it, so an idle partition is listed only once.
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { LARGE_TRANSFER_BYTES } from '../../net/link/link-monitor.ts'
@@ -45,7 +45,7 @@ export class FetchSessionHandler {
   notBeforeMs = 0
   /** Whether the last fetch of the open session waited its full `maxWaitMs` and returned nothing. */
   isIdle = false
-  /** True before the first response and after a large one: the next response may then use its full share of the link. */
+  /** Whether a large response is likely (at the start, and after a large one), so that the fetch counts as a bulk download. */
   expectsBacklog = true
   #largestPartitionBytes = 0
 
@@ -88,7 +88,7 @@ export class FetchSessionHandler {
   fitToLink(limits: FetchLimits, minBytes: number): FetchLimits {
     const { link } = this.connection
     if (link === null) return limits
-    // A response that cannot reach `minBytes` would wait for `maxWaitMs` each time.
+    // Keep the limits above `minBytes`, or every fetch would wait for `maxWaitMs`.
     return fitFetchLimits(limits, {
       windowBytes: Math.max(link.downloadShareBytes, 2 * minBytes),
       largestPartitionBytes: Math.max(this.#largestPartitionBytes, minBytes),
@@ -113,9 +113,8 @@ export class FetchSessionHandler {
   }
 
   /**
-   * Re-requests partitions whose byte limit in the session is far below what the link now allows, because a batch above its limit
-   * is returned only as the first of a response. Call only with no fetch in flight: its records for these partitions would be
-   * dropped.
+   * Re-requests partitions whose byte limit in the session is far below what the link now allows: a batch above the limit is
+   * returned only if it comes first in a response. Call only with no fetch in flight, whose records would be dropped.
    */
   raiseLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
     if (this.connection.link === null) return
@@ -158,7 +157,7 @@ export class FetchSessionHandler {
     this.#largestPartitionBytes = partitions.reduce((max, { batchesBytes }) => Math.max(max, batchesBytes), 0)
   }
 
-  /** @returns the partition requests that are lost with the failed fetch. */
+  /** @returns the partition requests that failed with the fetch. */
   handleFailure(request: SessionRequest<PendingFetch>): readonly PendingFetch[] {
     // Keep partitions that a newer fetch has requested since; otherwise they would wait for a response forever.
     const lost =
@@ -172,7 +171,7 @@ export class FetchSessionHandler {
     return lost
   }
 
-  /** Call when the connection has closed. @returns the partition requests that are lost. */
+  /** Call when the connection has closed. @returns the unanswered partition requests. */
   abandon(): readonly PendingRequest[] {
     const lost = [...this.#pending.values()]
     for (const key of [...this.#pending.keys()]) this.#forget(key)

@@ -1,5 +1,5 @@
-// Splits a fetch response into batches and validates them. Pure. Each batch needs a valid checksum and must continue the previous
-// one without a gap, which would mean lost records. Compaction leaves empty batches, not gaps.
+// Splits a fetch response into batches and validates them: each needs a valid checksum and must follow the previous one without
+// an offset gap. Compaction leaves empty batches, not gaps.
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -31,7 +31,7 @@ export class FetchedFrame {
 }
 
 export interface FetchedBatch {
-  /** One encoded record batch, as a view into the frame. */
+  /** One encoded record batch, as a view into the fetch response. */
   readonly bytes: Uint8Array
   /** The first offset to deliver; the batch may begin before it. */
   readonly firstOffset: Offset
@@ -98,7 +98,7 @@ export function readFetchedBatches(
   return batches
 }
 
-/** Copies bytes out of a frame. A Buffer stays a Buffer; its own `slice` would not copy. */
+/** Copies bytes out of a response, keeping a Buffer a Buffer. (`Buffer.slice` would not copy.) */
 export function copyBytes(bytes: Uint8Array, start?: number, end?: number): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes, start, end)
 }

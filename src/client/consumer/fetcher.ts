@@ -18,10 +18,10 @@ import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught }
 /** Backoff after an empty response that arrived before `maxWaitMs`, so that such a broker is not polled in a tight loop. */
 const EMPTY_RESPONSE_BACKOFF_MS = 5
 
-/** A follower's timeout on top of `maxWaitMs`. It is short because metadata does not reveal a failing follower, and the leader can serve. */
+/** Timeout of a fetch from a follower, on top of `maxWaitMs`. Short, because the consumer can fall back to the leader. */
 const FOLLOWER_TIMEOUT_MS = 5_000
 
-/** In-flight fetches per session. The second one adds partitions, which makes the broker complete the first at once. */
+/** Maximum in-flight fetches per session. A second fetch adds partitions, and makes the broker complete the first at once. */
 const FETCHES_PER_SESSION_MAX = 2
 
 export interface FetcherOptions extends TopicFetchOptions {
@@ -45,11 +45,11 @@ type Additions = ReadonlyMap<TopicFetch, readonly PartitionState[]>
 export class Fetcher {
   readonly #options: FetcherOptions
   readonly #topics = new Set<TopicFetch>()
-  /** The topics that have been planned, and so may have partitions in a session. */
+  /** The topics with metadata, which may have partitions in a fetch session. */
   readonly #topicsById = new Map<TopicId, TopicFetch>()
   readonly #fetches = new Set<FetchInFlight>()
   readonly #sessions = new Map<NodeId, FetchSessionHandler>()
-  /** The loop and the session id are held only while there are topics. */
+  /** null while there are no topics, like `#sessionId`. */
   #loop: WorkLoop | null = null
   #sessionId: number | null = null
 
@@ -129,7 +129,7 @@ export class Fetcher {
       for (const [brokerId, brokerPlan] of plan.byBroker)
         byBroker.set(brokerId, (byBroker.get(brokerId) ?? new Map()).set(topic, brokerPlan))
     }
-    // The application's logger may have closed the consumer.
+    // A user-supplied logger may have closed the consumer during planning.
     if (this.#loop === null) return
     for (const plans of byBroker.values()) this.#sendPlanned(plans)
     for (const session of this.#sessions.values()) {
@@ -210,14 +210,14 @@ export class Fetcher {
       for (const state of additions.get(topic) ?? [])
         session.add(topic.begin(state, session.brokerId), topicId, partitionLimits.get(topicId)!)
     }
-    // A topic whose share is full leaves the session, or its partitions would fill the space of the others.
+    // Exclude topics whose buffer share is full, or they would take the space of the others.
     const request = session.nextRequest((topicId) =>
       shares.isFull(this.#topicsById.get(topicId)!.subscription.bufferedBytes),
     )
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
   }
 
-  /** Evicts the paused records of topics above their share, which could otherwise starve the others for good. */
+  /** Evicts records of paused partitions in topics above their buffer share, which could starve other topics. */
   #reclaimBorrowed(shares: BufferShares): void {
     const topics = [...this.#topics]
     if (!topics.some(({ subscription }) => subscription.isReading)) return
@@ -225,7 +225,7 @@ export class Fetcher {
       if (shares.isAboveShare(topic.subscription.bufferedBytes)) this.wakeAt(topic.evictPaused(this.#nowMs()))
   }
 
-  /** The topics that can take part in the session's next fetch, each with the free part of its share of the buffer. */
+  /** The topics that the session's next fetch may include, each with its byte limits. */
   #allowances(
     session: FetchSessionHandler,
     additions: Additions,
@@ -247,11 +247,11 @@ export class Fetcher {
       const { bufferedBytes } = subscription
       const limits = { ...options, maxBufferedBytes: shares.limitBytes(bufferedBytes) }
       const divided = causalLimits(limits, {
-        // Long polls leave half of the share free, so that a newly assigned partition does not wait for them.
+        // Leave half of the buffer share unreserved, so that a newly assigned partition need not wait for a long poll.
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
         partitionsCount: subscription.size,
       })
-      // A long poll from before the share shrank must not block the part that it was meant to leave free.
+      // Cap each reservation: a long poll sent before the topic's share shrank must not block new fetches.
       const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
       const reserved = earlier.map((one) => Math.min(one.reservedBytes.get(topic) ?? 0, perFetchBytes))
       const takenBytes = bufferedBytes + sum(reserved)
@@ -268,7 +268,7 @@ export class Fetcher {
     const { minBytes, requestTimeoutMs } = this.#options.options
     this.#fetches.add(inFlight)
     const body = {
-      // Partitions can join a session only after its first response, so that one must not wait.
+      // Do not long-poll in a session's first fetch: partitions can be added only after its response.
       maxWaitMs: this.#options.hasDynamicAssignment && request.number === 1 ? 0 : maxWaitMs,
       minBytes: Math.min(minBytes, maxBytes),
       maxBytes,
@@ -289,7 +289,7 @@ export class Fetcher {
       .then(() => {
         this.#fetches.delete(inFlight)
         endDownload?.()
-        // The loop no longer sees a replaced session, which may still have pending partitions.
+        // A replaced session is not in `#sessions`, so release its pending partitions here.
         if (this.#sessions.get(session.brokerId) !== session) this.#drop(session)
         this.#progress()
       }, throwUncaught)
@@ -314,8 +314,8 @@ export class Fetcher {
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
     if (cameEarly) session.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
-    // Batches of several topics are copied out of the response, or a slow topic would keep the others' bytes in memory.
-    // They still count as one frame per topic, because each released frame makes the loop plan all partitions.
+    // Copy the batches out of a multi-topic response, or a slow topic would keep the others' bytes in memory. Track memory per
+    // topic, not per partition, because each release replans all partitions.
     const topicBytes = new Map<TopicId, number>()
     for (const [i, one] of matched.entries()) {
       const { batchesBytes } = partitions[i]!
@@ -333,7 +333,7 @@ export class Fetcher {
       const topic = one && this.#topicsById.get(one.fetchState.body.topicId)
       if (!topic || !isCurrent(one.fetchState)) continue
       const { state } = one.fetchState
-      // Otherwise the partition stays in the session with the same request.
+      // In a session, a partition without records or an error keeps its request.
       const hasEnded = sessionId === null || ends[i] === true
       if (hasEnded) state.fetch.end()
       const succeeded = topic.handleResponse(one.fetchState, result, {
@@ -363,7 +363,7 @@ export class Fetcher {
   }
 }
 
-/** Outside a session, a fetch neither blocks a topic nor takes its space once all of the topic's requests are invalid. */
+/** The buffer bytes that a fetch reserves per topic. Without a session, topics whose requests were all invalidated get none. */
 function wantedReservations({
   session,
   request,

@@ -38,7 +38,7 @@ export class PartitionErrors {
     else if (action === 'refresh') this.#context.metadata.requestRefresh()
   }
 
-  /** Falls back to the leader. OFFSET_NOT_AVAILABLE is retried once first: a follower learns the high watermark late. */
+  /** Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a follower's high watermark lags. */
   replicaFailed(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
     const { partition, fetch, source } = state
     if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
@@ -53,7 +53,7 @@ export class PartitionErrors {
     if (error.code !== 'OFFSET_NOT_AVAILABLE') this.#context.metadata.requestRefresh()
   }
 
-  /** The known leader's epoch is older than the last fetched record's, so its successor must be found first (KIP-320). */
+  /** The metadata has an older leader epoch than the last fetched record, so wait for the newer leader (KIP-320). */
   leaderOutdated(state: PartitionState, leaderEpoch: LeaderEpoch): void {
     const detail =
       `Partition ${state.partition} of topic "${this.#options.topic}" was read up to leader epoch ` +
@@ -129,12 +129,12 @@ export class PartitionErrors {
     this.#subscription.seek(state, divergence)
   }
 
-  /** A reset may move the position backwards, so it waits until the buffered records are delivered. */
+  /** An offset reset may move backwards, so postpone it until the buffered records are delivered. */
   #waitUntilDrained({ fetch }: PartitionState): void {
     fetch.retry.waitUntil(this.#context.environment.clock.monotonicMs() + this.#options.retryBackoffMs)
   }
 
-  /** An out-of-range error is trusted after `verifyOutOfRangeMs` and a metadata refresh (awaited for `requestTimeoutMs`). */
+  /** OFFSET_OUT_OF_RANGE is trusted only after `verifyOutOfRangeMs` and a metadata refresh (awaited up to `requestTimeoutMs`). */
   #isUnverified(sinceMs: number, nowMs: number): boolean {
     const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options
     const elapsedMs = nowMs - sinceMs
@@ -155,7 +155,7 @@ export class PartitionErrors {
     fetch.markReported(errorStreak, nowMs)
     const problem = { topic, partition, error, forMs: nowMs - errorStreak.sinceMs }
     log.warn('partition-not-readable', { ...problem, error: messageWithCauses(error) })
-    // In a microtask, so that an error in the callback is uncaught and does not stop fetching.
+    // Defer the user's callback, so that it cannot throw into the fetch loop.
     if (onProblem !== null) queueMicrotask(() => onProblem(problem))
   }
 

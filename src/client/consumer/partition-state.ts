@@ -71,7 +71,7 @@ class PartitionFetch {
   inFlight: PartitionRequest | null = null
   readonly retry = new LeaderRetry()
   errorStreak: ErrorStreak | null = null
-  /** When the leader first reported a still unverified OFFSET_OUT_OF_RANGE; otherwise null. */
+  /** When the leader first returned OFFSET_OUT_OF_RANGE; null after a success or a seek. */
   outOfRangeSinceMs: number | null = null
   highWatermark: Offset | null = null
 
@@ -116,7 +116,7 @@ export interface DependencyWait {
   readonly offset: Offset
   readonly mark: Mark
   readonly sinceMs: number
-  /** When the awaited partition last advanced toward the mark. `seenOffset` is its position at the last check. */
+  /** When the awaited partition last advanced toward the dependency. `seenOffset` is its position at the last check. */
   progressAtMs: number
   seenOffset: Offset
 }
@@ -130,7 +130,7 @@ export class PartitionState {
   readonly batches: FetchedBatch[] = []
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
   isPaused = false
-  /** Paused only as backpressure from the handlers of `run`, so causal ordering keeps waiting for its records. */
+  /** Whether the pause is only backpressure from `run` handlers. Causal ordering then keeps waiting for this partition. */
   isThrottled = false
   /** Set by CausalOrder; cleared by a seek. */
   blockedOn: DependencyWait | null = null
@@ -206,7 +206,7 @@ class ReadSource {
     return broker
   }
 
-  /** Whether no preferred replica is known to be in sync, outside a fallback period. Fresh metadata may show one. */
+  /** Whether a metadata refresh is due because no preferred replica is in sync. False during a fallback to the leader. */
   lacksReplica(context: ReadSourceContext): boolean {
     return context.nowMs >= this.#leaderUntilMs && lacksReplica(this.#partition, context)
   }

@@ -1,4 +1,4 @@
-// Evicts the buffered records of paused partitions, so that they cannot fill the buffer and block the others. Pure.
+// Evicts the buffered records of paused partitions, so that they cannot fill the buffer.
 import type { Offset } from '../../model/ids.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'

@@ -1,5 +1,4 @@
-// Delivers the batches that the Fetcher has buffered, record by record or whole, and advances the positions. Topics take turns
-// batch by batch.
+// Delivers the batches that the Fetcher has buffered, record by record or whole, round-robin over the topics.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
@@ -18,16 +17,16 @@ import type { TopicFetch } from './topic-fetch.ts'
 export interface ReaderOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
-  /** The marks of the session that created the consumer. Delivered records are added to them. */
+  /** The read-your-writes state of the session that created the consumer; advanced by each delivery. */
   readonly session: Marks | null
-  /** Called when a causal wait may have expired. */
+  /** Called when a wait for a causal dependency may have timed out. */
   readonly onDue: () => void
 }
 
 interface Current {
   readonly topic: TopicFetch
   readonly taken: TakenBatch
-  /** null until it is opened, and if it is delivered whole. */
+  /** The record cursor; null before the batch is opened, and if it is delivered whole. */
   records: Pick<BatchRecords, 'next'> | null
   nextOffset: Offset
 }
@@ -36,7 +35,7 @@ export class Reader {
   readonly #fetcher: Fetcher
   readonly #options: ReaderOptions
   readonly #causal: CausalRuns | null
-  /** Its memory counts as buffered until the next batch is taken. */
+  /** The batch being delivered. It counts as buffered until the next one is taken. */
   #current: Current | null = null
 
   constructor(fetcher: Fetcher, readerOptions: ReaderOptions) {
@@ -160,7 +159,7 @@ export class Reader {
     }
   }
 
-  /** `records` is null if they are not decoded yet. @throws VltavaError */
+  /** Decompresses the batch. `records` is null unless causal ordering has decoded them. @throws VltavaError */
   #open(current: Current): {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
@@ -259,7 +258,7 @@ export class ReadingIterator<T> implements AsyncIterableIterator<T> {
       if (value !== null) return Promise.resolve({ value, done: false })
     }
     const before = this.#pending ?? Promise.resolve()
-    // An error of the earlier call goes to its own caller.
+    // Wait for the previous `next` call, but ignore its error, which its own caller gets.
     const result = before.then(
       () => this.#next(),
       () => this.#next(),

@@ -1,5 +1,5 @@
-// The assigned partitions of one topic, with their positions and buffered batches. Pure: fetch responses add batches and
-// failures, and the Reader takes them.
+// The assigned partitions of one topic, with their positions and buffered batches. The Fetcher adds batches; the Reader takes
+// them.
 import { assert } from '../../base/assert.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -54,7 +54,7 @@ export class SubscriptionState {
     return this.#partitions.get(partition) ?? null
   }
 
-  /** Bytes of the fetch responses that are still referenced, plus the decompressed records of the taken batch. */
+  /** Bytes of the fetch responses still referenced, plus the decompressed size of the batch being delivered. */
   get bufferedBytes(): number {
     return this.#bufferedBytes + this.#decompressedBytes
   }

@@ -13,7 +13,7 @@ const RESPONSE_GRACE_MS = 5_000
 export interface TokenGateOptions {
   readonly context: ClientContext
   readonly marks: Marks
-  /** The request failed, but may succeed later or at the leader. */
+  /** The token check failed, but may succeed later or at the leader. */
   readonly onFailed: (pending: PendingRequest, error: VltavaError) => void
   /** The token can never be satisfied. @param state null if the token does not match the topic as a whole. */
   readonly onRejected: (state: PartitionState | null, error: VltavaError) => void
@@ -29,7 +29,7 @@ export class TokenGate {
     this.#options = options
   }
 
-  /** Whether the token matches this metadata. If not, a metadata update or `onRejected` follows. */
+  /** Whether the consistency token matches the topic's metadata. If not, a metadata update or `onRejected` follows. */
   isValidFor(topic: TopicView): boolean {
     if (this.#validation === 'unknown') {
       this.#validate(topic).catch((thrown: unknown) => this.#options.onRejected(null, toVltavaError(thrown)))
@@ -57,7 +57,7 @@ export class TokenGate {
   #handleResponse(pending: PendingRequest, error: VltavaError | null): void {
     const { onFailed, onRejected, onProgress } = this.#options
     const { state } = pending
-    // A lost record is reported only once, so a token error applies even if the request was invalidated.
+    // A token error is raised only once, so handle it even if a seek has invalidated the request.
     const isRejected = error !== null && isTokenError(error)
     if (!isRejected && !isCurrent(pending)) return
     state.fetch.end()

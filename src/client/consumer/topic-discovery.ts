@@ -54,7 +54,7 @@ export class TopicDiscovery implements TopicResolver {
     }
     metadata.requestRefresh()
     const dueMs = unknown === null ? this.#deadlineMs : unknown.sinceMs + UNKNOWN_TOPIC_WAIT_MS
-    // A time in the past would spin the loop; then only a metadata update can change anything.
+    // A wake-up time in the past would spin the loop, so wait for a metadata update instead.
     if (isStarting && dueMs > nowMs) wakeAt(dueMs)
     return null
   }

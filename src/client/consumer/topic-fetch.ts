@@ -1,5 +1,4 @@
-// The per-topic half of the Fetcher: plans the topic's requests, looks up start offsets, and applies each partition's part of
-// a fetch response to the subscription.
+// The per-topic part of the Fetcher: plans requests, looks up start offsets, and buffers the fetched batches.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
@@ -30,7 +29,7 @@ export interface TopicResolver {
   readonly readsAllPartitions: boolean
   /** @returns the topic's metadata; null while the topic cannot be fetched. */
   lookup(nowMs: number): TopicView | null
-  /** Called before each plan. Absent if the consumer assigns the partitions itself. */
+  /** Called before fetches are planned. Absent if the consumer assigns the partitions itself. */
   addPartitions?(topic: TopicView, subscription: SubscriptionState): void
 }
 
@@ -48,7 +47,7 @@ export class TopicFetch {
   readonly name: string
   readonly readsAllPartitions: boolean
   readonly subscription: SubscriptionState = new SubscriptionState(new Map())
-  /** The topic's identity in tokens; null until its metadata has arrived. */
+  /** Identifies the topic in consistency tokens; null until its metadata arrives. */
   tokenTopic: TokenTopic | null = null
   brokersCount = 0
   readonly #options: TopicFetchOptions
@@ -57,7 +56,7 @@ export class TopicFetch {
   readonly #gate: TokenGate
   readonly #paused = new PausedRecords()
   #lagWatch: ReplicaLagWatch | null = null
-  /** The metadata of the latest plan; null if there was none. */
+  /** The topic's metadata as of the last `plan` call; null if there was none. */
   #view: TopicView | null = null
   #hasFailed = false
 

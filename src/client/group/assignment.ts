@@ -1,5 +1,5 @@
-// The partitions that a GroupConsumer owns. Keeps the Fetcher in step with them, turns their records into deliveries, and
-// implements seek and pause.
+// The partitions that a GroupConsumer owns: updates the Fetcher when they change, delivers their records, and implements seek and
+// pause.
 import type { Timer } from '../../base/clock.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -44,10 +44,10 @@ export class Assignment {
   readonly #fetcher: Fetcher
   readonly #reader: Reader
   readonly #topics = new Map<string, OwnedTopic>()
-  /** Kept for `tokenOf`, because a handler may outlive its partition. */
+  /** Topics that are no longer assigned. Kept for `tokenOf`, which a running handler may still call. */
   readonly #formerTopics = new Map<string, TokenTopic | null>()
   readonly #inFlight = new Set<Delivery>()
-  /** Whether the latest `run` processes several records of a partition at once. Its handlers may outlive it. */
+  /** Whether the latest `run` has `concurrency` above 1. Stays set afterwards, since its handlers may still be running. */
   #isConcurrent = false
   #readAhead: ReadAheadMemory | null = null
   #revision = 0
@@ -58,7 +58,7 @@ export class Assignment {
   #timeSlice: { readonly endMs: number; readonly timer: Timer } | null = null
 
   /**
-   * @param session the marks of the session that created the consumer.
+   * @param session the read-your-writes state of the session that created the consumer.
    * @param onProgress called when a processed offset may have moved.
    */
   constructor(context: GroupContext, session: Marks | null, onProgress: () => void) {
@@ -85,12 +85,12 @@ export class Assignment {
     })
   }
 
-  /** The deliveries that the application is processing, oldest first. They may outlive their partitions. */
+  /** The records or batches being processed, oldest first. Their partitions may have been revoked since. */
   get inFlight(): ReadonlySet<Delivery> {
     return this.#inFlight
   }
 
-  /** Changes whenever a seek or a rebalance drops deliveries. */
+  /** Incremented whenever a seek or a rebalance discards pending records. */
   get revision(): number {
     return this.#revision
   }
@@ -188,7 +188,7 @@ export class Assignment {
     }
   }
 
-  /** False once the time slice is used up; a change notification follows after the event loop has run. */
+  /** Whether another record may be delivered before yielding to the event loop. If not, `changes` fires after the yield. */
   mayStart(nowMs: number): boolean {
     return this.#timeSlice === null || nowMs < this.#timeSlice.endMs
   }
@@ -213,7 +213,7 @@ export class Assignment {
     const batch = this.#reader.pollBatch()
     if (batch === null) return null
     const owned = this.find(batch)!
-    // A batch is delivered whole, so it cannot omit the records that an earlier `run` wanted to skip.
+    // A batch is delivered whole, so cancel any forward seek that an earlier `run` deferred.
     owned.deferredSeek = null
     return owned.begin(batch, ConsumerBatch.startOf(batch), this.#sequence++)
   }
@@ -245,16 +245,15 @@ export class Assignment {
     return [...partitions].some((owned) => owned.hasOpenDeliveries)
   }
 
-  /** Drops a partition's newest delivery, whose record is then refetched. */
+  /** Discards a partition's newest pending record and rewinds, so that it is refetched. */
   unread({ owned, pending }: Delivery): void {
     this.#move(owned, pending, pending.offset)
   }
 
   /**
-   * A handler that seeks cannot know which earlier records are unfinished, or which ones another handler has just rewound to.
-   * So with concurrency, a seek skips nothing before the caller's own record. Unless the call names that record, any running
-   * handler may be the caller.
-   * @param recordOffset the offset of the record that was passed to `seek`; null if only a partition was passed.
+   * With concurrency, a seek never skips records before the calling handler's own, because that handler cannot know whether they
+   * are finished. If the call does not name a record, any running handler may be the caller.
+   * @param recordOffset the offset of the record passed to `seek`; null if only a partition was passed.
    */
   seek(owned: OwnedPartition, target: EpochPosition, recordOffset: Offset | null): void {
     owned.deferredSeek = null
@@ -262,7 +261,7 @@ export class Assignment {
       this.#move(owned, target, 0)
       return
     }
-    // An entry from `endOffsets` has an offset too, but is not a delivered record.
+    // Ignore an offset that was never delivered, as when the caller passes an `endOffsets` entry.
     const named = recordOffset !== null && recordOffset <= owned.highestStarted ? recordOffset : null
     const callerOffset = named ?? this.#highestInFlight(owned)
     const keepBelow = Math.min(target.offset, Math.max(callerOffset, owned.lastStartedOffset + 1))
@@ -270,7 +269,7 @@ export class Assignment {
     if (owned.fetchError !== null || owned.readOffset >= Math.min(callerOffset, target.offset))
       this.#move(owned, target, keepBelow)
     else if (target.offset > callerOffset) owned.deferredSeek = { fromOffset: callerOffset, target }
-    // Otherwise an earlier seek went further back, and the reader will pass the target anyway.
+    // Otherwise an earlier seek rewound further, and the reader will reach the target anyway.
   }
 
   isPaused({ topic, partition }: TopicPartition): boolean {
@@ -331,7 +330,7 @@ export class Assignment {
     this.#onProgress()
   }
 
-  /** Includes handlers that started before the partition was lost and assigned again. */
+  /** The highest offset being processed, even by a handler from before the partition was lost and reassigned. */
   #highestInFlight(partition: OwnedPartition): Offset {
     const key = assignedKey(partition)
     let highest = partition.failedOffset
@@ -348,7 +347,7 @@ export class Assignment {
     state.isThrottled = owned.isThrottled && !isStopped
     state.isPaused = isStopped || owned.isThrottled
     this.#fetcher.wake()
-    // Its buffered records could block the other partitions. If all are paused, none needs the space.
+    // Drop a stopped partition's buffered records to make space for the others, unless all are paused.
     const areAllPaused = this.#pausesAll && this.#exceptions.size === 0
     if (isStopped && !areAllPaused && state.position.hasBuffered && state.failure === null)
       this.#subscription(owned).dropFetched(state)

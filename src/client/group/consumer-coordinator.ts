@@ -18,7 +18,7 @@ export class ConsumerCoordinator {
   readonly #assignment: Assignment
   readonly #topicWatcher: TopicWatcher
   readonly #rebalancer: Rebalancer
-  /** This and the next two are null without a group. */
+  /** `#membership`, `#committer` and `#startOffsets` are null without a group. */
   readonly #membership: Membership | null
   readonly #committer: OffsetCommitter | null
   readonly #startOffsets: StartOffsets | null
@@ -81,7 +81,7 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Whether a loop or `run` must end. That is only after the final commit, so that the program can exit right after it.
+   * Whether a loop or `run` must end. True only after the final commit, so that the program can then exit.
    * @throws VltavaError that the loop or `run` must throw.
    */
   hasEnded(): boolean {
@@ -90,7 +90,7 @@ export class ConsumerCoordinator {
     const { options, clock } = this.#context
     const { missing } = this.#topicWatcher
     if (missing !== null && !options.waitForTopics) throw missing
-    // A member waits out any outage, but a consumer that has never joined is more likely misconfigured.
+    // Retry forever after the first join; before it, lasting errors suggest a misconfiguration.
     const retry = this.#hasJoined ? null : (this.#membership?.retryState ?? null)
     if (retry !== null && clock.monotonicMs() - retry.sinceMs >= options.requestTimeoutMs) throw retry.error
     return false
@@ -104,7 +104,7 @@ export class ConsumerCoordinator {
       if (this.hasEnded()) throw closedError('consumer')
       const unknown = this.#assignment.partitions().find(({ processed }) => processed === null)
       if (unknown?.fetchError) throw unknown.fetchError
-      // A rebalance may be waiting for the very handler or callback that makes this call.
+      // Do not wait for a rebalance that may itself be waiting for the calling handler or callback.
       const { isSettled, isInCallback } = this.#rebalancer
       const isAssigned = isSettled || isInCallback || this.#assignment.inFlight.size > 0
       return isAssigned && this.#topicWatcher.isComplete && unknown === undefined
@@ -141,7 +141,7 @@ export class ConsumerCoordinator {
     this.#committer?.scheduleAutoCommit()
   }
 
-  /** Requires a group. @param current the delivery of a running loop body; outside of callbacks it counts as processed. */
+  /** Requires a group. @param current the loop's current record or batch; marked processed unless a rebalance callback runs. */
   commit(current: Delivery | null): Promise<void> {
     this.checkUsable()
     if (current !== null && !this.#rebalancer.isInCallback) {

@@ -115,7 +115,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     try {
       await scheduler.run()
     } finally {
-      // Commit now: the error may end the process before the next auto-commit.
+      // Commit now: if `run` throws, the process may exit before the next auto-commit.
       await this.#coordinator.commitFinal()
       this.#coordinator.endReading()
     }

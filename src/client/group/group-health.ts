@@ -101,7 +101,7 @@ function partitionsHealth({ clock }: GroupContext, assignment: Assignment): read
   })
 }
 
-/** Uses the previous record's timestamp while the next record has not been fetched. */
+/** The age of the oldest unprocessed record, or of the previous record if that one is not fetched yet. */
 function ageSeconds(
   { oldestUnfinished, state, newestTimestampMs }: OwnedPartition,
   wallMs: number,

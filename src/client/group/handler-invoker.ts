@@ -1,4 +1,4 @@
-// Invokes the user's handler for a record and decides what follows if it throws: a retry, a dead letter, or failing `run`.
+// Calls the user's handler for a record, and decides what follows if it throws: a retry, a dead letter, or failing `run`.
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { showValue, stripPeriod } from '../common/options.ts'
@@ -14,7 +14,7 @@ import {
 import type { Job } from './read-ahead.ts'
 import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
 
-/** Truncates the error message so that it cannot make the dead letter too large. */
+/** Limits the error message in a dead letter's header, to keep the record small. */
 const REASON_MAX_CHARACTERS = 1_000
 
 /** A record that failed its last attempt and was not dead-lettered. */

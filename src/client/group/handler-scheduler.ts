@@ -49,7 +49,7 @@ export class HandlerScheduler {
     try {
       if (retry.deadLetterTopic !== null) await changes.unless(hasEnded, this.#invoker.checkDeadLetterTopic())
       while (!hasEnded() && this.#failure === null) {
-        // Subscribe first, because a handler can notify synchronously.
+        // Get the change promise first: a handler started below may call `changes.notify()` synchronously.
         const changed = changes.next()
         this.#startHandlers()
         await changed
@@ -63,8 +63,8 @@ export class HandlerScheduler {
   }
 
   /**
-   * Records before a failed one are still processed, so that the position reaches it and skipping it loses nothing else. They may
-   * start only in the first half of `revokeTimeoutMs`, which leaves them time to finish.
+   * Waits for the handlers. After a failure, earlier records of that partition still run, so that the position reaches the failed
+   * record. They may start only in the first half of `revokeTimeoutMs`, to have time to finish.
    */
   async #finish(): Promise<void> {
     const { options, clock, changes } = this.#context
@@ -90,7 +90,7 @@ export class HandlerScheduler {
   #startHandlers(): void {
     const { clock } = this.#context
     for (;;) {
-      // On every iteration, because the handler that just started may have called `seek`.
+      // Check on every iteration, because the handler that just started may have called `seek`.
       this.#queue.removeObsolete()
       if (this.#runningCount >= this.#options.concurrency) return
       const nowMs = clock.monotonicMs()
@@ -111,7 +111,7 @@ export class HandlerScheduler {
   #settle(job: Job, outcome: Outcome): void {
     this.#runningCount--
     if (this.#hasFinished) {
-      // Bypass the queue, which must not throttle the partitions of the next `run`.
+      // This `run` has ended. Bypass its queue, which could otherwise pause partitions of the next `run`.
       this.#assignment.settle(job, false)
     } else if (outcome === 'retry') {
       this.#queue.retry(job, this.#invoker.backoffMs(job.attempt))

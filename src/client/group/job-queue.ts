@@ -15,14 +15,14 @@ export class JobQueue {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #isConcurrent: boolean
-  /** The jobs of each key hash, in order. Only the first is due, running or backing off. */
+  /** Per key hash: the jobs in order. Only the first can be ready, running or backing off. */
   readonly #lanes = new Map<number, Job[]>()
   /** Jobs that only wait for a free handler. */
   readonly #due: Job[] = []
   readonly #backoffs = new Map<Job, Timer>()
-  /** With `causal`: jobs whose dependencies are unfinished. Each is the newest of its partition and is not in a lane yet. */
+  /** With `causal`: jobs whose dependencies are unfinished. Each is its partition's newest, and not in `#jobsByKey` yet. */
   readonly #blocked = new Set<Job>()
-  /** Evicted records that are being refetched, with their attempt number. */
+  /** Records evicted from memory and being refetched, with their attempt number. */
   readonly #refetching = new WeakMap<OwnedPartition, { readonly offset: Offset; readonly attempt: number }>()
   #seenRevision: number
   #isDraining = false
@@ -59,7 +59,7 @@ export class JobQueue {
     }
   }
 
-  /** Makes the job due again after the backoff. Later records with its key wait as well. */
+  /** Requeues the job after the backoff. Later records with the same key wait too. */
   retry(job: Job, backoffMs: number): void {
     const { clock, changes } = this.#context
     job.attempt++
@@ -89,7 +89,7 @@ export class JobQueue {
     else this.#due.push(lane[0]!)
   }
 
-  /** Ends the jobs that a seek or a rebalance has dropped, so that they block neither their key nor the rebalance. */
+  /** Ends the jobs discarded by a seek or a rebalance, so that they block neither same-key records nor the rebalance. */
   removeObsolete(): void {
     if (this.#seenRevision === this.#assignment.revision) return
     this.#seenRevision = this.#assignment.revision
@@ -118,7 +118,7 @@ export class JobQueue {
   }
 
   #isObsolete({ value, owned, pending, attempt }: Job): boolean {
-    // An evicted job has no open entry. The reader stays at its record, unless a seek has moved it.
+    // The record was evicted to be refetched. Its job stays valid while the reader is still at its offset.
     if (value === null) return owned.phase !== 'reading' || owned.readOffset !== pending.offset
     // A retry must not delay a rebalance or a shutdown.
     return pending.status !== 'open' || (attempt > 1 && owned.phase !== 'reading')
@@ -166,8 +166,8 @@ export class JobQueue {
   }
 
   /**
-   * A dependency usually finishes soon, so all intake waits for it, which is cheaper than pausing a partition. While a retry is
-   * pending, only the blocked job's partition is paused.
+   * A dependency usually finishes soon, so no new records are taken meanwhile, which is cheaper than pausing a partition. During
+   * a retry backoff, only the blocked job's partition is paused.
    * @returns whether a job was unblocked.
    */
   #unblock(): boolean {

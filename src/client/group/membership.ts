@@ -40,7 +40,7 @@ export class Membership implements MemberListener {
   #memberEpoch = 0
   #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_ATTEMPT_MS
-  /** A hard timeout: on a slow link the next heartbeat must be sent in time, even if the last response is still queued. */
+  /** The heartbeat's hard timeout, which a slow link does not extend, so that the next heartbeat is sent in time. */
   #limitMs = Number.POSITIVE_INFINITY
   /** Whether another heartbeat must follow the one in flight at once. */
   #isDue = false

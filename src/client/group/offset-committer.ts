@@ -15,7 +15,7 @@ import { describePartition, type OwnedPartition, type TopicPosition } from './ow
 /** Timeout of a partition's final commit: longer than a failover, yet short enough for a shutdown. */
 export const FINAL_COMMIT_MS = 10_000
 
-/** Above the default `offsets.commit.timeout.ms`, so the coordinator's own error arrives. Heartbeats detect a frozen one. */
+/** Longer than the default `offsets.commit.timeout.ms`, so that the coordinator's own error arrives first. */
 const COMMIT_TIMEOUT_MS = 8_000
 
 interface Outcome {
@@ -53,7 +53,7 @@ export class OffsetCommitter {
     if (this.#timer !== null || !options.autoCommit || this.#isClosed) return
     this.#timer = clock.setTimer(options.autoCommitIntervalMs, () => {
       this.#timer = null
-      // Skip partitions in a callback: `onAssigned` may still seek, and `onRevoked` may still fail.
+      // Skip partitions being assigned or revoked: `onAssigned` may still seek, and `onRevoked` may still fail.
       this.#request(this.#assignment.partitions().filter(({ phase }) => phase === 'reading'))
     })
   }
@@ -66,7 +66,7 @@ export class OffsetCommitter {
     await this.#awaitCommit(this.#request(partitions), timeoutMs)
   }
 
-  /** The automatic commit when partitions are revoked or `run` ends. Never rejects: a failure only repeats records. */
+  /** Commits when partitions are revoked or `run` ends. Never rejects: a failed commit only causes redelivery. */
   async commitFinal(partitions: readonly OwnedPartition[]): Promise<void> {
     const { options, log } = this.#context
     try {
@@ -132,7 +132,7 @@ export class OffsetCommitter {
     }
   }
 
-  /** Reads the offsets and the member epoch synchronously with sending them. @throws VltavaError if it is retriable */
+  /** Sends the latest offsets with the current member epoch. @throws VltavaError only if it is retriable */
   async #send(connection: Connection): Promise<readonly Outcome[]> {
     const { groupId, memberId, memberEpoch } = this.#membership
     const due = this.#assignment
@@ -177,7 +177,7 @@ export class OffsetCommitter {
       }
     }
     const { onCommitted } = this.#context.options
-    // In a microtask, so that an error in the callback is uncaught.
+    // Defer the user's callback, so that it cannot throw into the commit loop.
     if (onCommitted !== null && committed.length > 0) queueMicrotask(() => onCommitted(committed))
     if (retriable !== null) throw retriable
   }

@@ -1,5 +1,4 @@
-// A partition that the consumer owns: tracks its unfinished records, and from them the offset that is safe to commit (TXN-12).
-// Pure.
+// A partition that the consumer owns: tracks its unfinished records to find the offset that is safe to commit (TXN-12).
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import {
   type Offset,
@@ -31,12 +30,12 @@ export interface Delivery<T = unknown> {
   readonly pending: PendingOffset
 }
 
-/** Tracks a delivery by its first record's offset and timestamp. It does not reference the record, whose memory can be freed. */
+/** The first offset and timestamp of a delivered record or batch. It holds no reference to the data, which can be freed. */
 export interface PendingOffset extends EpochPosition {
   readonly timestampMs: number
   /** The order in which deliveries were taken, across all partitions. */
   readonly sequence: number
-  /** `dropped`: finishing it no longer advances the processed offset. The record is read again, unless a seek skipped it. */
+  /** `dropped`: finishing the record no longer advances the processed offset. It is reread unless a seek skipped it. */
   status: 'open' | 'finished' | 'dropped'
   /** When the application received it, in monotonic milliseconds; null while it is queued. */
   startedAtMs: number | null
@@ -52,7 +51,7 @@ export class OwnedPartition implements AssignedPartition {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
   readonly state: PartitionState
-  /** In offset order, starting at the oldest unfinished delivery. */
+  /** Delivered records in offset order, from the oldest unfinished one. */
   readonly #pending: PendingOffset[] = []
   phase: OwnershipPhase = 'assigning'
   /** The offset to commit. The commit is complete once `committed` is the same object. */
@@ -64,7 +63,7 @@ export class OwnedPartition implements AssignedPartition {
   isThrottled = false
   /** The highest offset that the application has received, regardless of later seeks. */
   highestStarted: Offset = -1
-  /** The offset whose failure ended `run`, until the next record is taken; otherwise -1. */
+  /** The offset of the record that made `run` fail; -1 once the next record is taken. */
   failedOffset: Offset = -1
   /** A forward seek that applies once the reader reaches `fromOffset`, because earlier records must not be skipped. */
   deferredSeek: { readonly fromOffset: Offset; readonly target: EpochPosition } | null = null
@@ -96,7 +95,7 @@ export class OwnedPartition implements AssignedPartition {
     return this.#pending.at(-1) ?? null
   }
 
-  /** -1 if no pending delivery has started. */
+  /** The offset of the last pending record passed to the application; -1 if none. */
   get lastStartedOffset(): Offset {
     return this.#pending.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
   }
@@ -131,7 +130,7 @@ export class OwnedPartition implements AssignedPartition {
   /** Registers a delivery. Call it synchronously after the reader has advanced, or a commit could skip the record. */
   begin<T>(value: T, first: EpochPosition & { readonly timestampMs: number }, sequence: number): Delivery<T> {
     const { offset, leaderEpoch, timestampMs } = first
-    // After log truncation, `autoOffsetReset` rewinds the reader. Stale entries would let a commit skip the new records.
+    // After a log truncation the reader may have rewound. Drop stale entries, or a commit could skip the new records.
     this.dropFrom(offset)
     this.failedOffset = -1
     const pending: PendingOffset = {
@@ -170,16 +169,14 @@ export class OwnedPartition implements AssignedPartition {
     this.newestTimestampMs = null
   }
 
-  /** Leaves the processed offset at this delivery. No later one starts, so no record with the same key overtakes it. */
+  /** Gives up on a record: the processed offset stays at it, and later queued records are dropped to preserve key order. */
   abandon(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'dropped'
     this.#dropUnstarted(this.#pending.indexOf(pending))
   }
 
-  /**
-   * Drops the deliveries after the last started one. Earlier ones still run, so that the next owner repeats no finished record.
-   */
+  /** Drops the records queued after the last started one. Earlier ones still run, so that all finished work can be committed. */
   beginRevoke(): void {
     this.phase = 'revoking'
     this.#dropUnstarted(this.#pending.findLastIndex(({ startedAtMs }) => startedAtMs !== null) + 1)
@@ -204,7 +201,7 @@ export class OwnedPartition implements AssignedPartition {
     this.commitError = null
   }
 
-  /** Ends the grace period: no delivery starts, and none advances the processed offset. */
+  /** Ends the wait for in-flight records of a revoked partition: none starts or advances the processed offset any more. */
   revoke(): void {
     this.isRevoked = true
     for (const pending of this.#pending) pending.status = 'dropped'

@@ -14,7 +14,7 @@ const RECORD_OVERHEAD_BYTES = 512
 export interface Job extends Delivery<ConsumerRecord | null> {
   /** null once evicted: the job keeps its place in the queue, and the record is refetched when the job is due. */
   value: ConsumerRecord | null
-  /** The key's hash; null if the job is unordered. A hash collision only costs concurrency. */
+  /** The hash of the record key, for per-key ordering; null if unordered. A collision only reduces concurrency. */
   readonly lane: number | null
   /** The number of the current or next attempt, from 1. */
   attempt: number
@@ -35,7 +35,7 @@ export interface ReadAheadOptions {
 interface Delayed {
   count: number
   bytes: number
-  /** No later record may be taken until this job ends or is released. */
+  /** No later record of the partition is taken until this job ends or is released. */
   barrier: Job | null
 }
 
@@ -68,7 +68,7 @@ export class ReadAhead {
     return this.#activeBytes <= (this.#limitBytes - this.#delayedBytes) / 2
   }
 
-  /** Without concurrency the reader stays at the record, so it is copied only if it gets delayed. */
+  /** Copies and counts a new job's record. Without concurrency, that happens only if a retry delays the job. */
   add(job: Job): void {
     if (!this.#options.isConcurrent) return
     this.#copy(job)
@@ -125,7 +125,7 @@ export class ReadAhead {
     const delayed = this.#delayed.get(owned)
     const isDelayed =
       delayed !== undefined && (!isConcurrent || delayed.barrier !== null || this.#isOverShare(delayed))
-    // Resume only at half of the limit, because the reader must reopen its batch after each pause.
+    // Resume only at half of `maxAheadRecords`, because the reader must reopen its batch after each pause.
     const isTooFar = owned.isThrottled
       ? owned.aheadCount > maxAheadRecords / 2
       : owned.aheadCount >= maxAheadRecords

@@ -14,13 +14,13 @@ import type { TopicWatcher } from './topic-watcher.ts'
 export interface RebalancerOptions {
   readonly assignment: Assignment
   readonly topicWatcher: Pick<TopicWatcher, 'isNew'>
-  /** This and the next two are null without a group. */
+  /** `membership`, `committer` and `startOffsets` are null without a group. */
   readonly membership: Pick<Membership, 'heartbeatNow' | 'backOff'> | null
   readonly committer: Pick<OffsetCommitter, 'commitFinal'> | null
   readonly startOffsets: StartOffsets | null
 }
 
-/** The longest time to release a partition: a step in progress, then its own, each with handlers, callback and commit. */
+/** The worst-case time to release a partition: a revocation in progress, then its own (handlers, `onRevoked`, commit). */
 export function rebalanceMaxMs(revokeTimeoutMs: number): number {
   return 2 * (2 * revokeTimeoutMs + FINAL_COMMIT_MS) + FINAL_COMMIT_MS
 }
@@ -28,12 +28,12 @@ export function rebalanceMaxMs(revokeTimeoutMs: number): number {
 export class Rebalancer {
   readonly #context: GroupContext
   readonly #options: RebalancerOptions
-  /** Replaced, never mutated, on each change; null before the first assignment and after the membership is lost. */
+  /** The target assignment, replaced on each change; null before the first and after the membership is lost. */
   #target: ReadonlyMap<PartitionKey, AssignedPartition> | null = null
   readonly #lost = new Set<OwnedPartition>()
   #running: Promise<void> | null = null
   #retryState: RetryState | null = null
-  /** Includes callbacks that have timed out but are still running. */
+  /** Running `onAssigned` and `onRevoked` calls, including timed-out ones. */
   #runningCallbacks = 0
   #isClosing = false
 
@@ -161,7 +161,7 @@ export class Rebalancer {
     for (const owned of added) assignment.activate(owned)
   }
 
-  /** Makes one attempt, and backs off if it fails. @returns null if it failed or is outdated. */
+  /** Looks up the start offsets once, and backs off on failure. @returns null if it failed or the assignment changed. */
   async #resolveOffsets(
     partitions: readonly AssignedPartition[],
     isOutdated: () => boolean,

@@ -27,7 +27,7 @@ export class StartOffsets {
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
-  /** Skips to the log end that were sent as commits but not logged yet. They may be committed even without a response. */
+  /** Initial commits that skip to the log end and are not logged yet. They may have succeeded even without a response. */
   readonly #unreported = new Map<PartitionKey, Start>()
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
@@ -50,7 +50,7 @@ export class StartOffsets {
     return unstarted.size === 0 ? committed : await this.#fetchCommitted(partitions)
   }
 
-  /** A new group is indistinguishable from one whose offsets have expired, and for the latter the skipped records are lost. */
+  /** Warns of skipped records: the group may not be new, but have lost its committed offsets to expiry. */
   async #warnOfStartsAtEnd(): Promise<void> {
     const { options, log } = this.#context
     const { group, onStartedAtEnd } = options
@@ -59,13 +59,13 @@ export class StartOffsets {
     const positions: TopicPosition[] = []
     for (const start of sent) {
       const { topic, partition, offset, skippedAtEnd: skipped } = start
-      // The coordinator ignores the initial commit if the topic replaces one that the group has consumed.
+      // The coordinator ignores the initial commit for a re-created topic that the group consumed before.
       const isCommitted = (committed.get(assignedKey(start))?.offset ?? 0) > 0
       if (!this.#unreported.delete(assignedKey(start)) || !isCommitted) continue
       log.warn('group-starts-at-end', { group, topic, partition, offset, skipped, detail: STARTS_AT_END })
       positions.push({ topic, partition, offset, leaderEpoch: -1 })
     }
-    // In a microtask, so that an error in the callback is uncaught.
+    // Defer the user's callback, so that it cannot throw into the rebalance.
     if (onStartedAtEnd !== null && positions.length > 0) queueMicrotask(() => onStartedAtEnd(positions))
   }
 

@@ -43,7 +43,7 @@ export class TopicWatcher {
     return first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
   }
 
-  /** Rechecks topics that the coordinator reports missing: brokers announce no deletions, so an idle member would miss them. */
+  /** Refreshes metadata if the coordinator reports a known topic as missing, since brokers do not push topic deletions. */
   recheck(topics: readonly string[]): void {
     if (topics.some((topic) => this.#present.has(topic))) this.#context.client.metadata.requestRefresh()
   }

@@ -32,8 +32,8 @@ export interface AccumulatorOptions {
 const OPEN_TIME_DIVISOR = 20
 
 /**
- * Minimum linger of a non-full batch while an earlier one is in flight. A nearby broker responds sooner and so gets fewer
- * requests; a distant one does not cost a second round trip.
+ * Minimum linger of a partly filled batch while an earlier one is in flight. It saves requests to a nearby broker, yet avoids
+ * waiting a full round trip for a distant one.
  */
 const PIPELINED_LINGER_MS = 10
 
@@ -45,10 +45,10 @@ export class Accumulator {
   /** How long a batch accepts records. */
   readonly #openMs: number
   readonly #active = new Set<PartitionQueue>()
-  /** Active queues that may send a batch, in FIFO order. */
+  /** The queues that may send a batch, in FIFO order. */
   readonly #pending = new Set<PartitionQueue>()
   readonly #pool: BufferPool
-  /** The latest batch started because the previous sticky partition's batch was full. */
+  /** The latest batch that was started because the sticky partition's batch was full. */
   #overflow: ProducerBatch | null = null
   #appendedAtMs = 0
   #bufferedBytes = 0
@@ -63,12 +63,12 @@ export class Accumulator {
     this.#openMs = options.deliveryTimeoutMs / OPEN_TIME_DIVISOR
   }
 
-  /** Bytes of the unsettled records; an upper bound of their encoded size. */
+  /** Bytes of the records not yet acknowledged or failed; an upper bound of their encoded size. */
   get bufferedBytes(): number {
     return this.#bufferedBytes
   }
 
-  /** Unsettled records, including those in flight. */
+  /** Records not yet acknowledged or failed. */
   get bufferedRecords(): number {
     return this.#bufferedRecords
   }
@@ -122,7 +122,7 @@ export class Accumulator {
       this.#overflow = this.#startBatch(next, entry, lastBatchSize(queue))
   }
 
-  /** Whether the queue's open batch was started by the overflow of a full one. */
+  /** Whether keyless records have overflowed from a full batch into this queue's open batch. */
   isBursting({ batches }: PartitionQueue): boolean {
     return batches.at(-1) === this.#overflow && this.#overflow?.isSealed === false
   }
@@ -187,7 +187,7 @@ export class Accumulator {
     this.reenqueue(queue, 0)
   }
 
-  /** Removes the first batch of the queue. The caller must settle it. */
+  /** Removes the queue's first batch. The caller must complete or fail it. */
   remove(queue: PartitionQueue): ProducerBatch {
     const batch = queue.batches.shift()
     assert(batch !== undefined, 'the queue holds the batch that is removed')

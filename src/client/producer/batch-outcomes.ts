@@ -112,7 +112,7 @@ export class BatchOutcomes {
     const { sequence, topic, partition, retry, batches } = queue
     const error = sequence.rejected(rejection, retry.triedEpoch)
     const { isDefinite } = batches[0]!.history
-    // An eviction that only requires a new producer id is routine.
+    // Log at debug level if the leader merely evicted the producer's state and the batch can be resent.
     const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinite ? 'debug' : 'warn'
     this.#options.environment.log[level]('producer-sequence-broken', {
       topic: topic.name,
@@ -173,7 +173,7 @@ export class BatchOutcomes {
   }
 
   failAll(queue: PartitionQueue, error: VltavaError): void {
-    // Fix the count up front: the callback of a failed record may send new records or close the producer.
+    // Count the batches up front: a failed record's callback may send new records or close the producer.
     for (let left = queue.batches.length; left > 0 && queue.batches.length > 0; left--) {
       this.failFirst(queue, error)
     }
@@ -190,7 +190,7 @@ export class BatchOutcomes {
     this.#options.onBufferFreed()
   }
 
-  /** Removes the first batch for the caller to settle. Also switches the sticky partition, unless a burst will do that soon. */
+  /** Removes the first batch, and switches the sticky partition unless its open batch is about to fill and do so. */
   #remove(queue: PartitionQueue): ProducerBatch {
     if (!this.#options.accumulator.isBursting(queue)) queue.topic.sticky.switchFrom(queue.partition)
     return this.#options.accumulator.remove(queue)

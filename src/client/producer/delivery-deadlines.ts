@@ -1,5 +1,4 @@
-// Extends delivery deadlines for time in which batches could not have been delivered: while queued on a slow link, or while the
-// process was paused. throttles.ts does the same for quotas.
+// Extends delivery deadlines for time spent queued on a slow link, or with the process paused. throttles.ts does so for quotas.
 import { FROZEN_FROM_MS } from '../../base/async/freeze-watch.ts'
 import type { BatchOutcomesOptions } from './batch-outcomes.ts'
 import type { PartitionQueue } from './topic-queue.ts'

@@ -1,6 +1,5 @@
 // Assigns producer epochs and sequence numbers to one partition's batches. To prevent duplicates, a batch that may have been
-// appended keeps its numbers until it is settled. Only the queue's first batch matters for this, because a leader appends no
-// later batch without it (ADR 28).
+// appended keeps its numbers. Only the first queued batch needs checking: a leader appends no later one without it (ADR 28).
 import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
@@ -29,7 +28,7 @@ export class PartitionSequence {
     return this.#gapReason === null
   }
 
-  /** Whether the queue's first batch needs a new epoch and can safely get one. */
+  /** Whether the queue's first batch needs a new producer epoch and can safely get one. */
   mustRestart(first: ProducerBatch, nowMs: number): boolean {
     if (this.#identity === null) return true
     if (keepsStamp(first)) return false

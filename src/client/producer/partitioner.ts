@@ -44,9 +44,8 @@ export interface StickyChoice {
 }
 
 /**
- * Keeps keyless records on one partition until one of its batches is full, is settled, or cannot be sent. So awaited single sends
- * spread over the partitions, a slow stream accumulates in one batch while the previous one is in flight, and a burst uses all
- * partitions.
+ * Keeps keyless records on one partition until a batch of it fills, completes or cannot be sent. So awaited sends and bursts
+ * spread over the partitions, while a slow stream shares batches.
  */
 export class StickyPartitioner {
   #current: PartitionIndex | null = null

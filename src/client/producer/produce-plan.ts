@@ -69,7 +69,7 @@ export function produceBody(
  * takes to respond; more would only queue up. Must stay below the connection's output buffer limit.
  */
 const IN_FLIGHT_MAX_BYTES = 16 * 1024 * 1024
-/** Far below the limit of the connection, which producers, consumers and admin calls share. */
+/** Far below the connection's request limit, which consumers and admin calls share. */
 const IN_FLIGHT_MAX_REQUESTS = 128
 
 interface BrokerLoad {

@@ -37,7 +37,7 @@ export class ProducerBatch {
   readonly topic: string
   readonly partition: PartitionIndex
   readonly createdAtMs: number
-  /** Extended for quotas, slow links and process pauses. */
+  /** The delivery deadline; extended for quotas, slow links and process pauses. */
   deadlineMs: number
   readonly history: DeliveryHistory
   /** The pooled buffer that backs the batch, if any. */
@@ -54,7 +54,7 @@ export class ProducerBatch {
   #lastRun: RecordRun | null = null
   readonly #afterSettled: (() => void)[] = []
   #bytes: Uint8Array | null = null
-  /** The stamp currently encoded in `#bytes`. */
+  /** The producer id, epoch and sequence currently encoded in `#bytes`. */
   #writtenStamp: ProducerStamp | null = null
   #isSettled = false
 
@@ -92,7 +92,7 @@ export class ProducerBatch {
     return true
   }
 
-  /** Seals and encodes the batch. Every attempt sends the same bytes, unless the stamp has changed. */
+  /** Seals and encodes the batch. Retries reuse the bytes, unless the producer id, epoch or sequence has changed. */
   bytes(): Uint8Array {
     this.isSealed = true
     const stamp = this.stamp ?? NO_PRODUCER
@@ -142,7 +142,7 @@ export class ProducerBatch {
   }
 
   succeed({ offset, leaderEpoch, details }: BatchAck): void {
-    // No spread: V8 reads the fields of such an object slowly, which triples the cost of a receipt.
+    // Avoid object spread: V8 reads the resulting fields slowly, which triples the cost of a receipt.
     const batch = { offset, leaderEpoch, details, topic: this.topic, partition: this.partition }
     this.#settle(({ onSettled, timestampMs }, i) =>
       callSettled(onSettled, null, new BatchReceipt(batch, i, timestampMs)),

@@ -19,7 +19,7 @@ export class ProducerIds {
   readonly #environment: ClientEnvironment
   readonly #options: ResolvedProducerOptions
   readonly #onResponse: OnResponse
-  /** Connections with an init-producer-id in flight. Each leader gets its own, so a hung broker blocks no other. */
+  /** Connections with an init-producer-id request in flight. Each leader is asked, so a hung broker blocks no other. */
   readonly #requesting = new Set<Connection>()
   /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
   readonly #unsupported = new WeakSet<Connection>()
@@ -79,7 +79,7 @@ export class ProducerIds {
     connection.request(initProducerId, {}, { timeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs) }).then(
       ({ body: { producerId, expirationMs } }) => {
         this.#requesting.delete(connection)
-        // Keep the first id received: only a newer epoch of the same id fences a batch that has failed.
+        // Do not replace a valid producer id: only a newer epoch of the same id fences a failed batch.
         if (this.#fresh === null) {
           this.#next = { producerId, producerEpoch: 0, validForMs: expirationMs * VALID_FRACTION }
           this.#receivedAtMs = this.#environment.clock.monotonicMs()

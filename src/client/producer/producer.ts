@@ -171,7 +171,7 @@ export class Producer {
     )
     const settled: Promise<void>[] = []
     for (const { batches } of this.#accumulator.active) {
-      // Batches settle in order, so wait for the last. Sealing it keeps later records out.
+      // Batches complete in order, so wait for the last. Seal it to keep later records out.
       const last = batches[batches.length - 1]!
       last.isSealed = true
       settled.push(new Promise((resolve) => last.whenSettled(resolve)))
@@ -227,7 +227,7 @@ export class Producer {
   }
 }
 
-/** A callback must not run before `enqueue` has returned. */
+/** Fails a record asynchronously: its callback must not run before `enqueue` returns. */
 function settleLater(onSettled: OnSettled, error: VltavaError): void {
   queueMicrotask(() => callSettled(onSettled, error, null))
 }

@@ -23,7 +23,7 @@ export interface AcknowledgedBatch extends BatchAck {
   readonly partition: PartitionIndex
 }
 
-/** Only five fields are own properties, since users compare receipts. The rest is shared by the batch and computed on demand. */
+/** Only five fields are own properties, because users deep-compare receipts. `replicas` and `token` are getters. */
 export class BatchReceipt implements Receipt {
   // `declare` avoids initializing each field to undefined first, which matters with one receipt per record.
   declare readonly topic: string

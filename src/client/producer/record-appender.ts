@@ -187,7 +187,7 @@ export class RecordAppender {
     const { record, dependsOn } = entry
     if (dependsOn !== undefined) requireCluster(dependsOn, metadata.view.clusterId!)
     if (view.isCompacted && record.key === null) {
-      // No request is sent that would reveal a stale cleanup.policy, so refresh it for the next record.
+      // The cached cleanup.policy may be stale, so refresh it for the next record.
       metadata.requestRefresh()
       throw missingKeyError(topic.name)
     }

@@ -30,7 +30,7 @@ export interface SenderOptions extends BatchOutcomesOptions {
   readonly connections: Connections
 }
 
-/** The batches for one broker in one pass: at most one per partition. */
+/** The batches for one broker in one pass over the queues: at most one per partition. */
 interface Dispatch {
   readonly broker: BrokerView
   readonly connection: Connection
@@ -100,7 +100,7 @@ export class Sender {
   /** Sends all ready batches. @returns when the next lingering or backed-off batch is due; Infinity if there is none */
   #sendAll(nowMs: number): number {
     const { accumulator } = this.#options
-    // Each pass sends its own requests, so a partition's batches go out in order.
+    // Each pass sends at most one batch per partition, which keeps its batches in order.
     for (let queues = [...accumulator.pending]; queues.length > 0; ) {
       const dispatches = new Map<NodeId, Dispatch>()
       const isDue = (queue: PartitionQueue): boolean =>
@@ -113,7 +113,7 @@ export class Sender {
     }
     let earliestMs = Number.POSITIVE_INFINITY
     for (const queue of accumulator.pending) {
-      // A batch that is due but unsent is waiting for an event, which will wake the loop.
+      // An overdue batch is waiting for a connection or for capacity, which wakes the loop.
       const dueMs = accumulator.dueMs(queue)
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }
@@ -212,7 +212,7 @@ export class Sender {
     return true
   }
 
-  /** Always allows one request in flight, so that a busy producer cannot starve another one of the same client. */
+  /** Whether the upload window has space. One request is always allowed, so that another producer cannot starve this one. */
   #fitsLink({ broker, bytes, linkCapacityBytes }: Dispatch): boolean {
     if (bytes < linkCapacityBytes) return true
     return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)

@@ -1,5 +1,4 @@
-// Honors the throttle times of brokers. Records then stay in the producer's buffer, which applies backpressure to the
-// application.
+// Honors brokers' throttle times. Records stay in the producer's buffer meanwhile, which applies backpressure.
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { Connection } from '../../net/connection.ts'
 import { produce } from '../../protocol/produce.ts'

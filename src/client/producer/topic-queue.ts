@@ -41,8 +41,8 @@ export class PartitionQueue {
   readonly retry = new LeaderRetry()
   readonly sequence = new PartitionSequence()
   /**
-   * The attempts for the first batches, in order and all in leader epoch `retry.triedEpoch`. Responses arrive in any order. An
-   * attempt stays until its batch is settled or re-enqueued; a response after that is stale.
+   * The send attempts of the first batches, in order and all in leader epoch `retry.triedEpoch`. An attempt stays until its batch
+   * completes or is re-enqueued; a response after that is ignored.
    */
   readonly attempts: Attempt[] = []
   /** Bytes of all batches, as counted against the producer's buffer. */

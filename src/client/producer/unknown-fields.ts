@@ -1,5 +1,4 @@
-// Warns about record fields that the producer ignores, such as a misspelled `partiton`. They cannot be rejected, because programs
-// written for earlier releases may pass them.
+// Warns about record fields that the producer ignores, such as a misspelled `partiton`. Rejecting them would break old programs.
 import { editDistance } from '../../base/edit-distance.ts'
 import type { Log } from '../../base/log.ts'
 import { showValue } from '../common/options.ts'
@@ -56,7 +55,7 @@ function isExpected(name: string): boolean {
     case 'dependsOn':
       return true
     default:
-      // A consumed record that is forwarded as `{ ...record, topic }` has these two.
+      // Allow forwarding a consumed record as `{ ...record, topic }`.
       return name === 'offset' || name === 'leaderEpoch'
   }
 }

@@ -1,4 +1,4 @@
-// The in-memory form of a consistency token: the log positions (marks) that a user has written or read. Pure.
+// The in-memory form of a consistency token: the log positions (marks) that a user has written or read.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import { TOKEN_EPOCHS_MAX, TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
@@ -6,11 +6,9 @@ import { formatToken, type Mark, parseToken } from '../common/token.ts'
 
 const NAMED_PARTITIONS_MAX = 10
 
-/**
- * Keeps a mark per leader epoch until a read confirms it: a later write does not prove that an earlier one survived an election.
- */
+/** Keeps one position per leader epoch until a read confirms it: a later write does not prove that an earlier one survived. */
 export class Marks {
-  /** In least-recently-used order. Each list is sorted by leader epoch. */
+  /** Positions by partition, least recently used first. Each list is sorted by leader epoch. */
   readonly #partitions = new Map<PartitionKey, readonly Mark[]>()
 
   /** Treats an empty string (a cleared cookie) as no token. @throws VltavaError as `parseToken` does, adding nothing. */
@@ -41,13 +39,13 @@ export class Marks {
     return [...this.#partitions.values()].flat()
   }
 
-  /** Replaces marks that a replica has checked with that replica's high watermark. */
+  /** Replaces positions that a replica has verified with that replica's high watermark. */
   replace(verified: readonly Mark[], committed: Mark): void {
     this.forget(verified)
     this.add(committed)
   }
 
-  /** Removes these marks by identity, so a newer mark that has replaced one of them is kept. */
+  /** Removes these positions by object identity, so a newer one that has replaced one of them is kept. */
   forget(marks: readonly Mark[]): void {
     for (const mark of marks) {
       const key = partitionKey(mark.topic.topicId, mark.partition)
@@ -57,7 +55,7 @@ export class Marks {
     }
   }
 
-  /** Encodes the marks. @throws VltavaError TOKEN_TOO_LARGE, unless `dropOldest` is set. */
+  /** Encodes the positions. @throws VltavaError TOKEN_TOO_LARGE, unless `dropOldest` is set. */
   token(dropOldest = false): string {
     const partitions = [...this.#partitions.values()]
     const without = (oldest: number): string => formatToken(partitions.slice(oldest).flat())

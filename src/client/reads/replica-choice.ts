@@ -1,4 +1,4 @@
-// Selects the replicas that a consumer or point read may use. Pure.
+// Selects the replicas that a consumer or `client.read()` may use.
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { type BrokerView, type ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { customOption, isNatural, type Option } from '../common/options.ts'

@@ -1,5 +1,4 @@
-// Sends one `read` request to one replica and checks the response against the caller's consistency token. Shared by consumers and
-// point reads.
+// Sends one `read` request to one replica and checks the response against the caller's consistency token.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
@@ -12,7 +11,7 @@ import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import { type Mark, tokenTopic } from '../common/token.ts'
 import type { Marks } from './marks.ts'
 
-/** The longest wait of one request at a replica. Between requests, the caller checks with the leader or for a new one. */
+/** The longest that one request waits at a replica, so that the caller can check the leader in between. */
 export const WAIT_SLICE_MS = 500
 
 /** Waiting reads must leave request slots on the connection for the client's producers and consumers. */
@@ -35,7 +34,7 @@ export interface ReplicaRequest {
 }
 
 export interface ReplicaResponse {
-  /** The token's marks that the replica has confirmed. */
+  /** The token's positions that the replica has confirmed. */
   readonly met: readonly Mark[]
   readonly committed: Mark
   readonly leaderEpoch: LeaderEpoch
@@ -44,7 +43,7 @@ export interface ReplicaResponse {
 }
 
 /**
- * A mark that can never be satisfied is reported once and then removed from `marks`, so that the session can continue.
+ * A token position that can never be reached causes one error and is then removed from `marks`, so the session can continue.
  * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
 export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {

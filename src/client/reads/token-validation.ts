@@ -13,8 +13,8 @@ import type { Marks } from './marks.ts'
 const EPOCH_WAIT_MS = 4_000
 
 /**
- * Returns the marks that contradict this topic's metadata; marks of other topics are ignored.
- * @throws VltavaError INVALID_TOKEN for marks of another cluster, which are removed.
+ * Returns the token entries for this topic that contradict its metadata.
+ * @throws VltavaError INVALID_TOKEN for entries of another cluster, which are removed.
  */
 export function mismatchedMarks(marks: Marks, topic: TopicView, clusterId: ClusterId): readonly Mark[] {
   const all = marks.all()
@@ -27,10 +27,10 @@ export function mismatchedMarks(marks: Marks, topic: TopicView, clusterId: Clust
 }
 
 /**
- * Rechecks mismatched marks against up-to-date metadata.
- * @param mismatched from `mismatchedMarks`. Marks added later are not checked: they may be newer than any response.
- * @returns fresh metadata that matches the marks.
- * @throws VltavaError INVALID_TOKEN, after removing the rejected marks; or the error of a metadata request.
+ * Rechecks mismatched token entries against up-to-date metadata.
+ * @param mismatched from `mismatchedMarks`. Entries added later may be newer than any response, and are not checked.
+ * @returns fresh metadata that matches the entries.
+ * @throws VltavaError INVALID_TOKEN, after removing the rejected entries; or the error of a metadata request.
  */
 export async function verifyMarks(
   { calls, metadata }: ClientContext,
@@ -49,7 +49,7 @@ export async function verifyMarks(
   if (ahead !== undefined) {
     const waitEndMs = calls.deadlineMs(EPOCH_WAIT_MS)
     await calls.poll(Math.min(deadlineMs, waitEndMs), async () => {
-      // Refresh the cache from a broker other than the leader; the next response must be at least as recent.
+      // Refresh from a broker other than the leader, which may be deposed. Older responses are then rejected.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
       topic = (await calls.topic(name, deadlineMs)).topic
       return mismatchReason(ahead, topic) === null

@@ -32,7 +32,7 @@ export class PointReads {
     this.#readMetadata = new ReadMetadata(context)
   }
 
-  /** @param session a session's marks, which the read waits for and then advances. */
+  /** @param session a session's log positions, which the read waits for and then advances. */
   async read(given: ReadOptions, session: Marks | null): Promise<ReadResult> {
     const context = this.#context
     const options = resolveReadOptions(given)

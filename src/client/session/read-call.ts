@@ -1,4 +1,4 @@
-// One point read: resolves the partition, waits for the chosen replica, and falls back to the leader if it lags.
+// One `client.read()` call: resolves the partition, waits for the chosen replica, and falls back to the leader if it lags.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -12,7 +12,7 @@ import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
 import type { ReadMetadata } from './read-metadata.ts'
 import { type ResolvedReadOptions, toWireStart } from './read-options.ts'
 
-/** Response timeout on top of the request's wait. It doubles after each timeout, for slow links with no visible progress. */
+/** The timeout on top of the request's `maxWaitMs`. It doubles after each timeout, in case the link is slow. */
 const FIRST_GRACE_MS = 2_000
 
 export interface ReadCallOptions {
@@ -128,7 +128,7 @@ export class ReadCall {
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       const { code, divergence } = cause
-      // Corruption gets repaired from another replica, and retention may delete a start offset just after its lookup.
+      // Retry these: a corrupt log gets repaired, and retention may have deleted the start offset just after its lookup.
       const isTransient =
         code === 'CORRUPT_MESSAGE' || (code === 'OFFSET_OUT_OF_RANGE' && range.from.type !== 'place')
       const retriable = cause.retriable || isTransient

@@ -1,4 +1,4 @@
-// Keeps topic metadata and replica health between point reads, so that a read takes one round trip.
+// Caches topic metadata and replica health between `client.read()` calls, so that a read takes one round trip.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -29,7 +29,7 @@ export class ReadMetadata {
   }
 
   /**
-   * Waits for the topic's metadata. The caller must have called `metadata.join`.
+   * Waits for the topic's metadata. The caller must have called `metadata.retain`.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, BOOTSTRAP_UNREACHABLE, REQUEST_TIMED_OUT, CLOSED
    */
   async topic(name: string, deadlineMs: number): Promise<TopicView> {
