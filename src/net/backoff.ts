@@ -12,8 +12,7 @@ export interface BackoffOptions {
 
 /**
  * Exponential backoff with jitter: a random integer from delay/2 to delay, where delay = min(max, base * 2^(attempt-1)). The
- * fixed half avoids a tight retry loop. The random half spreads out clients that lost a node together; Kafka's 20 % jitter is too
- * small for that.
+ * jitter is wider than Kafka's 20 % to spread out clients that lost a node together.
  */
 export function backoffMs(options: BackoffOptions): number {
   const { attempt, baseMs = 50, maxMs = 1_000, random } = options

@@ -2,7 +2,7 @@ import { VltavaError } from '../model/errors.ts'
 import type { ClusterId } from '../model/ids.ts'
 
 export interface ClusterSide {
-  /** Appears in the error message, which both ends of the connection see. */
+  /** Names this end in the error message, which both ends see. */
   readonly name: string
   /** null if the cluster id is not known yet. */
   readonly clusterId: ClusterId | null

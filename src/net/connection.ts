@@ -114,7 +114,6 @@ export class Connection {
   #responses = 0
   #lateResponses = 0
 
-  /** Starts receiving immediately. */
   constructor(options: ConnectionOptions) {
     const { channel, router, clock, log, side } = options
     this.#channel = channel
@@ -313,7 +312,7 @@ export class Connection {
   }
 
   handshakeCompleted(): void {
-    // The ping asks the broker to send large messages in chunks.
+    // In a browser, this ping asks the broker to send large messages in chunks.
     if (this.#channel.hidesPartialMessages === true) this.#control.ping()
   }
 

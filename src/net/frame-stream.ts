@@ -35,7 +35,7 @@ export interface FrameStream {
   limitFrames?(maxBytes: number): void
   /** Stops or resumes reading. Frames that were already read are still delivered. */
   setPaused(isPaused: boolean): void
-  /** Excludes the partly received frame from the shared request memory during a long pause. Absent if memory is not limited. */
+  /** While a quota pauses the stream, excludes its partial frame from the request memory pool. Absent without a pool. */
   setThrottled?(isThrottled: boolean): void
   /** Closes once pending bytes are sent, or after CLOSE_TIMEOUT_MS. */
   close(): void
@@ -48,7 +48,7 @@ export interface FrameListenOptions {
   /** 0 chooses a free port. */
   readonly port: number
   readonly frameMaxBytes: number
-  /** Streams without a client certificate get no slot until `admit`, so anonymous clients cannot exhaust them (SEC-39). */
+  /** Clients without a certificate get a connection slot only at `admit`, so anonymous ones cannot exhaust the slots (SEC-39). */
   readonly needsLogin?: boolean
   readonly tls?: ListenerTls
   readonly onStream: (stream: FrameStream) => void

@@ -31,10 +31,10 @@ type HelloResponse = ResponseOf<typeof hello>
 
 type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
-/** Checks each client's hello request. A client that announces a login is admitted once it has authenticated. */
+/** Checks each client's hello request. A client that announces authentication is served only after it succeeds. */
 export interface ClientAdmission {
   readonly needsLogin: boolean
-  /** @throws VltavaError if authentication is required and the client announces no login */
+  /** @throws VltavaError if authentication is required and the client does not announce it */
   checkHello(connection: Connection, logsIn: boolean): void
 }
 
@@ -183,7 +183,7 @@ function checkProof(step: HandshakeStep<typeof authenticate>): ResponseOf<typeof
   const { options, claims, call } = step
   const { connection, body } = call
   const transcript = claims.get(connection)
-  // Allow only one proof attempt per claim.
+  // Allow only one authentication attempt per hello.
   claims.delete(connection)
   if (transcript === undefined || options.secret === null) {
     throw new VltavaError(

@@ -15,7 +15,7 @@ import { LinkMonitor, PROGRESS_BYTES } from './link/link-monitor.ts'
 import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
 import type { Channel, Liveness } from './transport.ts'
 
-/** Well below the 500 ms after which a sender suspects a stuck connection (net/stuck-watch.ts). */
+/** The interval of progress reports; well below the 500 ms after which a sender suspects a stuck connection. */
 const REPORT_INTERVAL_MS = 200
 
 export interface LinkControlOptions {
@@ -35,7 +35,7 @@ export class LinkControl implements Liveness {
   #messageBytes = 0
   #incoming: ChunkedMessage | null = null
   #sendsChunks = false
-  /** Whether the remote end has ever requested chunks. Such a client (a browser) cannot see WebSocket pongs. */
+  /** Whether the remote end ever requested chunks, which marks it as a browser that cannot see WebSocket pongs. */
   #remoteNeedsReports = false
   /** The `wantsChunks` value of the last ping sent. */
   #requestedChunks = false
@@ -69,7 +69,7 @@ export class LinkControl implements Liveness {
     return this.#pongs
   }
 
-  /** Older brokers send no chunks, so silence may just mean that a large message is in transit. */
+  /** True for older brokers: they send no chunks, so silence may just mean that a large message is in transit. */
   get hidesProgress(): boolean {
     return !this.#isSupportedByRemote
   }
@@ -164,7 +164,7 @@ export class LinkControl implements Liveness {
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
   }
 
-  /** Chunking costs a copy, so fast links skip it. If the link slows down, `StuckWatch` replaces the connection. */
+  /** Chunking costs a copy, so fast links skip it. If the link slows down, stuck-watch.ts replaces the connection. */
   get #wantsChunks(): boolean {
     return this.#options.channel.hidesPartialMessages === true && !this.monitor.isDownloadFast
   }

@@ -117,7 +117,7 @@ async function performHandshake(input: {
   }
   if (asPeer === null || claim === null) return server
   const transcript = verifiedTranscript({ options, asPeer, claim, server })
-  // Admit the peer now: its first notifications may arrive in the same read as the authenticate response.
+  // Accept peer requests now: the first ones may arrive in the same read as the authenticate response.
   const { nodeId, incarnationId } = transcript.acceptor
   connection.admitPeer({ nodeId, incarnationId })
   const { mac, secret } = asPeer

@@ -10,7 +10,7 @@ import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
 import { CLUSTER_SECRET_MIN_BYTES } from '../model/limits.ts'
 import { NONCE_BYTES } from '../protocol/hello.ts'
 
-/** The close reason that a dialer sends when the acceptor's proof is wrong. The acceptor has no other way to find out. */
+/** The close reason that tells the accepting node that its proof of the cluster secret was wrong. */
 export const WRONG_PROOF = 'the proof of the cluster secret is wrong'
 
 /** One node's inputs to both proofs. */

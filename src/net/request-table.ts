@@ -31,7 +31,7 @@ interface Entry {
   readonly limitAtMs: number
   /** The connection's `sentBytes` at the end of this request. */
   readonly endBytes: number
-  /** `sentBytes` when the deadline passed; null until then. */
+  /** The connection's `sentBytes` when the deadline passed and a barrier ping was sent; null until then. */
   barrierBytes: number | null
   wasExtendedForPause: boolean
 }

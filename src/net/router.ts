@@ -76,7 +76,7 @@ export class Router implements Dispatcher {
   }
 
   handle<A extends AnyApi>(api: A, handler: Handler<A>, options: HandlerOptions = {}): void {
-    // `dispatch` authorizes callers by the API table, so an API missing from it would go unchecked.
+    // `dispatch` authorizes callers by API_BY_KEY, so an API missing from it would go unchecked.
     assert(API_BY_KEY.get(api.key) === api, `API ${api.name} is not in the table`)
     assert(!this.#routes.has(api.key), `API ${api.name} has a handler already`)
     const anyHandler = handler as Handler<AnyApi>

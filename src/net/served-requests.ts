@@ -4,7 +4,7 @@ import { CLOSE_CODES } from './close-codes.ts'
 import type { ResponseOutput, SendQueue } from './pending-response.ts'
 import type { Channel } from './transport.ts'
 
-/** Limits the incoming requests in progress on one connection, and accounts for the payload memory of parked ones. */
+/** Limits the incoming requests in progress on one connection, and accounts for the memory of their payloads. */
 export class ServedRequests implements ResponseOutput {
   readonly #channel: Channel
   #requests = 0
@@ -44,7 +44,7 @@ export class ServedRequests implements ResponseOutput {
     this.#requests--
   }
 
-  /** Accounts for the payload of a parked request, which stays in memory until the response. */
+  /** Counts the payload of an asynchronously handled request as held memory, until `free`. */
   hold({ payload }: Frame): void {
     if (payload.length > 0) this.#channel.requestBytes?.hold(payload.length)
   }

@@ -18,15 +18,15 @@ const PING_TIMEOUT_MIN_MS = 500
  * connection gets a longer ping timeout until it is idle; otherwise the same large message would be aborted again and again.
  */
 const PING_TIMEOUT_GROWTH = 4
-/** A check that runs this late means that the process was paused, and that the measured link delays are stale. */
+/** A check that runs this late means that the process was paused, so the measured delays are invalid. */
 const PAUSE_THRESHOLD_MS = 300
-/** A stalled remote process responds on both connections at about the same time; this is the tolerance. */
+/** How long the old connection may stay silent after a new one responds. A stalled remote process resumes both at once. */
 const GRACE_MS = 200
-/** Responses sent before the outage can still arrive after a new connection works, so the old one is rechecked a few times. */
+/** How often the old connection is rechecked, since responses from before the outage can still arrive on it. */
 const COMPARISONS_MAX = 5
-/** Download progress must exceed this, which is more than the notifications that can arrive while connecting. */
+/** The fewest bytes that count as download progress; more than the notifications that can arrive while connecting. */
 const BURST_MIN_BYTES = 8 * 1024
-/** Attempts run concurrently: each can take seconds, and the first one after the outage must not wait for earlier ones. */
+/** Maximum concurrent connection attempts, so that the first one after an outage need not wait for hanging ones. */
 const DIALS_MAX = 4
 
 export interface WatchedConnection {
@@ -175,7 +175,7 @@ class Watch {
       this.#activeAtMs = nowMs
     }
     if (this.#pingedAtMs === null) {
-      // While the ping timeout is raised, ping along with requests, so that it shrinks once the link is fast again.
+      // While the ping timeout is raised, ping even an active connection, so that the timeout can shrink again.
       const isLearning = expectsResponse && this.#pingTimeoutMs > PING_TIMEOUT_MIN_MS
       if (isActive && !isLearning) return
       liveness.ping()
@@ -188,7 +188,7 @@ class Watch {
 
   /** Adapts the ping timeout: the next message may take as long as the one that delayed this ping. */
   #onPong(nowMs: number): void {
-    // The pong may have arrived right after the last check.
+    // Subtract one check interval, since the pong may have arrived right after the last check.
     const waitedMs = this.#pingedAtMs === null ? 0 : nowMs - this.#pingedAtMs - INTERVAL_MS
     this.#measuredTimeoutMs = Math.max(PING_TIMEOUT_MIN_MS, this.#measuredTimeoutMs / 2, 2 * waitedMs)
     if (this.#pingedAtMs !== null) this.#inheritedTimeoutMs /= 2
@@ -259,7 +259,7 @@ class Watch {
     const { connection, log, onReplaced } = this.#options
     this.stop()
     log.info('connection-replaced', { remoteAddress: connection.remoteAddress })
-    // Small messages cannot delay a ping, so the connection was dead, not slow. That is uncertain if no response ever arrived.
+    // Raise the new ping timeout if the link may be just slow: a large message was in transit, or no response ever came.
     const mayBeSlow = connection.mayCarryLargeMessage || connection.responses === this.#handshakeResponses
     onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH * this.#pingTimeoutMs : 0)
     connection.abort('KEEPALIVE_TIMEOUT', 'no answer to a ping, while a new connection was answered')

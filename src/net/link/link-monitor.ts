@@ -8,9 +8,9 @@ export const PROGRESS_BYTES = 1_024
 const FRAME_HEADER_BYTES = 14
 /** On a slow link, a transfer of this size noticeably delays the messages queued after it. */
 export const LARGE_TRANSFER_BYTES = 16 * 1024
-/** The transfer window of a 32 MiB/s link. */
+/** The transfer window of a link that counts as fast (32 MiB/s). */
 const FAST_WINDOW_BYTES = 64 * 1024 * 1024
-/** If two observations are further apart than this, the link may have been idle in between. */
+/** If two progress measurements are further apart than this, the link may have been idle in between. */
 const OBSERVATION_GAP_MAX_MS = 750
 
 export interface LinkMonitorOptions {
@@ -35,7 +35,7 @@ export class LinkMonitor {
   #reportedAtMs = Number.NEGATIVE_INFINITY
   /** `receivedBytes` at the end of the last complete message. */
   #bytesAtMessage: number
-  /** Bytes received that are not responses. They could keep arriving forever, so they do not count as progress. */
+  /** Received bytes other than responses. Notifications could arrive forever, so they do not count as progress. */
   #unrequestedBytes = 0
   #bytesAtProgress: number
   #polledAtMs = Number.NEGATIVE_INFINITY
@@ -68,7 +68,7 @@ export class LinkMonitor {
     return this.#sentBytes - this.#confirmedBytes >= LARGE_TRANSFER_BYTES
   }
 
-  /** The response size that the next fetch should request: its share of the window among the bulk downloads in flight. */
+  /** The `maxBytes` for the next fetch: an equal share of the download window among the large fetches in flight. */
   get downloadShareBytes(): number {
     const { clock, receivedBytes } = this.#options
     this.#download.transferred(receivedBytes(), clock.monotonicMs())
@@ -81,7 +81,7 @@ export class LinkMonitor {
     return () => void this.#downloads--
   }
 
-  /** Free bytes in the upload window; negative after a large message. Without any, bulk senders wait for `onUploadCapacity`. */
+  /** Free bytes in the upload window; negative after a large message. At 0 or less, wait for `onUploadCapacity`. */
   get uploadCapacityBytes(): number {
     this.#upload.transferred(this.#confirmedBytes, this.#options.clock.monotonicMs())
     return this.#upload.bytes - (this.#sentBytes - this.#confirmedBytes)
@@ -117,7 +117,7 @@ export class LinkMonitor {
     if (this.#uploadWaiters.size > 0) this.wakeUploaders()
   }
 
-  /** The pong arrives after all data that either end has sent so far. */
+  /** Sends a ping. Its pong arrives after all data that either end has sent so far. */
   ping(): void {
     const id = this.#options.sendPing()
     if (id !== null) this.#pings.set(id, this.#sentBytes)
@@ -141,7 +141,7 @@ export class LinkMonitor {
 
   /**
    * Call regularly while requests are in flight.
-   * @returns a lower bound of the last time that response bytes arrived: the time of the poll before the one that saw them
+   * @returns a lower bound of when response bytes last arrived
    */
   poll(nowMs: number): number {
     const receivedBytes = this.#options.receivedBytes()
@@ -156,7 +156,7 @@ export class LinkMonitor {
     return this.#downloadedAtMs
   }
 
-  /** Resets both windows after a request timeout, which is the only sign of a slowdown on a link that hides its progress. */
+  /** Resets both transfer windows after a request timeout, which may be the only sign that the link has slowed down. */
   timedOut(nowMs: number): void {
     this.#download.reset(this.#options.receivedBytes(), nowMs)
     this.#upload.reset(this.#confirmedBytes, nowMs)

@@ -3,7 +3,7 @@
 import { VltavaError } from '../../model/errors.ts'
 
 const CHUNK_MIN_BYTES = 16 * 1024
-/** Each chunk costs the receiver an event. Message sizes scale with link speed, so this many chunks suffice at any speed. */
+/** Each chunk costs the receiver an event. Messages are sized to the link's speed, so this many chunks always show progress. */
 const CHUNKS_MAX = 32
 
 export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES

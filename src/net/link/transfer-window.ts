@@ -2,9 +2,9 @@
 const WINDOW_MS = 2_000
 /** Minimum duration of a rate sample, so that a burst absorbed by a buffer has little effect. */
 const SAMPLE_MS = 1_000
-/** Used until the link first saturates; lets the window grow eightfold per round trip. */
+/** The sample duration until the link first saturates; lets the window grow eightfold per round trip. */
 const STARTUP_SAMPLE_MS = 250
-/** One second at 2 Mbit/s. A fast link outgrows this within a few round trips. */
+/** The initial window: one second at 2 Mbit/s. A fast link outgrows it in a few round trips. */
 const INITIAL_BYTES = 256 * 1024
 const MIN_BYTES = 32 * 1024
 

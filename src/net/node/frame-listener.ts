@@ -58,7 +58,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
     // Slots are acquired only after the TLS handshake and authentication, so limit the raw sockets as well.
     if (terminator !== null || options.needsLogin) server.maxConnections = connectionsMax
     server.on('connection', (socket) => {
-      // 'close' follows every error.
+      // Ignore socket errors: a 'close' event always follows.
       socket.on('error', () => {})
       slots.add(socket)
       if (terminator === null) onAccepted({ socket, tcp: socket, tls: null })

@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net'
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
 
-/** The read buffer between frames. Its contents are copied, so it is small. */
+/** The size of the read buffer used between frames; small, because its contents are copied. */
 const SCRATCH_BYTES = 16 * 1024
 
 /** Chooses the buffer for each read and forwards all bytes in order. It never overwrites bytes that it has forwarded. */

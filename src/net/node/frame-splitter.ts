@@ -9,7 +9,7 @@ export class FrameSplitter {
   maxBytes: number
   /** The first bytes of an incomplete frame, including its size prefix. */
   #partial: Buffer | null = null
-  /** Allocated only on the frame's second read, after the request memory pool has admitted its size. */
+  /** The buffer of an incomplete frame. Allocated on its second read, after the request memory pool has admitted it. */
   #frame: Buffer | null = null
   #filledBytes = 0
   #isStopped = false

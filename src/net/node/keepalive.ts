@@ -84,7 +84,7 @@ export class Keepalive {
   /** @param dataBytes bytes received since the last tick, without pings and pongs */
   #isAlive(dataBytes: number): boolean {
     if (this.#messages > 0) {
-      // The start of a next message in the same read is not counted; it is at most one read of 64 KiB.
+      // This ignores the start of a following message in the same read, at most 64 KiB.
       this.#unfinishedBytes = 0
       return true
     }

@@ -22,12 +22,12 @@ export interface SendingSocket {
 }
 
 interface UnsentBytes {
-  /** Of the bytes not yet known to be sent: those that count against the limit, and all of them. */
+  /** Unsent bytes that count against the limit; `totalBytes` also includes record batches. */
   countedBytes: number
   totalBytes: number
 }
 
-/** A write only increments a counter. Sockets are inspected when the total exceeds the limit. */
+/** A write only increments a counter; sockets are inspected only when the total exceeds the limit. */
 export class OutputBuffers {
   readonly #limitBytes: number
   readonly #warnings: Pick<RateLimitedLog, 'warn'>

@@ -55,7 +55,7 @@ export class RequestMemoryPool {
     return { usedBytes: this.#bytes, limitBytes: this.#maxBytes }
   }
 
-  /** One request may overshoot the pool by its whole size, so this scales with the pool. Native messages always fit. */
+  /** The largest allowed request. One request may overshoot the pool, so this scales with the pool's size. */
   get requestMaxBytes(): number {
     return Math.max(MESSAGE_MAX_BYTES, 2 * this.#maxBytes)
   }
@@ -161,7 +161,7 @@ export class PooledReader implements RequestBytes {
     }
   }
 
-  /** While a quota pauses the socket, its partial message neither counts against the pool nor times out. It requeues after. */
+  /** While a quota pauses the socket, its partial message holds no pool memory and cannot time out. */
   setThrottled(isThrottled: boolean): void {
     this.#isThrottled = isThrottled
     if (isThrottled) {

@@ -12,7 +12,7 @@ interface StreamHandle {
 export class SocketSendQueue implements SendQueue {
   readonly isEncrypted: boolean
   readonly #socket: Socket
-  /** Created at the first use, since most sockets never need it. */
+  /** The pending `whenSent` callbacks; created lazily, as most sockets have none. */
   #callbacks: Set<() => void> | null = null
 
   constructor(socket: Socket) {
@@ -40,8 +40,7 @@ export class SocketSendQueue implements SendQueue {
       if (callbacks.delete(callOnce)) callback()
     }
     callbacks.add(callOnce)
-    // Writes complete in order, so an empty write marks the end of the earlier ones. A socket that is not writable will close
-    // soon.
+    // Writes complete in order, so an empty write marks the end of earlier ones. An unwritable socket calls back on close.
     if (socket.writable) socket.write(NO_BYTES, callOnce)
   }
 

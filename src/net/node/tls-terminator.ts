@@ -40,7 +40,7 @@ interface PendingHandshake {
 
 export class TlsTerminator {
   readonly #options: TlsTerminatorOptions
-  /** Never listens. Needed because a tls.Server verifies client certificates and a bare TLSSocket does not. */
+  /** This server never listens. It exists because a tls.Server verifies client certificates and a bare TLSSocket does not. */
   readonly #server: Server
   /** Keyed by address, since a TLSSocket does not expose its underlying socket. Bounded by the listener's connection limit. */
   readonly #pending = new Map<string, PendingHandshake>()
@@ -52,8 +52,7 @@ export class TlsTerminator {
     this.#credentials = credentials()
     this.#server = createServer({
       requestCert: clientAuth !== 'none',
-      // #secured checks every certificate. Node rejects without giving a reason, so use that only if the protocol cannot send
-      // one.
+      // `#onSecureConnection` checks certificates. Let Node reject clients only if the protocol cannot send a reason.
       rejectUnauthorized: clientAuth === 'required' && options.rejectionResponse === undefined,
     })
     this.#useCredentials()
@@ -62,7 +61,7 @@ export class TlsTerminator {
   }
 
   accept(tcp: Socket): void {
-    // 'close' follows every error.
+    // Ignore socket errors: a 'close' event always follows.
     tcp.on('error', () => {})
     const { remoteAddress } = tcp
     if (remoteAddress === undefined) {
@@ -157,7 +156,7 @@ export class TlsTerminator {
   }
 
   #failed(error: NodeJS.ErrnoException, socket: TLSSocket): void {
-    // The types say Error, but Node stores the code, or null.
+    // `authorizationError` is typed as Error, but is a code string or null.
     const code: unknown = socket.authorizationError
     const problem =
       typeof code === 'string' ? clientCertificateProblem(code) : acceptProblem(error.code ?? '')

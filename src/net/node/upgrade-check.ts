@@ -27,10 +27,10 @@ export function checkUpgrade(
     return { status: 400, problem: `the WebSocket subprotocol must be ${SUBPROTOCOL}` }
   }
   const { host, origin } = request.headers
-  // Node checks this header itself, except in upgrade requests.
+  // Node checks the Host header itself, except in upgrade requests.
   if (host === undefined) return { status: 400, problem: 'the Host header is missing' }
   if (origin === undefined) return null
-  // On a TLS-only port, an http:// console page must be forged, and the browser would let it use the user's client certificate.
+  // On a TLS-only port, reject http:// console origins: such a page is forged, and could use the user's client certificate.
   const scheme = pages.tls?.allowsPlain === false ? 'https:' : 'http'
   const consoles = pages.consoleOrigins?.().filter((one) => one.startsWith(scheme)) ?? []
   const allowedOrigins = [...(pages.allowedOrigins ?? []), ...consoles]

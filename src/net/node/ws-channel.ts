@@ -14,7 +14,7 @@ import { PAUSED_KEEPALIVE_MS, PooledReader, type RequestMemoryPool } from './req
 import { SocketSendQueue } from './socket-send-queue.ts'
 import { type CorkMode, WsFrameWriter } from './ws-frame-writer.ts'
 
-/** The masking of sent frames. A server never masks. */
+/** How sent WebSocket frames are masked. A server never masks. */
 export type Masking = 'none' | 'zero-key' | 'random-key'
 
 export interface WsChannelOptions {
@@ -252,7 +252,7 @@ export class WsChannel implements Channel, Liveness {
     if (this.#isDelivering) this.#handlers?.onStillPaused?.()
   }
 
-  // Runs after ws has handled the chunk, so one message's tail can count towards the next. The limit allows one extra read.
+  // Enforces the size limit on partial messages. A chunk may include the previous message's tail, so allow one extra read.
   readonly #watchSize = (chunk: Buffer): void => {
     this.#bytesSinceMessage += chunk.length
     if (this.#isDelivering && this.#bytesSinceMessage > this.#messageMaxBytes + READ_MAX_BYTES) {

@@ -1,6 +1,5 @@
-// Writes unmasked or zero-masked WebSocket frames directly to the socket, bypassing ws, so that the parts of a message need not
-// be concatenated. Median MB/s over loopback with a 40-byte header at 64 KiB, 256 KiB and 1 MiB: concatenated 890, 2,060, 2,740;
-// two fragments 870, 2,460, 2,450; this writer 1,210, 2,790, 3,060.
+// Writes unmasked or zero-masked WebSocket frames directly to the socket, bypassing ws, so that message parts need not be
+// concatenated. Over loopback that measured 12 to 36 % faster for messages of 64 KiB to 1 MiB.
 import type { Socket } from 'node:net'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { setImmediate } from '../../platform/node/real-timers.ts'

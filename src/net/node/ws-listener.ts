@@ -255,7 +255,7 @@ const NEEDS_TLS: UpgradeRejection = {
   isAboutTls: true,
 }
 
-/** Served without TLS too: they are public, and health probes have no certificates. */
+/** Health check paths, served without TLS too, because probes have no certificates. */
 const PROBE_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
 
 function rejectionResponse({ status, problem, isAboutTls }: UpgradeRejection): string {

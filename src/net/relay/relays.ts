@@ -19,7 +19,7 @@ export interface RelaysOptions {
 
 export class Relays {
   readonly #options: RelaysOptions
-  /** Keyed by carrier connection and relay id. An entry is removed when its carrier closes. */
+  /** The relay channels by underlying connection and relay id; removed when that connection closes. */
   readonly #channels = new Map<Connection, Map<number, RelayChannel>>()
   #nextRelayId = 0
 

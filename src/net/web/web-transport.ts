@@ -97,7 +97,7 @@ class WebChannel implements Channel {
   #state: 'open' | 'closing' | 'closed' = 'open'
   #closeTimer: Timer | null = null
   #drainTimer: Timer | null = null
-  /** Set if the channel closed before the messages in `#early` were delivered. */
+  /** Set if the channel closed before the messages in `#earlyMessages` were delivered. */
   #earlyClose: CloseReason | null = null
 
   constructor(options: {
