@@ -33,7 +33,7 @@ export const alterPartition = defineApi({
         /** Why the leader proposes the change; recorded in the metadata log. */
         reason: text(300),
         observedAtMs: integer(0, Number.MAX_SAFE_INTEGER),
-        /** Whether every member has fsynced all committed records, and fsyncs new ones before they count. */
+        /** Whether every proposed ISR member has fsynced all committed records, and fsyncs new ones before they commit. */
         synced: boolean(),
       }),
       PARTITIONS_PER_REQUEST_MAX,

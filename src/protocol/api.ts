@@ -1,4 +1,3 @@
-// Defines an API of the native protocol: its key, schemas, documentation, allowed callers and serving role.
 import type { ErrorName } from '../model/error-codes.ts'
 import type { Schema } from '../schema/schema.ts'
 

@@ -96,7 +96,7 @@ export const brokerHeartbeat = defineApi({
     ),
     /**
      * Logs whose tail was truncated in recovery after an unclean shutdown (a torn write is indistinguishable from corruption).
-     * They are elected only if no other eligible replica is available. Entries stay in the list after being reported.
+     * These replicas are elected only as a last resort. Entries stay in the list after being reported.
      */
     droppedTails: list(
       struct({
@@ -111,7 +111,7 @@ export const brokerHeartbeat = defineApi({
     ),
     /** As in register-broker; repeated because an older controller may not have stored it. */
     metadataVersion: withFallback(metadataVersionSchema, 0),
-    /** Brokers that this broker cannot reach. Empty while it has no reason to probe them. */
+    /** The brokers that this broker cannot reach. Empty unless it is probing its peers. */
     unreachable: withFallback(list(nodeIdSchema, NODES_MAX), []),
     /** The broker's disk is full: leadership moves to other replicas if possible. */
     diskFull: withFallback(boolean(), false),

@@ -33,7 +33,7 @@ const partitionMetadataSchema = struct({
   elr: nodeListSchema,
   /** Replicas that left the ISR or ELR while the ISR was below its minimum size. They may lack committed records. */
   lastKnownElr: nodeListSchema,
-  /** ELR members whose log tail was truncated after an unclean shutdown. They are elected only if that applies to all members. */
+  /** ELR members whose log was truncated after an unclean shutdown. One is elected only if every ELR member was truncated. */
   cutOff: nodeListSchema,
   /** The replicas that are observers: they replicate asynchronously and never join the ISR. */
   observers: nodeListSchema,

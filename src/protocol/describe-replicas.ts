@@ -35,7 +35,7 @@ export const describeReplicas = defineApi({
       struct({
         error: errorOrNoneSchema,
         leaderEpoch: leaderEpochSchema,
-        /** The leader first. */
+        /** The replicas, leader first. */
         replicas: list(
           struct({
             brokerId: nodeIdSchema,
@@ -43,11 +43,11 @@ export const describeReplicas = defineApi({
             isInSync: boolean(),
             /** The replica's log end offset at its last fetch; null before its first fetch in this leader epoch. */
             logEndOffset: nullable(offsetSchema),
-            /** The end of the replica's fsynced records, as known to the leader; null if logEndOffset is. */
+            /** The offset up to which the replica has fsynced, as known to the leader; null before its first fetch. */
             flushedOffset: nullable(offsetSchema),
-            /** Records that the replica is behind the leader; null if logEndOffset is. */
+            /** Records that the replica is behind the leader; null before its first fetch. */
             lagRecords: nullable(offsetSchema),
-            /** Lag in bytes, overestimated by at most an index interval plus a batch; null if logEndOffset is. */
+            /** Lag in bytes, overestimated by at most an index interval plus a batch; null before its first fetch. */
             lagBytes: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
             /** Time since the replica was last caught up; 0 if it is now, null if it never was in this leader epoch. */
             lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),

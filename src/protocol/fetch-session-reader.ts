@@ -47,7 +47,7 @@ export class FetchSessionReader<S> {
   readonly #requestPartitionsMax: number
   readonly #partitions = new Set<PartitionKey>()
   readonly #sent = new Map<PartitionKey, { readonly fetchState: S; readonly number: number }>()
-  /** Partitions whose fetch state must be sent as soon as possible, oldest first. */
+  /** Partitions whose fetch state must be sent next, oldest first. */
   readonly #due = new Set<PartitionKey>()
   /** Partitions whose fetch state may have changed; checked when the next request is built. */
   readonly #touched = new Set<PartitionKey>()
@@ -125,7 +125,7 @@ export class FetchSessionReader<S> {
     return false
   }
 
-  /** @param current returns a partition's fetch state, or null while it is not fetchable, which keeps it due */
+  /** @param current returns a partition's fetch state; null postpones the partition to a later request */
   nextRequest(current: (key: PartitionKey) => S | null): SessionRequest<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#epoch > 0) this.reset()
@@ -140,7 +140,7 @@ export class FetchSessionReader<S> {
       this.#cachedByBroker.clear()
     }
     const max = this.#requestPartitionsMax - updates.length
-    // In the first request of a session all partitions are due.
+    // A session's first request already lists all partitions.
     if (this.#isOpen) updates.push(...this.#collectUpdates(this.#touched, { number, current, max }))
     const forgotten = [...this.#forgotten].slice(0, this.#requestPartitionsMax)
     for (const key of forgotten) {
@@ -241,7 +241,7 @@ export class FetchSessionReader<S> {
     const matched = request.updates.map(({ key, fetchState }) =>
       this.#sent.get(key)?.number === request.number ? { key, fetchState } : null,
     )
-    // Requeue partitions that returned records last, so that they do not starve the others.
+    // Requeue empty partitions first, so that those with records cannot starve them.
     request.updates.forEach(({ key }, i) => {
       if (response.needsNewOffset[i] === false) this.#requeue(key, request.number)
     })

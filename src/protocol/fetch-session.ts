@@ -33,7 +33,7 @@ export const sessionRequestFields = {
 export const sessionResponseFields = {
   /** null if the request was sessionless or the broker has no capacity for the session; `about` is then empty. */
   sessionId: nullable(sessionIdSchema),
-  /** With a session: identifies the elements of `partitions`, in order. All other partitions are unchanged. */
+  /** With a session: the topic and partition of each element of `partitions`. Unlisted partitions are unchanged. */
   about: partitionsSchema,
 } as const
 

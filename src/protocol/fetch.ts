@@ -26,7 +26,6 @@ import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
 
-/** A consumer fetch, from the leader or another replica, up to the high watermark. */
 export const fetch = defineApi({
   key: 1,
   name: 'fetch',
@@ -114,7 +113,7 @@ export const read = defineApi({
     currentLeaderEpoch: leaderEpochOrNoneSchema,
     /** Log positions that the replica must have committed before it responds. */
     after: list(logPositionSchema, TOKEN_EPOCHS_MAX),
-    /** Maximum wait for the positions in `after`. The request never waits for other records. */
+    /** Maximum wait for the replica to catch up with `after`. The request never waits for newer records. */
     maxWaitMs: integer(0, 300_000),
     /** Where to start reading. */
     from: union({
@@ -139,7 +138,9 @@ export const read = defineApi({
     maxBytes: integer(1, BATCH_ABSOLUTE_MAX_BYTES),
   }),
   response: struct({
-    /** The status of each position in `after`. If any is `lost` or `unwritten`, no records are returned. */
+    /**
+     * Whether the replica has committed each record named in `after`. If any is `lost` or `unwritten`, no records are returned.
+     */
     verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), TOKEN_EPOCHS_MAX),
     /** The replica's high watermark. Pass it in `after` for monotonic reads. */
     committed: logPositionSchema,

@@ -20,7 +20,7 @@ export const CLIENT_ID_DEFAULT = 'vltava-client'
 const peerClaimSchema = struct({
   nodeId: nodeIdSchema,
   incarnationId: incarnationIdSchema,
-  /** The node that the caller intends to reach. The proof covers it, so a response cannot be relayed to another node. */
+  /** The node that the caller intends to reach. The HMAC covers it, so a response cannot be relayed to another node. */
   expectedNodeId: nodeIdSchema,
   nonce: bytes(NONCE_BYTES, NONCE_BYTES),
 })
@@ -65,7 +65,7 @@ export const hello = defineApi({
   ],
 })
 
-/** The second step of a peer's handshake, which fixes the connection's identity. */
+/** The second step of a peer's handshake, which sets the connection's identity. */
 export const authenticate = defineApi({
   key: 36,
   name: 'authenticate',

@@ -36,7 +36,7 @@ export const produce = defineApi({
         currentLeaderEpoch: leaderEpochOrNoneSchema,
         /** Bytes of the batches of this partition in the payload. */
         batchesBytes: integer(0, 2 * BATCH_ABSOLUTE_MAX_BYTES),
-        /** An earlier batch is in flight, so a leader without state for this producer must reject this one. */
+        /** Whether an earlier batch is still in flight. A leader without state for this producer must then reject this batch. */
         pipelined: withOmittedFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,

@@ -1,4 +1,3 @@
-// Admin APIs for the controller quorum. Brokers forward them to the active controller.
 import { directoryIdSchema, metadataOffsetSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { NODES_MAX, QUORUM_MEMBERS_MAX, VOTERS_MAX } from '../model/limits.ts'
 import { metadataVersionSchema } from '../model/metadata-forms.ts'
@@ -32,11 +31,11 @@ export const describeQuorum = defineApi({
         directoryId: directoryIdSchema,
         /** The URL that the node announced; null if only the configured address is known. */
         url,
-        /** Whether this node and directory are a voter. */
+        /** Whether this node, with this directory id, is a voter. */
         isVoter: boolean(),
         /** The last metadata offset that the member has stored, as known to the leader. */
         endOffset: metadataOffsetSchema,
-        /** Time since the member's last response; 0 for the leader, null for a voter that never responded with this directory. */
+        /** Time since the member's last response; 0 for the leader, null if a voter never responded under this directory id. */
         silentMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
         /** Whether the member is caught up, which is required to become a voter. */
         isCaughtUp: boolean(),
@@ -53,7 +52,7 @@ export const describeQuorum = defineApi({
 
 const change = {
   nodeId: nodeIdSchema,
-  /** The voter's data directory. null means the node's current directory when adding, and its voting directory when removing. */
+  /** The id of the voter's data directory. null: the node's current one when adding, the one it votes with when removing. */
   directoryId: nullable(directoryIdSchema),
   timeoutMs,
 } as const

@@ -52,7 +52,6 @@ export const raftMessage = defineApi({
   errors: [],
 })
 
-/** The maximum value of a Date. */
 const DATE_MAX_MS = 8_640_000_000_000_000
 
 export const findController = defineApi({

@@ -84,7 +84,7 @@ export const replicaFetch = defineApi({
 
 const noResponse = struct({})
 
-/** A follower reports an fsync while its fetch is parked. With no partitions: it is alive but cannot fetch now. */
+/** Lets a follower report an fsync during a long-poll fetch. Without partitions it means: alive, but unable to fetch. */
 export const flushedNote = defineApi({
   key: 51,
   name: 'flushed-note',
@@ -106,7 +106,7 @@ export const flushedNote = defineApi({
   errors: [],
 })
 
-/** Sent by a leader to followers with a parked fetch, on the connection of that fetch. */
+/** Sent by a leader to followers that are waiting in a fetch, on the same connection. */
 export const highWatermarkNote = defineApi({
   key: 52,
   name: 'high-watermark-note',

@@ -18,7 +18,7 @@ export const replicaRead = defineApi({
     partition: partitionIndexSchema,
     /** The first batch returned contains this offset. */
     offset: offsetSchema,
-    /** Exclusive. Batches that extend beyond it are omitted, except the first. */
+    /** The exclusive end offset. Batches beyond it are omitted, except the first. */
     endOffset: offsetSchema,
     /** The first batch is returned even if it is larger. */
     maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),

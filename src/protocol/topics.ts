@@ -3,7 +3,7 @@ import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../model/limits.ts'
 import { boolean, integer, list, nullable, struct, text, union, withFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
-/** Longer than any legal name, so that the error can say what is wrong with the name. */
+/** Allows overlong names, so that they get a specific error instead of a schema error. */
 const nameFromUser = text(1_000)
 const int32 = integer(-2_147_483_648, 2_147_483_647)
 const configs = list(struct({ name: text(200), value: text(1_000) }), 100)
@@ -105,7 +105,7 @@ export const changeTopic = defineApi({
   oneWay: false,
   doc: "Creates, grows or deletes a topic with the options of Kafka's protocol.",
   request: struct({
-    /** One of these changes. */
+    /** The change to make. */
     change: union({
       /** As create-topic. */
       create: struct({

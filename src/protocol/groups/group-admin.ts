@@ -43,7 +43,7 @@ export const listGroups = defineApi({
   doc: 'Lists the groups of one partition of `__consumer_offsets`, at its leader. Without that topic a cluster has no groups.',
   request: struct({ partition: partitionIndexSchema }),
   response: struct({
-    /** Unordered. */
+    /** The groups, unordered. */
     groups: list(
       struct({
         groupId: groupIdSchema,
@@ -78,7 +78,7 @@ export const describeGroup = defineApi({
     assignor: text(GROUP_NAME_MAX_CHARACTERS),
     /** The coordinator's current time, for comparison with the other timestamps. */
     nowMs: wallTimeSchema,
-    /** Unordered. */
+    /** The members, unordered. */
     members: list(
       struct({
         memberId: memberIdSchema,

@@ -1,4 +1,3 @@
-// Schemas shared by the consumer group APIs.
 import { GROUP_NAME_PATTERN } from '../../model/group-names.ts'
 import {
   INT32_MAX,
@@ -32,7 +31,7 @@ export const assignmentSchema = list(
     /** The name of the topic. */
     topic: text(TOPIC_NAME_MAX_CHARACTERS),
     topicId: topicIdSchema,
-    /** Ascending, never empty. */
+    /** Partition numbers, ascending; never empty. */
     partitions: list(partitionIndexSchema, PARTITIONS_PER_TOPIC_MAX),
   }),
   TOPICS_PER_GROUP_MAX,

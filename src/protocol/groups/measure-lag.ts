@@ -14,7 +14,7 @@ export const measureLag = defineApi({
   request: struct({
     /** Whether the broker queries the leaders of the partitions that it does not lead. */
     relay: boolean(),
-    /** A partition may be listed more than once. */
+    /** The offsets to measure. A partition may appear more than once. */
     positions: list(
       struct({
         topicId: topicIdSchema,
@@ -36,7 +36,10 @@ export const measureLag = defineApi({
           highWatermark: offsetSchema,
           /** The number of offsets up to the high watermark. */
           lag: offsetSchema,
-          /** The first unprocessed record's age; 0 without lag. null if not read in time, or without a past timestamp. */
+          /**
+           * The first unprocessed record's age; 0 without lag. null if the read timed out or the timestamp is missing or in the
+           * future.
+           */
           lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
         }),
       ),

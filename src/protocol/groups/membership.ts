@@ -1,4 +1,3 @@
-// The APIs with which a consumer joins a group, heartbeats and leaves.
 import { ASSIGNORS } from '../../model/group-names.ts'
 import {
   INT32_MAX,
@@ -35,7 +34,7 @@ export const findCoordinator = defineApi({
   }),
   response: struct({
     brokerId: nodeIdSchema,
-    /** `__consumer_offsets`. A `metadata-changed` with a higher epoch for this partition announces a new coordinator. */
+    /** The id of `__consumer_offsets`. A new leader of the partition below is the new coordinator. */
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
     leaderEpoch: leaderEpochSchema,
@@ -78,7 +77,7 @@ export const groupHeartbeat = defineApi({
     owned: partitionSetSchema,
   }),
   response: struct({
-    /** From 1. It does not advance while the member has partitions to revoke. */
+    /** The new member epoch, from 1. It does not advance while the member has partitions to revoke. */
     memberEpoch: memberEpochSchema,
     /** Milliseconds until the next heartbeat, unless something changes. */
     heartbeatIntervalMs: integer(1, INT32_MAX),

@@ -31,7 +31,7 @@ export const commitPositions = defineApi({
     member: nullable(
       struct({
         memberId: memberIdSchema,
-        /** Any epoch since the member was assigned the partition, so a commit may race with a heartbeat. */
+        /** May be any epoch since the member got the partition, so that a commit can race with a heartbeat. */
         memberEpoch: memberEpochSchema,
       }),
     ),
@@ -40,7 +40,7 @@ export const commitPositions = defineApi({
      * has no committed offsets yet. So if only some partitions of a topic lack an offset, they were added later.
      */
     initial: boolean(),
-    /** One element for each partition. */
+    /** The offsets, one per partition. */
     positions: list(
       struct({
         topicId: topicIdSchema,

@@ -1,4 +1,3 @@
-// Admin APIs for users, ACLs and quotas.
 import { ACL_OPERATIONS, ACL_PATTERNS, ACL_PERMISSIONS, ACL_RESOURCES, aclSchema } from '../../model/acls.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
 import {
@@ -30,7 +29,7 @@ const changeResponse = struct({
 })
 
 const aclFilter = struct({
-  /** Matched literally, like all fields; null matches any value. */
+  /** The ACL's principal, matched literally. In every filter field, null matches any value. */
   principal: nullable(text(PRINCIPAL_MAX_CHARACTERS)),
   /** An IP address, or `*`. */
   host: nullable(text(IP_ADDRESS_MAX_CHARACTERS)),
@@ -179,7 +178,7 @@ export const describeQuotas = defineApi({
   ...FORWARDED,
   doc: 'Lists a page of the stored quotas.',
   request: struct({
-    /** Matches entities that have these components, regardless of their others. */
+    /** Selects entities with this user, client id or IP address; other parts may differ. */
     filter: quotaEntitySchema,
     /** `next` of the previous page; null for the first page. */
     after: cursor,
@@ -191,7 +190,7 @@ export const describeQuotas = defineApi({
       struct({
         /** The clients that the quotas apply to. */
         entity: quotaEntitySchema,
-        /** Each quota applies per broker. */
+        /** The quota values; each applies per broker. */
         values: quotaValuesSchema,
       }),
       ACCESS_PAGE_MAX,

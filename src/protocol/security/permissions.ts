@@ -39,7 +39,7 @@ export const describePermissions = defineApi({
     topics: list(operationsSchema, PERMISSION_NAMES_MAX),
     /** The allowed operations on each group, in the order of the request. */
     groups: list(operationsSchema, PERMISSION_NAMES_MAX),
-    /** Requested topics that only `delete` on the cluster lets the caller delete; that does not cover deleting records. */
+    /** The requested topics that the caller may delete only thanks to a cluster-level ACL, which excludes deleting records. */
     deletableThroughCluster: withFallback(list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX), []),
   }),
   errors: ['BROKER_FENCED'],

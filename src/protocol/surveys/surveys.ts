@@ -18,10 +18,10 @@ import { groupIdSchema } from '../groups/group-schemas.ts'
 const amount = integer(0, Number.MAX_SAFE_INTEGER)
 const topicName = text(TOPIC_NAME_MAX_CHARACTERS)
 
-/** From best to worst. `at minimum` means that a replica is out of sync and the ISR cannot lose another. */
+/** Partition health, best first. `at minimum`: a replica is out of sync and the ISR cannot lose another. */
 export const CONDITIONS = ['healthy', 'under-replicated', 'at minimum', 'below minimum', 'offline'] as const
 
-/** 0.2.0 clients reject a response with any other verdict, so `falling behind` has a field of its own. */
+/** 0.2.0 clients reject any other group health status, so `falling behind` has its own field. */
 const WIRE_VERDICTS = ['ok', 'catching up', 'stalled', 'stopped'] as const
 
 export const surveyBroker = defineApi({
@@ -78,7 +78,7 @@ export const surveyTopics = defineApi({
   }),
   response: struct({
     metadataOffset: metadataOffsetSchema,
-    /** Unordered; null if nothing has changed since `knownOffset`. */
+    /** The topics, unordered; null if nothing has changed since `knownOffset`. */
     topics: nullable(
       list(
         struct({
@@ -151,7 +151,7 @@ export const surveyLags = defineApi({
   doc: 'Reports the lag of the groups that this broker coordinates.',
   request: struct({}),
   response: struct({
-    /** Unordered. */
+    /** The groups, unordered. */
     groups: list(
       struct({
         groupId: groupIdSchema,
@@ -161,7 +161,7 @@ export const surveyLags = defineApi({
         state: oneOf(GROUP_STATES),
         /** The number of members. */
         members: amount,
-        /** As `vltava group describe` reports it, but see `isFallingBehind`. */
+        /** The group's health status, as in `vltava group describe`; see also `isFallingBehind`. */
         verdict: oneOf(WIRE_VERDICTS),
         /** The subscribed topics; for a group without members, those with committed offsets. */
         topics: list(

@@ -18,7 +18,7 @@ const PACKR_OPTIONS = {
 
 const packr = new Packr(PACKR_OPTIONS)
 
-/** Encodes after `reservedBytes` (0 to 255) left for the caller to fill. The result's ArrayBuffer is shared. */
+/** Encodes a value, leaving `reservedBytes` (0 to 255) in front for the caller to fill. The result's ArrayBuffer is shared. */
 export function pack(value: Wire, reservedBytes = 0): Uint8Array {
   return packr.pack(value, RESERVE_START_SPACE | reservedBytes)
 }

@@ -25,7 +25,7 @@ interface FrameFields {
   readonly correlationId: number
   /** 0: no error. Only responses have other codes. */
   readonly errorCode: number
-  /** In a response: the milliseconds for which the client is over its quota. Absent for 0. */
+  /** The quota throttle time, in responses. Absent for 0. */
   readonly throttleMs?: number
 }
 
